@@ -44,7 +44,7 @@ const (
 	// they are Raft or gRPC.
 	undecidedMax = 128
 	// backlogMax is the maximum number of connections that have said it and wait to be
-	// accepted, for each of the two protocols.
+	// accepted, for each protocol.
 	backlogMax = 64
 
 	// pingAfter is how long a connection may be silent before it is tested with a ping,

@@ -2,7 +2,7 @@
 // keeps one link to the leader: a bidirectional stream that carries frames in batches. An
 // agent also asks other agents single questions, for example for their Raft term, or for
 // a promise to join a list of founding members. Raft uses the same port. Its connections
-// begin with a preamble, which tells them apart.
+// begin with four bytes that tell them apart (Protocol).
 //
 // The rest of the tree sees only the interfaces in link.go, and Outbox, which queues the
 // frames for one end of a link. Client and Serve implement the interfaces with gRPC. A

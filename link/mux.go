@@ -12,24 +12,32 @@ import (
 	"github.com/raftlock/raftlock/internal/undecided"
 )
 
-// preamble is the beginning of each connection of Raft. After it come one byte with the
-// length of the server id, and then the id. No gRPC connection can begin like this:
-// HTTP/2 begins with "PRI ". If the connection is secured, all of this is inside: nobody
-// on the way can lead it to another server.
-var preamble = [4]byte{'r', 'f', 't', 1}
+// Protocol says what a connection of Raft carries. It is also the first four bytes of the
+// connection. After them come one byte with the length of the server id, and then the id. No
+// gRPC connection can begin like this: HTTP/2 begins with "PRI ". If the connection is secured,
+// all of this is inside: nobody on the way can lead it to another server.
+type Protocol string
 
-// ErrServerID means that a server id does not fit into the preamble.
+const (
+	// RaftLibrary carries messages in the format of the Raft library.
+	RaftLibrary Protocol = "rft\x01"
+	// RaftAppends carries new entries and heartbeats in a cheaper format. Agents of older versions
+	// take such a connection for one of gRPC, and close it without a line in their log.
+	RaftAppends Protocol = "rft\x02"
+)
+
+// ErrServerID means that a server id does not fit into the beginning of a connection.
 var ErrServerID = errors.New("a server id has 1 to 255 bytes")
 
 // DialRaft connects to the Raft half of the peer port at addr. The connection is only for
 // the given server. Addresses are reused, and Raft does not check which server it talks
 // to. If another server has the address, it closes the connection, and the caller notices
 // that at its first read.
-func DialRaft(ctx context.Context, dial DialFunc, addr, server string) (net.Conn, error) {
+func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server string) (net.Conn, error) {
 	if len(server) == 0 || len(server) > 255 {
 		return nil, fmt.Errorf("dial raft at %s: %w", addr, ErrServerID)
 	}
-	opening := append(append(preamble[:], byte(len(server))), server...)
+	opening := append(append([]byte(p), byte(len(server))), server...)
 	conn, err := dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial raft at %s: %w", addr, err)
@@ -66,9 +74,9 @@ type Mux struct {
 	links     *protocolListener
 	undecided *undecided.Conns
 
-	mu    sync.Mutex        // guards the rest
-	raft  *protocolListener // the newest one that Raft returned
-	ended bool              // Run has returned, or is about to
+	mu    sync.Mutex                     // guards the rest
+	raft  map[Protocol]*protocolListener // the newest ones that Raft returned
+	ended bool                           // Run has returned, or is about to
 }
 
 // NewMux makes a Mux for the server with the given id. The Mux takes over the listener,
@@ -84,33 +92,36 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 	}
 	m := &Mux{
 		listener: listener, server: server, secure: secure, undecided: undecided.New(undecidedMax),
-		links: newProtocolListener(listener.Addr()), raft: newProtocolListener(listener.Addr()),
+		links: newProtocolListener(listener.Addr()), raft: make(map[Protocol]*protocolListener),
 	}
-	_ = m.raft.Close()
+	_ = m.Raft(RaftLibrary).Close()
+	_ = m.Raft(RaftAppends).Close()
 	return m
 }
 
-// Raft returns a new listener for the connections that DialRaft made. Their preamble has
-// already been read. The Raft server takes a new listener each time it starts, because it
-// closes the listener when it stops. Only the newest listener gets connections. While that
-// one is closed, such connections are closed at once, so that their callers do not wait for a
-// server that does not run.
-func (m *Mux) Raft() net.Listener {
+// Raft returns a new listener for the connections that DialRaft made with a protocol. The
+// protocol and the server id have already been read from them. The Raft server takes new listeners
+// each time it starts, because it closes them when it stops. Only the newest listener gets
+// connections. While that one is closed, such connections are closed at once, so that their
+// callers do not wait for a server that does not run.
+func (m *Mux) Raft(p Protocol) net.Listener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_ = m.raft.Close()
-	m.raft = newProtocolListener(m.listener.Addr())
-	if m.ended {
-		_ = m.raft.Close()
+	if old := m.raft[p]; old != nil {
+		_ = old.Close()
 	}
-	return m.raft
+	m.raft[p] = newProtocolListener(m.listener.Addr())
+	if m.ended {
+		_ = m.raft[p].Close()
+	}
+	return m.raft[p]
 }
 
-// raftNow returns the newest listener that Raft returned.
-func (m *Mux) raftNow() *protocolListener {
+// raftNow returns the newest listener that Raft returned, or nil if p is no protocol of Raft.
+func (m *Mux) raftNow(p Protocol) *protocolListener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.raft
+	return m.raft[p]
 }
 
 // Links returns a listener for all other connections, for Serve. Closing it closes
@@ -139,7 +150,9 @@ func (m *Mux) Run(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ended = true
-	_ = m.raft.Close()
+	for _, l := range m.raft {
+		_ = l.Close()
+	}
 	_ = m.links.Close()
 	return err
 }
@@ -185,25 +198,27 @@ func (m *Mux) route(raw net.Conn) {
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
 	}
-	switch {
+	switch raft := m.raftNow(first); {
 	case err != nil && conn != nil:
 		_ = conn.Close()
 	case err != nil:
 		_ = raw.Close()
-	case first == preamble:
-		m.raftNow().enqueue(conn)
+	case raft != nil:
+		raft.enqueue(conn)
 	default:
-		m.links.enqueue(&peekedConn{Conn: conn, bytes: first[:]})
+		m.links.enqueue(&peekedConn{Conn: conn, bytes: []byte(first)})
 	}
 }
 
 // identify finds out whether a connection may be used, and for which protocol it is. It
 // returns the secured connection, if it got that far, and the first bytes that were read from it.
-func (m *Mux) identify(raw net.Conn) (conn net.Conn, first [len(preamble)]byte, err error) {
+func (m *Mux) identify(raw net.Conn) (conn net.Conn, first Protocol, err error) {
 	if conn, err = m.secure(raw); err != nil {
 		return nil, first, err
 	}
-	if _, err = io.ReadFull(conn, first[:]); err == nil && first == preamble {
+	bytes := make([]byte, len(RaftLibrary))
+	_, err = io.ReadFull(conn, bytes)
+	if first = Protocol(bytes); err == nil && m.raftNow(first) != nil {
 		err = m.checkServer(conn)
 	}
 	return conn, first, err
@@ -229,7 +244,7 @@ func (m *Mux) checkServer(conn io.Reader) error {
 	return nil
 }
 
-// protocolListener is the listener of one of the two protocols.
+// protocolListener is the listener of one protocol.
 type protocolListener struct {
 	addr    net.Addr
 	backlog chan net.Conn

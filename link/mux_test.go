@@ -56,7 +56,7 @@ func TestMuxServesBoth(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		half := m.Raft()
+		half := m.Raft(RaftLibrary)
 		served.Go(func() {
 			for {
 				conn, err := half.Accept()
@@ -71,7 +71,7 @@ func TestMuxServesBoth(t *testing.T) {
 		if _, err := c.Ask(t.Context(), "a", question()); err != nil {
 			t.Error(err)
 		}
-		raft, err := DialRaft(t.Context(), n.dial, "a", "s")
+		raft, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", "s")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +112,7 @@ func TestMuxCrowd(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
 		m, stop := n.muxed(t)
 		defer stop()
-		half := m.Raft()
+		half := m.Raft(RaftLibrary)
 		var crowd []net.Conn
 		for range undecidedMax + 2 {
 			conn, err := n.dial(t.Context(), "a")
@@ -122,7 +122,7 @@ func TestMuxCrowd(t *testing.T) {
 			crowd = append(crowd, conn)
 			synctest.Wait()
 		}
-		if _, err := DialRaft(t.Context(), n.dial, "a", "s"); err != nil {
+		if _, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", "s"); err != nil {
 			t.Fatal(err)
 		}
 		conn, err := half.Accept()
@@ -177,7 +177,7 @@ func TestMuxSecures(t *testing.T) {
 		running.Go(func() { _ = m.Run(ctx) })
 		defer running.Wait()
 		defer cancel()
-		half := m.Raft()
+		half := m.Raft(RaftLibrary)
 		dial := func(password string) DialFunc {
 			return func(ctx context.Context, addr string) (net.Conn, error) {
 				conn, err := n.dial(ctx, addr)
@@ -188,8 +188,8 @@ func TestMuxSecures(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		for _, wrong := range []string{"", "?"} { // without one, the preamble's first byte is wrong
-			conn, err := DialRaft(t.Context(), dial(wrong), "a", "s")
+		for _, wrong := range []string{"", "?"} { // without one, the protocol's first byte is wrong
+			conn, err := DialRaft(t.Context(), dial(wrong), RaftLibrary, "a", "s")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -204,7 +204,7 @@ func TestMuxSecures(t *testing.T) {
 		if !closedByPeer(silent) || time.Since(began) != helloTimeout {
 			t.Errorf("without a proof: open after %v", time.Since(began))
 		}
-		if _, err := DialRaft(t.Context(), dial("!"), "a", "s"); err != nil {
+		if _, err := DialRaft(t.Context(), dial("!"), RaftLibrary, "a", "s"); err != nil {
 			t.Fatal(err)
 		}
 		conn, err := half.Accept()
@@ -239,7 +239,7 @@ func TestMuxClosesWhatItSecured(t *testing.T) {
 		running.Go(func() { _ = m.Run(ctx) })
 		defer running.Wait()
 		defer cancel()
-		conn, err := DialRaft(t.Context(), n.dial, "a", "other")
+		conn, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", "other")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -253,10 +253,10 @@ func TestMuxBacklog(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
 		m, stop := n.muxed(t)
 		defer stop()
-		half := m.Raft()
+		half := m.Raft(RaftLibrary)
 		var conns []net.Conn
 		for range backlogMax + 1 {
-			conn, err := DialRaft(t.Context(), n.dial, "a", "s")
+			conn, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", "s")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -281,7 +281,7 @@ func TestMuxBacklog(t *testing.T) {
 		if _, err := half.Accept(); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Accept: %v", err)
 		}
-		late, err := DialRaft(t.Context(), n.dial, "a", "s")
+		late, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", "s")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -313,7 +313,7 @@ func TestMuxRaftAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
 		m, stop := n.muxed(t)
 		dial := func() net.Conn {
-			conn, err := DialRaft(t.Context(), n.dial, "a", "s")
+			conn, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", "s")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -323,9 +323,9 @@ func TestMuxRaftAgain(t *testing.T) {
 		if !closedByPeer(dial()) {
 			t.Error("a connection waits for a server that does not run")
 		}
-		old := m.Raft()
+		old := m.Raft(RaftLibrary)
 		waits := dial()
-		for _, half := range []net.Listener{m.Raft(), m.Raft()} {
+		for _, half := range []net.Listener{m.Raft(RaftLibrary), m.Raft(RaftLibrary)} {
 			if _, err := old.Accept(); !errors.Is(err, net.ErrClosed) || !closedByPeer(waits) {
 				t.Errorf("the old listener: %v", err)
 			}
@@ -338,7 +338,7 @@ func TestMuxRaftAgain(t *testing.T) {
 		}
 		_ = conn.Close()
 		stop()
-		if _, err := m.Raft().Accept(); !errors.Is(err, net.ErrClosed) {
+		if _, err := m.Raft(RaftLibrary).Accept(); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("after the end: %v", err)
 		}
 	})
@@ -409,7 +409,7 @@ func (b *brokenListener) Addr() net.Addr { return &net.UnixAddr{Name: "broken"} 
 
 func TestDialRaftFails(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
-		if _, err := DialRaft(t.Context(), n.dial, "nobody", "s"); !errors.Is(err, errRefusedByNobody) {
+		if _, err := DialRaft(t.Context(), n.dial, RaftLibrary, "nobody", "s"); !errors.Is(err, errRefusedByNobody) {
 			t.Errorf("nobody there: %v", err)
 		}
 		pipe := func(context.Context, string) (net.Conn, error) {
@@ -417,12 +417,12 @@ func TestDialRaftFails(t *testing.T) {
 			return near, nil
 		}
 		began := time.Now()
-		if _, err := DialRaft(t.Context(), pipe, "deaf", "s"); err == nil || time.Since(began) != helloTimeout {
+		if _, err := DialRaft(t.Context(), pipe, RaftLibrary, "deaf", "s"); err == nil || time.Since(began) != helloTimeout {
 			t.Errorf("deaf: %v after %v", err, time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := DialRaft(ctx, pipe, "deaf", "s"); err == nil || time.Since(began) != helloTimeout+time.Second {
+		if _, err := DialRaft(ctx, pipe, RaftLibrary, "deaf", "s"); err == nil || time.Since(began) != helloTimeout+time.Second {
 			t.Errorf("deaf, less time: %v after %v", err, time.Since(began))
 		}
 	})
@@ -435,18 +435,20 @@ func TestMuxRefusesAnotherServers(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
 		m, stop := n.muxed(t)
 		defer stop()
-		_ = m.Raft() // a server runs, so connections for it would be accepted
-		for _, server := range []string{"t", "ss", strings.Repeat("s", 255)} {
-			conn, err := DialRaft(t.Context(), n.dial, "a", server)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !closedByPeer(conn) {
-				t.Errorf("for %q: accepted", server)
+		for _, p := range []Protocol{RaftLibrary, RaftAppends} {
+			_ = m.Raft(p) // a server runs, so connections for it would be accepted
+			for _, server := range []string{"t", "ss", strings.Repeat("s", 255)} {
+				conn, err := DialRaft(t.Context(), n.dial, p, "a", server)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if !closedByPeer(conn) {
+					t.Errorf("%q for %q: accepted", p, server)
+				}
 			}
 		}
 		for _, server := range []string{"", strings.Repeat("s", 256)} {
-			if _, err := DialRaft(t.Context(), n.dial, "a", server); !errors.Is(err, ErrServerID) {
+			if _, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", server); !errors.Is(err, ErrServerID) {
 				t.Errorf("%d bytes: %v", len(server), err)
 			}
 		}

@@ -96,7 +96,8 @@ func (w *wires) start(m *Member) *port {
 		Network: client, Store: dataDir{h.Disk.KV()},
 		Open: h.Disk.Stores,
 		Transport: func(raft.ServerID) raft.Transport {
-			return hraft.NewTransport(&raftWire{Listener: mux.Raft(), wires: w}, nil, slog.New(slog.DiscardHandler))
+			wire := func(p link.Protocol) hraft.Stream { return &raftWire{Listener: mux.Raft(p), protocol: p, wires: w} }
+			return hraft.NewTransport(hraft.Streams{Library: wire(link.RaftLibrary), Appends: wire(link.RaftAppends)}, nil, slog.New(slog.DiscardHandler))
 		},
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(), Log: c.logger(h),
 	}
@@ -195,16 +196,17 @@ type wireAddr string
 func (wireAddr) Network() string  { return "wire" }
 func (a wireAddr) String() string { return string(a) }
 
-// raftWire is the stream layer that Raft uses. It has Raft's half of the port.
+// raftWire is the stream layer that Raft uses. It has one of Raft's protocols on the port.
 type raftWire struct {
 	net.Listener
-	wires *wires
+	protocol link.Protocol
+	wires    *wires
 }
 
 func (r *raftWire) Dial(server raft.ServerID, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	c, err := link.DialRaft(ctx, r.wires.dial, addr, string(server))
+	c, err := link.DialRaft(ctx, r.wires.dial, r.protocol, addr, string(server))
 	if err != nil {
 		return nil, errors.Join(err, ErrConnectionRefused)
 	}

@@ -257,8 +257,10 @@ func (d *Daemon) openStores() (*hraft.Stores, error) {
 // transport returns Raft's transport, which uses Raft's half of the peer port.
 func (d *Daemon) transport(raft.ServerID) raft.Transport {
 	address := func(id raft.ServerID) (string, bool) { return d.pool.Address(string(id)) }
-	stream := &raftStream{Listener: d.mux.Raft(), addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.dial}
-	return hraft.NewTransport(stream, address, d.log)
+	stream := func(p link.Protocol) hraft.Stream {
+		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.dial}
+	}
+	return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, address, d.log)
 }
 
 func (d *Daemon) openSockets() (err error) {
@@ -403,11 +405,12 @@ func (d *Daemon) handOver() {
 	}
 }
 
-// raftStream is Raft's half of the peer port.
+// raftStream is one of Raft's protocols on the peer port.
 type raftStream struct {
 	net.Listener
-	addr string
-	dial link.DialFunc
+	protocol link.Protocol
+	addr     string
+	dial     link.DialFunc
 }
 
 // Addr returns the address at which other agents reach this server. Raft tells it to
@@ -417,7 +420,7 @@ func (r *raftStream) Addr() net.Addr { return advertised(r.addr) }
 func (r *raftStream) Dial(server raft.ServerID, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout) // the library has no context
 	defer cancel()
-	return link.DialRaft(ctx, r.dial, addr, string(server))
+	return link.DialRaft(ctx, r.dial, r.protocol, addr, string(server))
 }
 
 type advertised string

@@ -6,7 +6,7 @@
 // Adapters fit the library to its surroundings: its configuration (config.go), its files
 // (stores.go), its connections (transport.go) and its log output (log*.go). wrap_*.go
 // have the transport and the stores as the library gets them, with the repairs inside.
-// journal*.go makes it cheap to store new entries.
+// journal*.go makes it cheap to store new entries, and appends*.go to send them.
 //
 // Each fault_*.go is one repair. It says what the library does wrong and when, the
 // upstream issue if there is one, and how the repair works. Several have a test with

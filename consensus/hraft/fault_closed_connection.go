@@ -19,7 +19,7 @@ import (
 //
 // Test: TestMessagesToAServerThatRestarted.
 
-// connectionsMax is how many connections to each server the library keeps.
+// connectionsMax is how many connections to each server are kept, of each kind.
 const connectionsMax = 3
 
 // onOpenConnection sends a message, and sends it again if the other end had closed the

@@ -56,11 +56,11 @@ func TestMessagesToAServerThatRestarted(t *testing.T) {
 				Stream: plainLayer{l}, MaxPool: connectionsMax, Timeout: time.Minute, Logger: newLogger(testLog()),
 			})
 		}, true},
-		{"ours", func(l tcpLayer) raft.Transport { return NewTransport(l, nil, testLog()) }, false},
+		{"ours", func(l tcpLayer) raft.Transport { return NewTransport(libraryOnly(l), nil, testLog()) }, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			layer := &keptLayer{tcpLayer: listenTCP(t)}
-			to, from := NewTransport(layer, nil, testLog()), test.trans(listenTCP(t))
+			to, from := NewTransport(libraryOnly(layer), nil, testLog()), test.trans(listenTCP(t))
 			defer func() { _ = to.Close() }()
 			defer func() { _ = from.(raft.WithClose).Close() }()
 			answers := make(chan error, connectionsMax)

@@ -59,7 +59,7 @@ func TestRefusedWritesParkNoFollower(t *testing.T) {
 			})}
 		}, true},
 		{"ours", func(l *pipeListener) raft.Transport {
-			return repaired(NewTransport(l, nil, testLog()))
+			return repaired(NewTransport(libraryOnly(l), nil, testLog()))
 		}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 // Tests: TestMuxRefusesAnotherServers in package link, TestStoryAddressReusedCommits in
 // package sim.
 
-// Stream is Raft's half of the peer port.
+// Stream is one kind of Raft's connections on the peer port. Its Accept fails only when it is closed.
 type Stream interface {
 	net.Listener
 	// Dial connects to the given server at addr. If another server answers there, it must

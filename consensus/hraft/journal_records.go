@@ -1,13 +1,11 @@
 package hraft
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -36,7 +34,7 @@ var sums = crc32.MakeTable(crc32.Castagnoli)
 func recordSize(entries []*raft.Log) int {
 	size := recordHeader
 	for _, l := range entries {
-		size += entryHeader + len(l.Data) + len(l.Extensions)
+		size += entrySize(l)
 	}
 	return (size + recordBlock - 1) / recordBlock * recordBlock
 }
@@ -110,40 +108,4 @@ func readRecords(content []byte, run, moved uint64) (entries []*raft.Log, err er
 		}
 	}
 	return entries, nil
-}
-
-// entryHeader is the length of an entry without its data and extensions: index and term (8
-// bytes each), the time when it was appended (8 bytes, in nanoseconds since 1970), the
-// lengths of data and extensions (4 bytes each), and its type (1 byte).
-const entryHeader = 33
-
-// putEntry writes an entry to the beginning of to, and returns its length there.
-func putEntry(to []byte, l *raft.Log) int {
-	binary.BigEndian.PutUint64(to, l.Index)
-	binary.BigEndian.PutUint64(to[8:], l.Term)
-	var appended int64
-	if !l.AppendedAt.IsZero() {
-		appended = l.AppendedAt.UnixNano()
-	}
-	binary.BigEndian.PutUint64(to[16:], uint64(appended))
-	binary.BigEndian.PutUint32(to[24:], uint32(len(l.Data)))
-	binary.BigEndian.PutUint32(to[28:], uint32(len(l.Extensions)))
-	to[32] = byte(l.Type)
-	end := entryHeader + copy(to[entryHeader:], l.Data)
-	return end + copy(to[end:], l.Extensions)
-}
-
-// getEntry reads the entry at the beginning of from, and returns its length there. The entry
-// has its own memory, because that of the journal is used again.
-func getEntry(from []byte, l *raft.Log) int {
-	data := entryHeader + int(binary.BigEndian.Uint32(from[24:]))
-	end := data + int(binary.BigEndian.Uint32(from[28:]))
-	*l = raft.Log{
-		Index: binary.BigEndian.Uint64(from), Term: binary.BigEndian.Uint64(from[8:]), Type: raft.LogType(from[32]),
-		Data: bytes.Clone(from[entryHeader:data]), Extensions: bytes.Clone(from[data:end]),
-	}
-	if appended := int64(binary.BigEndian.Uint64(from[16:])); appended != 0 {
-		l.AppendedAt = time.Unix(0, appended)
-	}
-	return end
 }

@@ -90,7 +90,7 @@ func (b *bare) close() {
 func TestStalledDiskOfTheLibrary(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newBare(t, func(l *pipeListener) raft.Transport {
-			return repaired(NewTransport(l, nil, testLog()))
+			return repaired(NewTransport(libraryOnly(l), nil, testLog()))
 		}, nil)
 		defer c.close()
 		lead, hold := c.lead(-1), make(chan struct{})

@@ -1,6 +1,7 @@
 package hraft
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"sync"
@@ -11,18 +12,31 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// Transport is the library's network transport. Each of its connections names the server
-// that it is meant for.
+// messageTimeout is the limit for making a connection, and for one message and its answer.
+const messageTimeout = 10 * time.Second
+
+// Streams are the two kinds of connections between servers.
+type Streams struct {
+	// Library carries messages in the library's format.
+	Library Stream
+	// Appends carries the messages of each commit in a cheaper format: see appends_send.go.
+	Appends Stream
+}
+
+// Transport is the library's network transport, with connections of its own for appends. Each
+// connection names the server that it is meant for.
 type Transport struct {
 	*raft.NetworkTransport
-	address func(raft.ServerID) (string, bool)
+	appends  *appendSender
+	receiver *receiver
+	address  func(raft.ServerID) (string, bool)
 
 	mu sync.Mutex // guards wrong
 	// wrong has the servers for which the newer address has just failed.
 	wrong map[raft.ServerID]bool
 }
 
-// NewTransport makes the network transport on stream. The transport's goroutines end with
+// NewTransport makes the network transport. The transport's goroutines end with
 // Close, which raft calls when it is shut down.
 //
 // address returns where a server is now, so that the transport follows changed addresses.
@@ -30,15 +44,40 @@ type Transport struct {
 // address that it returns fails, the transport tries the one in the configuration next
 // time, and so on in turn. address is called for every message and must not block. It may
 // be nil.
-func NewTransport(stream Stream, address func(raft.ServerID) (addr string, ok bool), log *slog.Logger) *Transport {
+func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok bool), log *slog.Logger) *Transport {
+	log = log.With(key.Component, "raft")
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:          namedStream{stream},
+		Stream:          namedStream{streams.Library},
 		MaxPool:         connectionsMax,
-		MaxRPCsInFlight: 1,                // no pipelining, see fault_pipeline_stall.go
-		Timeout:         10 * time.Second, // the limit for each read and write of one message
-		Logger:          newLogger(log.With(key.Component, "raft")),
+		MaxRPCsInFlight: 1, // no pipelining, see fault_pipeline_stall.go
+		Timeout:         messageTimeout,
+		Logger:          newLogger(log),
 	})
-	return &Transport{NetworkTransport: inner, address: address, wrong: make(map[raft.ServerID]bool)}
+	return &Transport{
+		NetworkTransport: inner, address: address, wrong: make(map[raft.ServerID]bool),
+		appends:  &appendSender{stream: namedStream{streams.Appends}, peers: make(map[raft.ServerAddress]appendPeer)},
+		receiver: startReceiver(streams.Appends, inner.Consumer(), log),
+	}
+}
+
+// Consumer returns the channel from which raft takes the messages of other servers.
+func (t *Transport) Consumer() <-chan raft.RPC { return t.receiver.messages }
+
+// Close closes both streams. It is safe to repeat.
+func (t *Transport) Close() error {
+	t.appends.close()
+	t.receiver.close()
+	return t.NetworkTransport.Close()
+}
+
+// AppendEntries sends an append on a connection for appends, if that is possible.
+func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	return t.exchange(id, at, func(to raft.ServerAddress) error {
+		if err := t.appends.send(to, q, a); !errors.Is(err, errUseLibrary) {
+			return err
+		}
+		return t.NetworkTransport.AppendEntries(id, to, q, a)
+	})
 }
 
 // reach calls a server at the newest address that is known. If that fails, the next call
@@ -94,10 +133,6 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddres
 		return err
 	})
 	return p, err
-}
-
-func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	return t.exchange(id, at, func(to raft.ServerAddress) error { return t.NetworkTransport.AppendEntries(id, to, q, a) })
 }
 
 func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {

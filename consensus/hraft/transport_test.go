@@ -167,7 +167,7 @@ func TestHeartbeatsTakeTheSlowPath(t *testing.T) {
 func successorsHeartbeat(t *testing.T, wrap func(raft.Transport) raft.Transport, diverges bool) {
 	gate := &gate{}
 	c := newBare(t, func(l *pipeListener) raft.Transport {
-		return wrap(gated{NewTransport(l, nil, testLog()), gate})
+		return wrap(gated{NewTransport(libraryOnly(l), nil, testLog()), gate})
 	}, func(i int, cfg *raft.Config) {
 		if i == 0 {
 			cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 10*time.Second, 10*time.Second, 10*time.Second
@@ -224,7 +224,7 @@ func TestNoHandlerNoPipeline(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tr := NewTransport(tcpLayer{l}, address, testLog())
+		tr := NewTransport(libraryOnly(tcpLayer{l}), address, testLog())
 		t.Cleanup(func() { _ = tr.Close() })
 		return tr
 	}
@@ -280,7 +280,7 @@ func TestWrongHintKeepsNobodyAway(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := NewTransport(tcpLayer{l}, func(raft.ServerID) (string, bool) { return hint, true }, testLog())
+	tr := NewTransport(libraryOnly(tcpLayer{l}), func(raft.ServerID) (string, bool) { return hint, true }, testLog())
 	t.Cleanup(func() { _ = tr.Close() })
 	call := func(right string) {
 		_ = tr.reach("1", "here", func(to raft.ServerAddress) error {

@@ -1,0 +1,177 @@
+package hraft
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// On a connection for appends, the server that accepted it first sends appendsGreeting. Then the
+// other one sends a request, waits for its answer, and so on. Each of these messages begins
+// with the length of its rest, in two bytes. A number is a varint. A text is its length, and
+// then its bytes.
+//
+//	request  header, term, leader (text), index and term of the entry before, commit index,
+//	         and up to the end of the message the entries (entry_format.go)
+//	answer   header, term, last index, success (0 or 1), no back-off (0 or 1), error (text)
+//	header   protocol version, id (text), address (text)
+//
+// Agents of different versions talk to each other, so this format never changes. Another format
+// needs another greeting.
+const appendsGreeting = "appends 1\n"
+
+const (
+	lengthBytes = 2
+	// messageMax is the size of the largest message, with its length.
+	messageMax = lengthBytes + 1<<16 - 1
+)
+
+// errMalformed means that a message does not have the format.
+var errMalformed = errors.New("malformed message")
+
+// putRequest returns a request as a message, in the memory of buffer if that is large enough.
+// It returns false if the request is too large for a message.
+func putRequest(buffer []byte, q *raft.AppendEntriesRequest) ([]byte, bool) {
+	m := beginMessage(buffer, q.RPCHeader)
+	m = putText(putNumbers(m, q.Term), q.Leader) //lint:ignore SA1019 the library still fills it in
+	m = putNumbers(m, q.PrevLogEntry, q.PrevLogTerm, q.LeaderCommitIndex)
+	for _, l := range q.Entries {
+		at, size := len(m), entrySize(l)
+		if at+size > messageMax {
+			return m, false
+		}
+		m = slices.Grow(m, size)[:at+size]
+		putEntry(m[at:], l)
+	}
+	return endMessage(m), len(m) <= messageMax
+}
+
+// getRequest reads what readMessage has returned. The request has its own memory.
+func getRequest(m []byte) (*raft.AppendEntriesRequest, error) {
+	f := fields{rest: m}
+	q := &raft.AppendEntriesRequest{
+		RPCHeader: f.header(), Term: f.number(), Leader: f.text(),
+		PrevLogEntry: f.number(), PrevLogTerm: f.number(), LeaderCommitIndex: f.number(),
+	}
+	for beginsWithEntry(f.rest) {
+		l := new(raft.Log)
+		f.rest = f.rest[getEntry(f.rest, l):]
+		q.Entries = append(q.Entries, l)
+	}
+	return q, f.end()
+}
+
+// putAnswer returns raft's answer as a message, in the memory of buffer if that is large enough.
+func putAnswer(buffer []byte, answer raft.RPCResponse) []byte {
+	a, ok := answer.Response.(*raft.AppendEntriesResponse)
+	if !ok { // raft has refused the request's protocol version, and gives only an error
+		a = new(raft.AppendEntriesResponse)
+	}
+	var failure []byte
+	if answer.Error != nil {
+		failure = fmt.Appendf(nil, "%.256s", answer.Error)
+	}
+	m := putNumbers(beginMessage(buffer, a.RPCHeader), a.Term, a.LastLog, numberOf(a.Success), numberOf(a.NoRetryBackoff))
+	return endMessage(putText(m, failure))
+}
+
+// getAnswer reads what readMessage has returned. If raft gave an error with the answer, getAnswer
+// returns it.
+func getAnswer(m []byte, a *raft.AppendEntriesResponse) error {
+	f := fields{rest: m}
+	got := raft.AppendEntriesResponse{
+		RPCHeader: f.header(), Term: f.number(), LastLog: f.number(), Success: f.number() == 1, NoRetryBackoff: f.number() == 1,
+	}
+	failure := f.text()
+	if err := f.end(); err != nil {
+		return err
+	}
+	if *a = got; len(failure) > 0 {
+		return errors.New(string(failure))
+	}
+	return nil
+}
+
+// readMessage returns the next message without its length. The message lies in the buffer of r,
+// so it must fit there, and the next read overwrites it.
+func readMessage(r *bufio.Reader) ([]byte, error) {
+	m, err := r.Peek(lengthBytes)
+	if err == nil {
+		m, err = r.Peek(lengthBytes + int(binary.BigEndian.Uint16(m)))
+	}
+	if err != nil {
+		return nil, err
+	}
+	_, err = r.Discard(len(m))
+	return m[lengthBytes:], err
+}
+
+func beginMessage(buffer []byte, h raft.RPCHeader) []byte {
+	m := putNumbers(append(buffer[:0], make([]byte, lengthBytes)...), uint64(h.ProtocolVersion))
+	return putText(putText(m, h.ID), h.Addr)
+}
+
+func endMessage(m []byte) []byte {
+	binary.BigEndian.PutUint16(m, uint16(len(m)-lengthBytes))
+	return m
+}
+
+func putNumbers(m []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		m = binary.AppendUvarint(m, n)
+	}
+	return m
+}
+
+func putText(m, text []byte) []byte { return append(putNumbers(m, uint64(len(text))), text...) }
+
+func numberOf(b bool) uint64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// fields reads the fields of a message, one after the other.
+type fields struct {
+	rest    []byte
+	missing bool // the message ended before a field did
+}
+
+func (f *fields) number() uint64 {
+	n, size := binary.Uvarint(f.rest)
+	if size <= 0 {
+		f.missing = true
+		return 0
+	}
+	f.rest = f.rest[size:]
+	return n
+}
+
+func (f *fields) text() []byte {
+	size := f.number()
+	if size > uint64(len(f.rest)) {
+		f.missing = true
+		return nil
+	}
+	text := bytes.Clone(f.rest[:size])
+	f.rest = f.rest[size:]
+	return text
+}
+
+func (f *fields) header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(f.number()), ID: f.text(), Addr: f.text()}
+}
+
+// end returns an error unless the message had exactly the fields that were read.
+func (f *fields) end() error {
+	if f.missing || len(f.rest) > 0 {
+		return errMalformed
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package hraft
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// receiver passes the messages of other servers to raft's main loop: appends from their own
+// connections (see appends_send.go), and everything that the library's transport receives.
+type receiver struct {
+	log      *slog.Logger
+	appends  net.Listener
+	messages chan raft.RPC
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+}
+
+// startReceiver starts a receiver, which then owns the listener.
+func startReceiver(appends net.Listener, library <-chan raft.RPC, log *slog.Logger) *receiver {
+	ctx, stop := context.WithCancel(context.Background()) // close ends it
+	r := &receiver{log: log, appends: appends, messages: make(chan raft.RPC), stop: stop}
+	r.running.Go(func() { r.forward(ctx, library) })
+	r.running.Go(func() { r.accept(ctx) })
+	return r
+}
+
+// close closes the listener and its connections, and waits for all goroutines. It is safe to repeat.
+func (r *receiver) close() {
+	r.stop()
+	_ = r.appends.Close()
+	r.running.Wait()
+}
+
+func (r *receiver) forward(ctx context.Context, library <-chan raft.RPC) {
+	for ctx.Err() == nil {
+		select {
+		case m := <-library:
+			r.deliver(ctx, m)
+		case <-ctx.Done():
+		}
+	}
+}
+
+// deliver waits until raft takes a message. It returns false if ctx ends before that.
+func (r *receiver) deliver(ctx context.Context, m raft.RPC) bool {
+	select {
+	case r.messages <- m:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (r *receiver) accept(ctx context.Context) {
+	for {
+		conn, err := r.appends.Accept()
+		if err != nil {
+			return // see Stream
+		}
+		r.running.Go(func() {
+			defer conn.Close()
+			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+			if err := r.serve(ctx, conn); errors.Is(err, errMalformed) {
+				r.log.Error("another server sent entries that cannot be read", "from", conn.RemoteAddr().String())
+			}
+		})
+	}
+}
+
+// serve answers the appends of one connection until that fails.
+func (r *receiver) serve(ctx context.Context, conn net.Conn) error {
+	if _, err := io.WriteString(conn, appendsGreeting); err != nil {
+		return err
+	}
+	requests := bufio.NewReaderSize(conn, messageMax)
+	answers := make(chan raft.RPCResponse, 1) // so that raft never waits for this goroutine
+	var answer []byte
+	for {
+		m, err := readMessage(requests)
+		if err != nil {
+			return err
+		}
+		q, err := getRequest(m)
+		if err != nil {
+			return err
+		}
+		if !r.deliver(ctx, raft.RPC{Command: q, RespChan: answers}) {
+			return ctx.Err()
+		}
+		select {
+		case a := <-answers:
+			answer = putAnswer(answer, a)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if _, err := conn.Write(answer); err != nil {
+			return err
+		}
+	}
+}

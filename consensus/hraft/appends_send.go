@@ -1,0 +1,149 @@
+package hraft
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// An append is Raft's message AppendEntries: new entries of the log, or a heartbeat. Each commit
+// needs one for each follower. The library encodes it by reflection, and that takes a good part of
+// the processor time of a commit. So appends have connections and a format of their own
+// (appends_format.go, decision 0022).
+//
+// The library's transport still carries all other messages. It also carries appends that are too
+// large for the format, and those for agents of older versions.
+
+// askAgainAfter is how long a server gets appends by the library's transport after it has refused
+// a connection for appends.
+const askAgainAfter = 10 * time.Second
+
+// errUseLibrary means that an append was not sent, and that the library's transport has to send it.
+var errUseLibrary = errors.New("this append needs the library's transport")
+
+// appendSender sends appends to other servers. Its methods are safe for concurrent use.
+type appendSender struct {
+	stream namedStream
+
+	mu     sync.Mutex // guards the rest
+	closed bool
+	// peers has an entry for each address that each server has had.
+	peers map[raft.ServerAddress]appendPeer
+}
+
+type appendPeer struct {
+	idle    []*appendConn // at most connectionsMax
+	refused time.Time     // when the server last refused a connection
+}
+
+// appendConn is a connection for appends. It carries one at a time.
+type appendConn struct {
+	net.Conn
+	answers *bufio.Reader
+	request []byte // the last one; its memory is used again
+}
+
+// send sends an append and waits for its answer.
+func (s *appendSender) send(to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	c, err := s.take(to)
+	if err != nil {
+		return err
+	}
+	err = c.exchange(q, a)
+	if err != nil && !errors.Is(err, errUseLibrary) {
+		// The answer may still come, and the next request would take it for its own.
+		_ = c.Close()
+		return err
+	}
+	s.keep(to, c)
+	return err
+}
+
+func (c *appendConn) exchange(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	var fits bool
+	if c.request, fits = putRequest(c.request, q); !fits {
+		return errUseLibrary
+	}
+	if err := c.SetDeadline(time.Now().Add(messageTimeout)); err != nil {
+		return err
+	}
+	if _, err := c.Write(c.request); err != nil {
+		return err
+	}
+	m, err := readMessage(c.answers)
+	if err != nil {
+		return err
+	}
+	return getAnswer(m, a)
+}
+
+// take returns a connection that nobody else uses.
+func (s *appendSender) take(to raft.ServerAddress) (*appendConn, error) {
+	s.mu.Lock()
+	p := s.peers[to]
+	if last := len(p.idle) - 1; last >= 0 {
+		defer s.mu.Unlock()
+		s.peers[to] = appendPeer{p.idle[:last], p.refused}
+		return p.idle[last], nil
+	}
+	s.mu.Unlock()
+	if time.Since(p.refused) < askAgainAfter {
+		return nil, errUseLibrary
+	}
+	return s.dial(to)
+}
+
+// dial makes a new connection. An agent of an older version answers with other bytes than the
+// greeting, or closes the connection. So does an agent whose Raft server does not run.
+func (s *appendSender) dial(to raft.ServerAddress) (*appendConn, error) {
+	conn, err := s.stream.Dial(to, messageTimeout)
+	if err != nil {
+		return nil, err
+	}
+	_ = conn.SetDeadline(time.Now().Add(messageTimeout)) // if this fails, the read does too
+	greeting := make([]byte, len(appendsGreeting))
+	if _, err = io.ReadFull(conn, greeting); err == nil && string(greeting) == appendsGreeting {
+		return &appendConn{Conn: conn, answers: bufio.NewReader(conn)}, nil
+	}
+	_ = conn.Close()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, err // the library would wait as long again
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.peers[to] = appendPeer{s.peers[to].idle, time.Now()}
+	return nil, errUseLibrary
+}
+
+// keep keeps a connection for later appends, or closes it if there are enough.
+func (s *appendSender) keep(to raft.ServerAddress, c *appendConn) {
+	s.mu.Lock()
+	p := s.peers[to]
+	kept := !s.closed && len(p.idle) < connectionsMax
+	if kept {
+		s.peers[to] = appendPeer{append(p.idle, c), p.refused}
+	}
+	s.mu.Unlock()
+	if !kept {
+		_ = c.Close()
+	}
+}
+
+// close closes the idle connections. The others are closed when their append has ended.
+func (s *appendSender) close() {
+	s.mu.Lock()
+	peers := s.peers
+	s.closed, s.peers = true, make(map[raft.ServerAddress]appendPeer)
+	s.mu.Unlock()
+	for _, p := range peers {
+		for _, c := range p.idle {
+			_ = c.Close()
+		}
+	}
+}
