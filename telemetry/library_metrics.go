@@ -33,8 +33,8 @@ type libraryMetrics struct {
 
 type libraryMetric struct {
 	prometheus.Metric
-	record func(float64)
-	// measured is the time of the last measurement, counted from libraryMetrics.start.
+	record func(value float64, now time.Duration)
+	// measured is the time of the last measurement, by libraryMetrics.clock.
 	measured atomic.Int64
 }
 
@@ -71,40 +71,39 @@ func (l *libraryMetrics) measure(kind libraryKind, key []string, v float64, labe
 	if m == nil {
 		m = l.add(string(id), kind, libraryName(kind, key), libraryLabels(labels))
 	}
-	m.measured.Store(int64(time.Since(l.start)))
-	m.record(v)
+	now := l.clock()
+	m.measured.Store(int64(now))
+	m.record(v, now)
 }
+
+func (l *libraryMetrics) clock() time.Duration { return time.Since(l.start) }
 
 // add returns the metric with this name and these labels. It makes the metric if there
 // is none yet.
 func (l *libraryMetrics) add(id string, kind libraryKind, name string, labels prometheus.Labels) *libraryMetric {
-	m := newLibraryMetric(kind, name, labels)
+	m := l.newMetric(kind, name, labels)
 	served := string(rune(kind)) + m.Desc().String()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if old := l.served[served]; old != nil {
 		m = old
 	}
-	m.measured.Store(int64(time.Since(l.start))) // or a scrape could find it expired
+	m.measured.Store(int64(l.clock())) // or a scrape could find it expired
 	l.served[served], l.known[id] = m, m
 	return m
 }
 
-func newLibraryMetric(kind libraryKind, name string, labels prometheus.Labels) *libraryMetric {
+func (l *libraryMetrics) newMetric(kind libraryKind, name string, labels prometheus.Labels) *libraryMetric {
 	switch kind {
 	case libraryGauge:
 		m := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: name, ConstLabels: labels})
-		return &libraryMetric{Metric: m, record: m.Set}
+		return &libraryMetric{Metric: m, record: func(v float64, _ time.Duration) { m.Set(v) }}
 	case libraryCounter:
 		m := prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: name, ConstLabels: labels})
-		return &libraryMetric{Metric: m, record: m.Add}
+		return &libraryMetric{Metric: m, record: func(v float64, _ time.Duration) { m.Add(v) }}
 	default:
-		m := prometheus.NewSummary(prometheus.SummaryOpts{
-			Name: name, Help: name, ConstLabels: labels,
-			// Each measurement is added to every bucket, which is most of what it costs.
-			AgeBuckets: 2, MaxAge: 10 * time.Second, Objectives: map[float64]float64{0.5: 0.05, 0.9: 0.01, 0.99: 0.001},
-		})
-		return &libraryMetric{Metric: m, record: m.Observe}
+		m := &recentSummary{desc: prometheus.NewDesc(name, name, nil, labels), clock: l.clock}
+		return &libraryMetric{Metric: m, record: m.record}
 	}
 }
 
@@ -123,7 +122,7 @@ func (l *libraryMetrics) Collect(to chan<- prometheus.Metric) {
 func (l *libraryMetrics) current() []prometheus.Metric {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	oldest := int64(time.Since(l.start) - librariesExpiry)
+	oldest := int64(l.clock() - librariesExpiry)
 	expired := func(_ string, m *libraryMetric) bool { return m.measured.Load() < oldest }
 	maps.DeleteFunc(l.known, expired)
 	maps.DeleteFunc(l.served, expired)
