@@ -322,6 +322,35 @@ func BenchmarkRound(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/command.EntryCommandsMax, "ns/command")
 }
 
+// BenchmarkPairs applies what a busy cluster gets: 16 sessions take 16 locks each in one entry, and
+// release them in the next one.
+func BenchmarkPairs(b *testing.B) {
+	const sessions, each = 16, 16
+	s := New()
+	var ids []ID
+	for i := range sessions {
+		ids = append(ids, opened(b, s, fmt.Sprint(i)))
+	}
+	for acked := uint64(1); b.Loop(); acked += 2 * each {
+		b.StopTimer()
+		var acquires, releases []*command.Command
+		for n := range uint64(sessions * each) {
+			id, seq := ids[n/each], acked+1+n%each
+			a, r := acquireCommand(s, id, seq, fmt.Sprint("jobs/", n)), releaseCommand(s, id, seq+each, seq, s.Token()+1+n)
+			a.AckMark, r.AckMark = acked, acked+each
+			acquires, releases = append(acquires, a), append(releases, r)
+		}
+		take, release := marshal(b, 1, acquires...), marshal(b, 1, releases...)
+		b.StartTimer()
+		s.Apply(s.Index()+1, 1, take)
+		held := s.locks.Len()
+		if s.Apply(s.Index()+1, 1, release); held != sessions*each || s.locks.Len() != 0 {
+			b.Fatalf("%d locks were taken, and %d not released", held, s.locks.Len())
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/(sessions*each), "ns/pair")
+}
+
 func heap() int {
 	runtime.GC()
 	runtime.GC()

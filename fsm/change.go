@@ -30,7 +30,7 @@ func (s *State) editable(sess *session) *session {
 func (s *State) rehash() {
 	for i, sess := range s.dirty {
 		sess.dirty = false
-		if !sess.deleted {
+		if s.hashing && !sess.deleted {
 			sess.hash = hashSession(sess)
 			s.sum += sess.hash
 		}
@@ -59,8 +59,10 @@ func (s *State) deleteSession(sess *session) {
 // putRequest adds a request to the state. If the session has a request with the same
 // sequence, the new one replaces it.
 func (s *State) putRequest(req *request) {
-	req.hash = hashRequest(req)
-	if was, replaced := s.requests.Set(req); replaced {
+	if s.hashing {
+		req.hash = hashRequest(req)
+	}
+	if was, replaced := s.requests.SetHint(req, &s.keys.requestHint); replaced {
 		s.count(was, -1)
 	}
 	s.count(req, 1)
@@ -74,7 +76,7 @@ func (s *State) putRequest(req *request) {
 
 // deleteRequest removes a request from the state and leaves no trace of it.
 func (s *State) deleteRequest(req *request) {
-	s.requests.Delete(req)
+	s.requests.DeleteHint(req, &s.keys.requestHint)
 	s.count(req, -1)
 }
 
@@ -96,7 +98,7 @@ func (s *State) enqueue(sess *session, req *request) {
 	l := s.lock(req.lock)
 	req.lock = l.name // all waits for a lock share the bytes of its name
 	l.waiters++
-	s.locks.Set(l)
+	s.setLock(l)
 	sess.waits++
 	s.putRequest(req)
 }
@@ -105,7 +107,7 @@ func (s *State) dequeue(sess *session, wait *request) {
 	s.queue.Delete(wait)
 	l := s.lock(wait.lock)
 	l.waiters--
-	s.locks.Set(l)
+	s.setLock(l)
 	sess.waits--
 }
 
@@ -204,7 +206,7 @@ func (s *State) passOn(name string) {
 		l := s.lock(name)
 		if l.waiters == 0 {
 			if l.free() && l.name != "" {
-				s.locks.Delete(l)
+				s.deleteLock(l)
 			}
 			return
 		}

@@ -20,13 +20,15 @@ func violated(format string, args ...any) error {
 //
 // It walks through the whole state, so it is meant for tests, simulations and Restore.
 // It must not be called during Apply.
-func (s *State) Check() error { return s.check(false) }
+func (s *State) Check() error {
+	s.startHashing()
+	return s.check()
+}
 
-// check is Check. hashed says that all hashes were computed a moment ago, so that check does not
-// compute them again.
-func (s *State) check(hashed bool) error {
+// check is Check, but leaves the hashes out if the state has none.
+func (s *State) check() error {
 	c := &checker{
-		s: s, hashed: hashed, of: make(map[ID]*counts, s.sessions.Len()),
+		s: s, of: make(map[ID]*counts, s.sessions.Len()),
 		tokens: make(map[uint64]string, s.locks.Len()), orders: make(map[uint64]bool, s.queue.Len()),
 	}
 	s.requests.Scan(c.request)
@@ -40,7 +42,6 @@ type counts struct{ waits, holds, answers, ackedAbove uint32 }
 
 type checker struct {
 	s      *State
-	hashed bool
 	err    error
 	sum    uint64
 	waits  int
@@ -72,7 +73,7 @@ func (c *checker) okUnless(broken bool, format string, args ...any) bool {
 
 func (c *checker) request(req *request) bool {
 	c.sum += req.hash
-	if !c.okUnless(!c.hashed && req.hash != hashRequest(req), "I6: request %x/%d has the hash of another content", req.session, req.seq) {
+	if !c.okUnless(c.s.hashing && req.hash != hashRequest(req), "I6: request %x/%d has the hash of another content", req.session, req.seq) {
 		return false
 	}
 	if req.sp != nil {
@@ -213,7 +214,7 @@ var someID = []byte("0123456789abcdef")
 func (c *checker) session(sess *session) bool {
 	c.sum += sess.hash
 	c.okUnless(sess.dirty || sess.deleted, "session %x left dirty or deleted", sess.id)
-	c.okUnless(!c.hashed && sess.hash != hashSession(sess), "I6: session %x has the hash of another content", sess.id)
+	c.okUnless(c.s.hashing && sess.hash != hashSession(sess), "I6: session %x has the hash of another content", sess.id)
 	n := c.of[sess.id]
 	if n == nil {
 		n = &counts{}

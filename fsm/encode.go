@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"crypto/sha256"
 	"encoding/binary"
 	"unicode/utf8"
 
@@ -12,30 +11,6 @@ import (
 // states must give equal bytes on every replica (I6), even if the replicas were built
 // with different versions of a library. Protobuf does not promise that. Every value has
 // exactly one encoding, and Restore refuses any other.
-
-func hashSession(sess *session) uint64 {
-	var buffer [320]byte // enough for a session with one process
-	return hashBytes('s', appendSession(buffer[:0], sess))
-}
-
-func hashRequest(req *request) uint64 {
-	var buffer [160]byte
-	return hashBytes('u', appendRequest(buffer[:0], req))
-}
-
-func hashHeader(h *header) uint64 { return hashBytes('h', appendHeader(nil, h)) }
-
-// hashBytes uses a strong hash because State.sum adds the hashes up. With a weak hash,
-// two states with different elements could have the same sum.
-func hashBytes(kind byte, b []byte) uint64 {
-	sum := sha256.Sum256(append(b, kind))
-	return binary.LittleEndian.Uint64(sum[:])
-}
-
-// Hash returns a hash of the state. Replicas compare their hashes at equal indexes. The
-// hash depends on the state alone, so it is the same after a restore. It is updated
-// with each entry, so that calling Hash is cheap.
-func (s *State) Hash() uint64 { return s.sum + hashHeader(&s.header) }
 
 func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)

@@ -393,6 +393,7 @@ func TestInvalidChangesNothing(t *testing.T) {
 	id := opened(t, s, "a")
 	c := acquireCommand(s, id, 2, "bad\x00name")
 	c.AckMark = 1
+	s.startHashing()
 	before := s.sum
 	wantCode(t, apply1(t, s, c), command.Code_CODE_INVALID)
 	if s.sum != before {

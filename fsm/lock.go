@@ -94,7 +94,7 @@ func (t *tables) setHold(hold *request) {
 	} else if _, replaced := t.shares.Set(hold); !replaced {
 		l.shares++
 	}
-	t.locks.Set(l)
+	t.setLock(l)
 }
 
 // removeHold takes a hold out of its lock. The lock may then have no holds, although
@@ -107,10 +107,10 @@ func (t *tables) removeHold(hold *request) {
 		l.shares--
 	}
 	if l.free() && l.waiters == 0 {
-		t.locks.Delete(l)
+		t.deleteLock(l)
 		return
 	}
-	t.locks.Set(l)
+	t.setLock(l)
 }
 
 // freePermit returns the lowest number that no permit of a lock has. The numbers of the

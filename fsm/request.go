@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"strings"
 
 	"github.com/raftlock/raftlock/fsm/command"
@@ -133,8 +132,8 @@ func newDetails(metadata []pair, requestIDs []string) *details {
 
 // requestLess orders requests by session, then by sequence.
 func requestLess(a, b *request) bool {
-	if c := bytes.Compare(a.session[:], b.session[:]); c != 0 {
-		return c < 0
+	if a.session != b.session {
+		return idLess(&a.session, &b.session)
 	}
 	return a.seq < b.seq
 }

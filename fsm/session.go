@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"bytes"
+	"encoding/binary"
 
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -46,7 +46,15 @@ type plain struct {
 	lastSeq     uint64
 }
 
-func sessionLess(a, b *session) bool { return bytes.Compare(a.id[:], b.id[:]) < 0 }
+func sessionLess(a, b *session) bool { return idLess(&a.id, &b.id) }
+
+// idLess orders ids as bytes.Compare does, but faster.
+func idLess(a, b *ID) bool {
+	if x, y := binary.BigEndian.Uint64(a[:]), binary.BigEndian.Uint64(b[:]); x != y {
+		return x < y
+	}
+	return binary.BigEndian.Uint64(a[8:]) < binary.BigEndian.Uint64(b[8:])
+}
 
 func (sess *session) waitsAndHolds() uint32 { return sess.waits + sess.holds }
 

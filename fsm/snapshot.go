@@ -118,7 +118,7 @@ func Restore(r io.Reader) (*State, error) {
 	if err := in.end(); err != nil {
 		return nil, err
 	}
-	if err := s.check(true); err != nil {
+	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	return s, nil
@@ -206,8 +206,6 @@ func (s *State) restoreEnd(d *decoder) error {
 }
 
 func (s *State) restoreSession(sess *session) {
-	sess.hash = hashSession(sess)
-	s.sum += sess.hash
 	s.sessions.Set(sess)
 	s.identities[sess.identity]++
 }
@@ -237,7 +235,7 @@ func (s *State) restoreRequest(sess *session, req *request) error {
 		}
 		req.lock = l.name
 		l.waiters++
-		s.locks.Set(l)
+		s.setLock(l)
 		sess.waits++
 	case stateHolding:
 		sess.holds++

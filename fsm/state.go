@@ -17,6 +17,9 @@ type State struct {
 	// timed is the number of holds with a minimum time that is not over.
 	timed int
 
+	// hashing says that sum and the hashes of sessions and requests are kept up to date. Until
+	// then they are all 0: see startHashing.
+	hashing bool
 	// sum is the hash of all sessions and requests. It is the sum of their single
 	// hashes, so that it can be updated when they come and go in any order.
 	sum uint64

@@ -27,6 +27,8 @@ type tables struct {
 type keys struct {
 	session session
 	request request
+	// A command looks for the same lock or request several times. These say where the last search ended.
+	lockHint, requestHint btree.PathHint
 }
 
 func newTables() tables {
@@ -73,16 +75,24 @@ func (t *tables) request(id ID, seq uint64) *request {
 		k = &keys{}
 	}
 	k.request.session, k.request.seq = id, seq
-	req, _ := t.requests.Get(&k.request)
+	req, _ := t.requests.GetHint(&k.request, &k.requestHint)
 	return req
 }
 
 // lock returns a lock with its holds. A lock that nobody holds is not stored, so it is
 // returned empty: it is free, and has no name.
 func (t *tables) lock(name string) lock {
-	l, _ := t.locks.Get(lock{name: name})
+	var hint *btree.PathHint
+	if t.keys != nil {
+		hint = &t.keys.lockHint
+	}
+	l, _ := t.locks.GetHint(lock{name: name}, hint)
 	return l
 }
+
+func (t *tables) setLock(l lock) { t.locks.SetHint(l, &t.keys.lockHint) }
+
+func (t *tables) deleteLock(l lock) { t.locks.DeleteHint(l, &t.keys.lockHint) }
 
 // requestsOf calls f for the requests of a session, in the order of their sequences,
 // starting at sequence from. It stops when f returns false. f must not change the tree.
