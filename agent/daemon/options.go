@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/raftlock/raftlock/agent/audit"
 	"github.com/raftlock/raftlock/agent/membership"
@@ -281,6 +282,7 @@ func (o Options) validateFounding(bad complain) {
 func (o Options) validateReplacing(bad complain) {
 	bad(len(o.Zone) > zoneBytesMax, "--zone has %d bytes: give at most %d", len(o.Zone), zoneBytesMax)
 	bad(strings.ContainsFunc(o.Zone, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), "--zone %q: give one word", o.Zone)
+	bad(!utf8.ValidString(o.Zone), "--zone %q is not UTF-8: save the settings as UTF-8, or use only ASCII", o.Zone)
 	bad(o.ReplaceAfter != never && o.ReplaceAfter < Delay(replaceAfterMin),
 		"--replace-after %s would replace voters that only restart: give %s or more, or off", o.ReplaceAfter, replaceAfterMin)
 }
