@@ -80,7 +80,9 @@ func decode(data []byte) *command.Entry {
 		return nil
 	}
 	var e command.Entry
-	if err := proto.Unmarshal(data, &e); err != nil {
+	// The generated decoder is faster. But it refuses a field of an unexpected type, which the library
+	// skips. Replicas of older versions use the library, and all must come to the same result (I6).
+	if e.UnmarshalVT(data) != nil && proto.Unmarshal(data, &e) != nil {
 		return nil
 	}
 	if e.Format != command.FormatEntry || len(e.Commands) > command.EntryCommandsMax {
