@@ -1,6 +1,7 @@
 package hraft
 
 import (
+	"runtime"
 	"slices"
 	"sync"
 
@@ -47,6 +48,9 @@ func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bo
 	}
 	if !r.hooks.Go(func() {
 		defer end()
+		// The write blocks this thread. So the goroutines that send the entries go first: they would have to
+		// wait for another thread.
+		runtime.Gosched()
 		_ = write(entries) // if it fails, failStop ends this goroutine and stops the server
 	}) {
 		end()
