@@ -10,6 +10,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"go.opentelemetry.io/otel/trace"
+
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -99,8 +101,21 @@ func (s *Session) TryLock(ctx context.Context, name string, opts ...LockOption) 
 }
 
 func (s *Session) acquire(ctx context.Context, a *raftlockv1.Acquire, opts []LockOption) (*Lock, error) {
+	return s.ask(ctx, a, opts).result(ctx)
+}
+
+// asking is a call that has requested a lock. Its method result must be called once.
+type asking struct {
+	span trace.Span
+	name string
+	lock *Lock
+	err  error // why the lock could not be requested
+}
+
+// ask requests a lock, and does not wait.
+func (s *Session) ask(ctx context.Context, a *raftlockv1.Acquire, opts []LockOption) asking {
 	if s.forked() {
-		return nil, ErrForked
+		return asking{err: ErrForked}
 	}
 	for _, o := range opts {
 		o(a)
@@ -109,25 +124,28 @@ func (s *Session) acquire(ctx context.Context, a *raftlockv1.Acquire, opts []Loc
 	if span.IsRecording() {
 		span.SetAttributes(attrLock.String(a.Lock), attrTry.Bool(a.Try))
 	}
-	l, err := s.obtain(ctx, a, t)
-	endAcquireSpan(span, l, err)
-	return l, err
+	l, err := s.requestLock(ctx, a, t)
+	return asking{span: span, name: a.Lock, lock: l, err: err}
 }
 
-// obtain sends the request and waits for its result.
-func (s *Session) obtain(ctx context.Context, a *raftlockv1.Acquire, t *raftlockv1.Trace) (*Lock, error) {
-	l, err := s.requestLock(ctx, a, t)
+// result waits for the lock until ctx ends.
+func (a asking) result(ctx context.Context) (*Lock, error) {
+	if a.span == nil {
+		return nil, a.err
+	}
+	l, err := a.lock, a.err
+	if err == nil {
+		select {
+		case <-l.decided:
+		case <-ctx.Done():
+		}
+		err = l.session.finishAcquire(ctx, l)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("lock %q: %w", a.Lock, err)
+		l, err = nil, fmt.Errorf("lock %q: %w", a.name, err)
 	}
-	select {
-	case <-l.decided:
-	case <-ctx.Done():
-	}
-	if err := s.finishAcquire(ctx, l); err != nil {
-		return nil, fmt.Errorf("lock %q: %w", a.Lock, err)
-	}
-	return l, nil
+	endAcquireSpan(a.span, l, err)
+	return l, err
 }
 
 // requestLock creates the request for the lock.
@@ -345,98 +363,6 @@ func (l *Lock) Left() time.Duration {
 		return 0
 	}
 	return s.deadlineOf(l.hold()) - now
-}
-
-// Unlock releases the lock and returns when the cluster has applied that. As soon as
-// Unlock is called, the handle is invalid.
-//
-// If ctx has already ended (because the request that it belonged to was cancelled, for
-// example), Unlock still works, but waits for a few seconds at most. If ctx ends while
-// Unlock waits, the SDK goes on releasing the lock, and the error says AppliedUnknown.
-// Call Unlock again to wait longer: repeated calls return the result of the first
-// release.
-//
-// If the agent is gone, Unlock returns when the lease has ended by this host's clock. So
-// "defer lock.Unlock(context.Background())" is fine. The error then matches both ErrLost
-// and ErrExpired, and says AppliedUnknown.
-//
-// Other errors: ErrLost if the lock was lost before, ErrSessionEnded, ctx's.
-func (l *Lock) Unlock(ctx context.Context) error {
-	s := l.session
-	if s.forked() {
-		return ErrForked
-	}
-	span, t := s.startSpan(ctx, spanRelease)
-	if span.IsRecording() {
-		span.SetAttributes(attrLock.String(l.name))
-	}
-	err := l.unlock(ctx, t)
-	endReleaseSpan(span, err)
-	return err
-}
-
-func (l *Lock) unlock(ctx context.Context, t *raftlockv1.Trace) error {
-	s := l.session
-	r, deadline, err := l.startRelease(t)
-	if r == nil {
-		return l.unlockError(err)
-	}
-	ctx, cancel := s.graceContext(ctx)
-	defer cancel()
-	err = s.await(ctx, r.done, deadline)
-	switch {
-	case err == nil:
-		return l.unlockError(r.err)
-	case errors.Is(err, errLeaseEnded):
-		return l.unlockError(s.leaseEndedError())
-	}
-	return l.unlockError(s.cancelledError("", AppliedUnknown, err))
-}
-
-// leaseEndedError returns the error for a release that was not answered before the lease
-// ended.
-func (s *Session) leaseEndedError() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	cause := s.withObstacleLocked(ErrExpired)
-	if s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM {
-		cause = fmt.Errorf("%w: %w", sentinel(s.reach), cause)
-	}
-	return &Error{Reason: raftlockv1.Reason_REASON_LOST, Detail: errLeaseEnded.Error(), Applied: AppliedUnknown, cause: cause}
-}
-
-func (l *Lock) unlockError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("unlock %q: %w", l.name, err)
-}
-
-// startRelease starts the release, and returns its request and the last deadline of the
-// hold. If a release was started before, it returns that one. If the lock is not held, it
-// returns no request but the reason. If the hold has another handle that is not unlocked, it
-// returns neither.
-func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Duration, err error) {
-	s, h := l.session, l.hold()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.loseExpired(s.cfg.clock())
-	switch {
-	case h.release != nil:
-		return h.release, h.deadline, nil
-	case h.state != lockHeld:
-		return nil, 0, h.err
-	case !l.leave():
-		return nil, 0, nil
-	}
-	s.fixDeadline(h)
-	h.state = lockReleasing
-	h.release = s.newRequest(func(seq uint64) *message {
-		return &message{Trace: t, Request: &raftlockv1.SessionRequest_Release{
-			Release: &raftlockv1.Release{Seq: seq, Hold: h.seq, Token: h.token}}}
-	})
-	h.release.lock = h
-	return h.release, h.deadline, nil
 }
 
 // markRevoked marks a hold as revoked, so that renewals no longer move its deadline.

@@ -1,12 +1,15 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
 // Locks are several locks that were taken together (Session.LockAll).
@@ -17,9 +20,9 @@ type Locks []*Lock
 // lock.
 //
 // Callers of LockAll never wait for each other while they hold some of the locks, so they cannot
-// block each other for ever. LockAll waits for one lock and tries the others. If one of those
-// is held, it gives all of them back and waits for that one. So callers that want only one of
-// the locks can get ahead of it.
+// block each other for ever. LockAll tries all locks at the same time, so a few free ones take no
+// longer than one. If one is held, it gives the others back, waits for that one, and then tries the
+// others again. So callers that want only one of the locks can get ahead of it.
 //
 // Do not call LockAll while you hold one of the locks: it would wait for you. Errors are those
 // of Lock.
@@ -30,7 +33,7 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 	if len(names) == 0 {
 		return nil, nil
 	}
-	awaited := names[0]
+	awaited := "" // no lock is known to be held yet
 	for round := 0; ; round++ {
 		locks, held, err := s.tryAll(ctx, awaited, names, opts)
 		if err != nil || held == "" {
@@ -43,8 +46,8 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 	}
 }
 
-// tryAll waits for one lock, and tries the others. If it cannot get one of them, it gives all
-// locks back. If that is because somebody else holds it, tryAll returns its name.
+// tryAll waits for the awaited lock, if there is one, and tries the others. If it cannot get one of
+// them, it gives all locks back. If that is because somebody else holds it, tryAll returns its name.
 func (s *Session) tryAll(ctx context.Context, awaited string, names []string, opts []LockOption) (locks Locks, held string, err error) {
 	defer func() {
 		if err != nil || held != "" {
@@ -54,23 +57,20 @@ func (s *Session) tryAll(ctx context.Context, awaited string, names []string, op
 			locks = nil
 		}
 	}()
-	l, err := s.Lock(ctx, awaited, opts...)
-	if err != nil {
-		return nil, "", err
-	}
-	locks = append(locks, l)
-	for _, name := range names {
-		if name == awaited {
-			continue
-		}
-		l, err := s.TryLock(ctx, name, opts...)
-		if errors.Is(err, ErrHeld) {
-			return locks, name, nil
-		}
+	rest := slices.Clone(names)
+	if awaited != "" {
+		l, err := s.Lock(ctx, awaited, opts...)
 		if err != nil {
-			return locks, "", err
+			return nil, "", err
 		}
-		locks = append(locks, l)
+		locks, rest = append(locks, l), slices.DeleteFunc(rest, func(name string) bool { return name == awaited })
+	}
+	for len(rest) > 0 {
+		taken, held, err := s.tryTogether(ctx, rest, opts)
+		if locks = append(locks, taken...); err != nil || held != "" {
+			return locks, held, err
+		}
+		rest = rest[len(taken):]
 	}
 	for _, l := range locks {
 		if _, err := l.Token(); err != nil {
@@ -78,6 +78,40 @@ func (s *Session) tryAll(ctx context.Context, awaited string, names []string, op
 		}
 	}
 	return locks, "", nil
+}
+
+// triesMax is how many unanswered requests a session may have before LockAll tries only one lock at
+// a time. It is far below unansweredMax, so that many callers of LockAll do not reach that limit.
+const triesMax = 64
+
+func (s *Session) hasRoomForTries() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.unanswered)+len(s.giveBacks) < triesMax
+}
+
+// tryTogether tries the first lock, and as many of the next ones as there is room for. It requests all
+// of them before it waits for an answer, so that one commit can have them. It returns those that it got,
+// the first one that somebody else holds, and the first other error.
+func (s *Session) tryTogether(ctx context.Context, names []string, opts []LockOption) (locks Locks, held string, err error) {
+	var calls []asking
+	for _, name := range names[:min(len(names), triesMax)] {
+		if len(calls) > 0 && !s.hasRoomForTries() {
+			break
+		}
+		calls = append(calls, s.ask(ctx, &raftlockv1.Acquire{Lock: name, Try: true}, opts))
+	}
+	for _, call := range calls {
+		switch l, failure := call.result(ctx); {
+		case failure == nil:
+			locks = append(locks, l)
+		case errors.Is(failure, ErrHeld):
+			held = cmp.Or(held, call.name)
+		case err == nil:
+			err = failure
+		}
+	}
+	return locks, held, err
 }
 
 // pauseBeforeRound waits for a short random time. Without it, two callers that each have the

@@ -3,6 +3,7 @@ package raftlock
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -29,6 +30,48 @@ func TestLockAll(t *testing.T) {
 			t.Errorf("no names: %v, %v", locks, err)
 		}
 	})
+}
+
+func TestLockAllTriesTogether(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		f.with(func() { f.deaf = true })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := s.LockAll(ctx, numbered("a", 100)); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("without answers: %v", err)
+		}
+		synctest.Wait()
+		sent := strings.Join(f.sent(), " ")
+		if strings.Count(sent, "acquire") != triesMax || strings.Count(sent, "cancel") != triesMax {
+			t.Errorf("want %d acquires and their cancels: %s", triesMax, sent)
+		}
+	})
+}
+
+// Together, these callers want more locks than a session may have unanswered requests.
+func TestManyCallersOfLockAll(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		f.with(func() { f.deaf = true })
+		var all sync.WaitGroup
+		for caller := range unansweredMax/triesMax + 1 {
+			all.Go(func() {
+				if locks, err := s.LockAll(t.Context(), numbered(fmt.Sprint(caller), triesMax)); err != nil || len(locks) != triesMax {
+					t.Errorf("%d locks, %v", len(locks), err)
+				}
+			})
+		}
+		synctest.Wait()
+		f.with(func() { f.deaf = false })
+		f.breakStream() // all requests are sent again
+		all.Wait()
+	})
+}
+
+func numbered(prefix string, n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprint(prefix, "/", i))
+	}
+	return names
 }
 
 // While one lock is held, LockAll waits for that one and holds none of the others.

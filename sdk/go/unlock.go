@@ -1,0 +1,116 @@
+package raftlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// Unlock releases the lock and returns when the cluster has applied that. As soon as
+// Unlock is called, the handle is invalid.
+//
+// If ctx has already ended (because the request that it belonged to was cancelled, for
+// example), Unlock still works, but waits for a few seconds at most. If ctx ends while
+// Unlock waits, the SDK goes on releasing the lock, and the error says AppliedUnknown.
+// Call Unlock again to wait longer: repeated calls return the result of the first
+// release.
+//
+// If the agent is gone, Unlock returns when the lease has ended by this host's clock. So
+// "defer lock.Unlock(context.Background())" is fine. The error then matches both ErrLost
+// and ErrExpired, and says AppliedUnknown.
+//
+// Other errors: ErrLost if the lock was lost before, ErrSessionEnded, ctx's.
+func (l *Lock) Unlock(ctx context.Context) error {
+	s := l.session
+	if s.forked() {
+		return ErrForked
+	}
+	span, t := s.startSpan(ctx, spanRelease)
+	if span.IsRecording() {
+		span.SetAttributes(attrLock.String(l.name))
+	}
+	err := l.unlock(ctx, t)
+	endReleaseSpan(span, err)
+	return err
+}
+
+// StartUnlock releases the lock like Unlock, but does not wait for the cluster. The handle is invalid
+// at once, and others can get the lock a moment later. If the program goes on to take another lock,
+// the cluster stores both requests together. So a loop that takes one lock after the other is nearly
+// twice as fast.
+//
+// StartUnlock reports no errors. Call Unlock after it if you want to wait, or to know whether the lock
+// had been lost. Until the release is applied, the lock still counts for limits and quotas, and
+// TryLock may find it held.
+func (l *Lock) StartUnlock() {
+	if !l.session.forked() {
+		_, _, _ = l.startRelease(nil)
+	}
+}
+
+func (l *Lock) unlock(ctx context.Context, t *raftlockv1.Trace) error {
+	s := l.session
+	r, deadline, err := l.startRelease(t)
+	if r == nil {
+		return l.unlockError(err)
+	}
+	ctx, cancel := s.graceContext(ctx)
+	defer cancel()
+	err = s.await(ctx, r.done, deadline)
+	switch {
+	case err == nil:
+		return l.unlockError(r.err)
+	case errors.Is(err, errLeaseEnded):
+		return l.unlockError(s.leaseEndedError())
+	}
+	return l.unlockError(s.cancelledError("", AppliedUnknown, err))
+}
+
+// leaseEndedError returns the error for a release that was not answered before the lease
+// ended.
+func (s *Session) leaseEndedError() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cause := s.withObstacleLocked(ErrExpired)
+	if s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM {
+		cause = fmt.Errorf("%w: %w", sentinel(s.reach), cause)
+	}
+	return &Error{Reason: raftlockv1.Reason_REASON_LOST, Detail: errLeaseEnded.Error(), Applied: AppliedUnknown, cause: cause}
+}
+
+func (l *Lock) unlockError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("unlock %q: %w", l.name, err)
+}
+
+// startRelease starts the release, and returns its request and the last deadline of the
+// hold. If a release was started before, it returns that one. If the lock is not held, it
+// returns no request but the reason. If the hold has another handle that is not unlocked, it
+// returns neither.
+func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Duration, err error) {
+	s, h := l.session, l.hold()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.loseExpired(s.cfg.clock())
+	switch {
+	case h.release != nil:
+		return h.release, h.deadline, nil
+	case h.state != lockHeld:
+		return nil, 0, h.err
+	case !l.leave():
+		return nil, 0, nil
+	}
+	s.fixDeadline(h)
+	h.state = lockReleasing
+	h.release = s.newRequest(func(seq uint64) *message {
+		return &message{Trace: t, Request: &raftlockv1.SessionRequest_Release{
+			Release: &raftlockv1.Release{Seq: seq, Hold: h.seq, Token: h.token}}}
+	})
+	h.release.lock = h
+	return h.release, h.deadline, nil
+}
