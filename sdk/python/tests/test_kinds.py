@@ -9,6 +9,8 @@ import pytest
 from fake import pb, story, want_lost
 
 import raftlock
+from raftlock._core.requests import UNANSWERED_MAX
+from raftlock._several import TRIES_MAX
 
 SECOND = 1_000_000_000
 
@@ -500,6 +502,36 @@ def test_several_locks():
         locks = c.lock_all(["c"])
         locks.release()
         assert c.agent.holder("c") == 0
+
+
+def test_several_locks_are_tried_together():
+    with story() as c:
+        c.lock("opens the session").release()
+        c.agent.deaf = True
+        with pytest.raises(raftlock.WaitTimeout):
+            c.lock_all([str(n) for n in range(100)], timeout=1)
+        c.world.settle()
+        assert c.agent.sent()[3:].count("acquire") == TRIES_MAX
+        assert c.agent.sent()[3:].count("cancel") == TRIES_MAX
+
+
+def test_more_locks_than_may_be_unanswered():
+    with story() as c, c.lock_all([str(n) for n in range(UNANSWERED_MAX + 1)]) as locks:
+        assert locks.valid()
+
+
+def test_a_release_that_is_only_started():
+    with story() as c:
+        held, start = c.lock("a"), c.world.now
+        c.agent.deaf = True
+        held.start_release()
+        assert (held.valid(), c.world.now) == (False, start)
+        c.world.settle()
+        assert c.agent.holder("a") != 0
+        c.agent.deaf = False
+        c.agent.break_stream()  # the release is sent again
+        held.release()
+        assert c.agent.holder("a") == 0
 
 
 def test_nobody_waits_for_a_lock_while_it_holds_another():

@@ -49,6 +49,21 @@ def test_trace_goes_to_the_agent(spans):
         assert made["raftlock.release"].attributes["raftlock.outcome"] == "released"
 
 
+def test_each_of_several_locks_has_its_own_span(spans):
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.world.after(1, lambda: c.agent.stranger_leaves("a"))
+        with PROVIDER.get_tracer("application").start_as_current_span("work") as work:
+            c.lock_all(["a", "b"]).release()
+        made = [s for s in spans.get_finished_spans() if s.name == "raftlock.acquire"]
+        outcomes = [(s.attributes["raftlock.lock"], s.attributes["raftlock.outcome"]) for s in made]
+        assert outcomes == [("a", "refused"), ("b", "cancelled"), ("a", "held"), ("b", "held")]
+        sent = [m.trace.traceparent for m in c.agent.log if m.HasField("acquire")]
+        for span, traceparent in zip(made, sent, strict=True):
+            assert span.parent.span_id == work.get_span_context().span_id
+            assert traceparent.startswith(ids(span.context))
+
+
 def test_trace_is_repeated(spans):
     """A repeated request has the same trace on every stream."""
     with story() as c:

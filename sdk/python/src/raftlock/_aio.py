@@ -24,7 +24,7 @@ from raftlock._rpc import Rpc
 from raftlock._several import Taking, start_releases
 from raftlock._terms import Terms, make_terms
 from raftlock._timeouts import ONE_TRY, time_left, time_limit
-from raftlock._trace import ACQUIRE, RELEASE, request_span
+from raftlock._trace import ACQUIRE, RELEASE, Span, request_span
 from raftlock._watch import Change
 
 H = TypeVar("H", "AsyncLock", "AsyncLocks")
@@ -282,10 +282,7 @@ class AsyncClient:
         try:
             with request_span(ACQUIRE) as span:
                 self._client._request(lock, span, try_, priority, metadata, terms)
-                hold = lock._hold
-                if not await _wait(hold.decided, limit) and limit is not None and limit < ONE_TRY:
-                    await _wait(hold.tried, ONE_TRY - limit)
-                lock._obtained(span)
+                await _await(lock, span, limit)
             return AsyncLock(lock)
         except BaseException as err:
             lock._undo()
@@ -306,13 +303,16 @@ class AsyncClient:
         left, taking = time_left(timeout, self._client._clock), Taking(names)
         try:
             while (name := taking.next()) is not None:
-                try_ = bool(taking.locks)
-                try:
-                    held = await self._acquire(name, try_, ttl, left(), priority, metadata, terms)
+                if name == taking.awaited:
+                    held = await self._acquire(name, False, ttl, left(), priority, metadata, terms)
                     taking.locks[name] = held._lock
+                    continue
+                if name not in taking.asked:
+                    self._client._try_together(taking, asyncio.current_task(), ttl, priority, metadata, terms)
+                try:
+                    with taking.awaiting(name) as (lock, span):
+                        await _await(lock, span, left())
                 except HeldError:
-                    if not try_:
-                        raise
                     session, pause = taking.start_again(name)
                     await _wait(session.core.ended, pause)
             return AsyncLocks(AsyncLock(lock) for lock in taking.all())
@@ -433,6 +433,10 @@ class AsyncLock:
     def discard(self) -> None:
         """Give the lock back as if it had never been granted. See Lock.discard."""
         self._lock.discard()
+
+    def start_release(self) -> None:
+        """Release the lock without waiting for the cluster. See Lock.start_release."""
+        self._lock.start_release()
 
     async def release(self, *, timeout: float | None = GRACE) -> None:
         """Release the lock, as Lock.release does.
@@ -600,6 +604,14 @@ async def _wait(event: Event, timeout: float | None) -> bool:
         async with asyncio.timeout(timeout):
             await AsyncEvent(event).wait()
     return event.is_set()
+
+
+async def _await(lock: Lock, span: Span, limit: float | None) -> None:
+    """Do what Client._await does, but wait without blocking the thread."""
+    hold = lock._hold
+    if not await _wait(hold.decided, limit) and limit is not None and limit < ONE_TRY:
+        await _wait(hold.tried, ONE_TRY - limit)
+    lock._obtained(span)
 
 
 async def _take_steps(steps: Steps) -> None:

@@ -29,11 +29,11 @@ from raftlock._proto import session_pb2 as pb
 from raftlock._reads import lock_info
 from raftlock._rpc import Rpc, RpcError, call_once
 from raftlock._session import Session
-from raftlock._several import Locks, Taking
+from raftlock._several import Asked, Locks, Taking
 from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit
-from raftlock._trace import ACQUIRE, Span, current_metadata, request_span
+from raftlock._trace import ACQUIRE, Span, current_metadata, request_span, start_span
 
 DEFAULT_TTL = 10.0
 # The most sessions that a client can have. It has one for each TTL.
@@ -224,8 +224,8 @@ class Client(Calls):
                 ...
 
         The order of the names does not matter: two callers that want the same locks never wait
-        for each other while they hold some. It waits for one lock and tries the others. If one
-        of those is held, it gives all of them back, and waits for that one. So callers that want
+        for each other while they hold some. It tries all locks at the same time. If one is held,
+        it gives the others back, waits for that one, and tries again. So callers that want
         only one of the locks can overtake it. The timeout is for all locks together. The other
         parameters, and the errors, are those of lock.
         """
@@ -233,12 +233,15 @@ class Client(Calls):
         left, taking = time_left(timeout, self._clock), Taking(names)
         try:
             while (name := taking.next()) is not None:
-                try_ = bool(taking.locks)
+                if name == taking.awaited:
+                    taking.locks[name] = self._acquire(name, False, ttl, left(), priority, metadata, terms)
+                    continue
+                if name not in taking.asked:
+                    self._try_together(taking, threading.current_thread(), ttl, priority, metadata, terms)
                 try:
-                    taking.locks[name] = self._acquire(name, try_, ttl, left(), priority, metadata, terms)
+                    with taking.awaiting(name) as (lock, span):
+                        self._await(lock, span, left())
                 except HeldError:
-                    if not try_:
-                        raise
                     session, pause = taking.start_again(name)
                     session.wait(session.core.ended, pause)
             return Locks(taking.all())
@@ -291,10 +294,7 @@ class Client(Calls):
         try:
             with request_span(ACQUIRE) as span:
                 self._request(lock, span, try_, priority, metadata, terms)
-                wait, hold = lock._session.wait, lock._hold
-                if not wait(hold.decided, limit) and limit is not None and limit < ONE_TRY:
-                    wait(hold.tried, ONE_TRY - limit)
-                lock._obtained(span)
+                self._await(lock, span, limit)
             return lock
         except BaseException as err:
             # This catches everything, also Ctrl-C and errors of a broken span processor.
@@ -304,6 +304,28 @@ class Client(Calls):
             if isinstance(err, WaitTimeout) and err.queued:
                 err.detail = self._held_by(lock)
             raise
+
+    @staticmethod
+    def _await(lock: Lock, span: Span, limit: float | None) -> None:
+        """Wait for a lock that was requested. Raise why not if it is not held after limit seconds."""
+        wait, hold = lock._session.wait, lock._hold
+        if not wait(hold.decided, limit) and limit is not None and limit < ONE_TRY:
+            wait(hold.tried, ONE_TRY - limit)
+        lock._obtained(span)
+
+    def _try_together(
+        self,
+        taking: Taking,
+        owner: object,
+        ttl: float | None,
+        priority: int,
+        metadata: dict[str, str] | None,
+        terms: Terms,
+    ) -> None:
+        """Request the next locks without waiting for an answer, so that one commit can have them."""
+        for name in taking.together():
+            lock, span = taking.asked[name] = Asked(self._handle(name, ttl, owner), start_span(ACQUIRE))
+            self._request(lock, span, True, priority, metadata, terms)
 
     def _held_by(self, lock: Lock) -> str:
         """Say who holds the lock, for the error of a call that waited for it until its timeout."""

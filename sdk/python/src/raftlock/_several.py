@@ -4,22 +4,35 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from types import TracebackType
+from typing import NamedTuple
 
 from raftlock._clock import SECOND
 from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._errors import InvalidError, LostError, RaftLockError
 from raftlock._lock import GRACE, Lock
 from raftlock._session import Session
+from raftlock._trace import ACQUIRE, Span, request_span
+
+# While a session has this many unanswered requests, lock_all tries only one lock at a time. It is far
+# below UNANSWERED_MAX, so that many callers of lock_all do not reach that limit.
+TRIES_MAX = 64
+
+
+class Asked(NamedTuple):
+    """A lock that was requested ahead, and the span of that request."""
+
+    lock: Lock
+    span: Span
 
 
 class Taking:
-    """The locks that a call of Client.lock_all has taken so far, and which one it requests next.
+    """The locks that a call of Client.lock_all has taken so far, and which ones it requests next.
 
-    The call waits for a lock only while it has none, and tries the others. If one of those is held,
-    it gives all of them back, and waits for that one. So nobody waits for a lock while it holds another
-    one, and two callers that want the same locks never wait for each other.
+    The call tries all locks at the same time. If one is held, it gives the others back, waits for that
+    one, and then tries the others again. So nobody waits for a lock while it holds another one, and two
+    callers that want the same locks never wait for each other.
 
     After any exception, also Ctrl-C, the call must give all back.
     """
@@ -28,26 +41,48 @@ class Taking:
         if isinstance(names, str):
             raise InvalidError("lock_all takes a list of names, and not a text")
         self.locks: dict[str, Lock] = {}
+        self.asked: dict[str, Asked] = {}  # the locks that were tried, also those that are in locks now
+        self.awaited: str | None = None  # the lock that was found held
         self._names = list(dict.fromkeys(names))
         self._order = sorted(self._names)
         self._rounds = 0
 
     def next(self) -> str | None:
-        """Return the name of the lock to request next, or None if all are taken."""
-        for name in self._order:
-            if name not in self.locks:
-                return name
-        return None
+        """Return the name of the lock to get next, or None if all are taken."""
+        return self._order[len(self.locks)] if len(self.locks) < len(self._order) else None
+
+    def together(self) -> Iterator[str]:
+        """Yield the names of the locks to try now: the next one, and more while their session has room.
+
+        The caller must put each one into asked before it takes the next.
+        """
+        for name in self._order[len(self.locks) : len(self.locks) + TRIES_MAX]:
+            yield name
+            requests = self.asked[name].lock._session.core.requests
+            if len(requests.unanswered) + len(requests.give_backs) >= TRIES_MAX:
+                return
+
+    @contextlib.contextmanager
+    def awaiting(self, name: str) -> Iterator[Asked]:
+        """The with block waits for the answer to a try. If it raises no error, the lock is taken."""
+        asked = self.asked[name]
+        try:
+            with request_span(ACQUIRE, asked.span):
+                yield asked
+        except LostError as err:
+            raise _lost(name) from err
+        self.locks[name] = asked.lock
 
     def start_again(self, held: str) -> tuple[Session, float]:
-        """Give all locks back, because somebody else holds this one. It is requested first from now on.
+        """Give all locks back, because somebody else holds this one. The call waits for it next.
 
         Returns how many seconds to pause, and a session whose end ends the pause. Without pauses, two
         callers that each have the lock that the other one tries could give them back and take them
         again in step, for ever.
         """
-        session = next(iter(self.locks.values()))._session
+        session = self.asked[held].lock._session
         self.give_back()
+        self.awaited = held
         self._order = [held, *(name for name in self._order if name != held)]
         longest = min(REDIAL_MAX, REDIAL_MIN << min(self._rounds, 5)) if self._rounds else 0
         self._rounds += 1
@@ -59,7 +94,7 @@ class Taking:
             try:
                 _ = lock.token
             except RaftLockError as err:
-                raise LostError(f"lock {name!r} was lost while the others were taken") from err
+                raise _lost(name) from err
         return [self.locks[name] for name in self._names]
 
     def give_back(self) -> None:
@@ -67,13 +102,20 @@ class Taking:
         for name, lock in list(self.locks.items()):
             lock._undo()
             del self.locks[name]
+        for name, asked in list(self.asked.items()):
+            asked.lock._undo()
+            asked.span.abandon()
+            del self.asked[name]
+
+
+def _lost(name: str) -> LostError:
+    return LostError(f"lock {name!r} was lost while the others were taken")
 
 
 def start_releases(locks: Iterable[Lock]) -> None:
     """Request the releases of several locks at once, so that nobody waits for one after another."""
     for lock in locks:
-        if not lock._forked():
-            lock._start_release()
+        lock.start_release()
 
 
 class Locks(tuple[Lock, ...]):

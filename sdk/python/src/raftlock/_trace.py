@@ -52,20 +52,18 @@ class Span:
             return  # somebody else holds the lock; that is a normal answer, not an error
         self._span.set_status(_otel.Status(_otel.StatusCode.ERROR, str(err)))
 
+    def abandon(self) -> None:
+        """End the span of a request whose answer nobody waits for, unless it has ended."""
+        if self._span is not None and self._span.is_recording():
+            self.set(outcome="cancelled")
+            self._span.end()
 
-def _carrier() -> dict[str, str]:
+
+def _carrier(context: Any = None) -> dict[str, str]:
     carrier: dict[str, str] = {}
     if _propagator is not None:
-        _propagator.inject(carrier)
+        _propagator.inject(carrier, context)
     return carrier
-
-
-def _current() -> pb.Trace | None:
-    """Return the trace context of the current span, even if the span is not sampled."""
-    carrier = _carrier()
-    if "traceparent" not in carrier:
-        return None
-    return pb.Trace(traceparent=carrier["traceparent"], tracestate=carrier.get("tracestate", ""))
 
 
 def current_metadata() -> list[tuple[str, str]]:
@@ -73,17 +71,26 @@ def current_metadata() -> list[tuple[str, str]]:
     return [(key, value) for key, value in _carrier().items() if value]
 
 
-@contextlib.contextmanager
-def request_span(name: str) -> Iterator[Span]:
-    """Start a span that ends with the with block. If the block fails, the span says why."""
+def start_span(name: str) -> Span:
+    """Start a span below the current one. The caller must pass it to request_span, or abandon it."""
     if _otel is None:
-        yield Span(None, None)
+        return Span(None, None)
+    recorded = _otel.get_tracer("raftlock").start_span(name, kind=_otel.SpanKind.CLIENT)
+    carrier = _carrier(_otel.set_span_in_context(recorded))  # it is sent even if the span is not sampled
+    if "traceparent" not in carrier:
+        return Span(recorded, None)
+    trace = pb.Trace(traceparent=carrier["traceparent"], tracestate=carrier.get("tracestate", ""))
+    return Span(recorded, trace)
+
+
+@contextlib.contextmanager
+def request_span(name: str, started: Span | None = None) -> Iterator[Span]:
+    """Start a span, or go on with one. It ends with the with block, and says why if that fails."""
+    span = started or start_span(name)
+    if span._span is None:
+        yield span
         return
-    tracer = _otel.get_tracer("raftlock")
-    with tracer.start_as_current_span(
-        name, kind=_otel.SpanKind.CLIENT, record_exception=False, set_status_on_exception=False
-    ) as recorded:
-        span = Span(recorded, _current())
+    with _otel.use_span(span._span, end_on_exit=True, record_exception=False, set_status_on_exception=False):
         try:
             yield span
         except RaftLockError as err:
