@@ -454,6 +454,14 @@ func (h *Handle) convert(ctx context.Context, do func(context.Context) error) er
 	return nil
 }
 
+// StartUnlock releases the lock, and does not wait for the cluster.
+func (h *Handle) StartUnlock() {
+	h.mu.Lock()
+	h.unlocked = true
+	h.mu.Unlock()
+	h.Lock.StartUnlock()
+}
+
 // Unlock releases the lock. The application does not use the lock from the call on, so the
 // handle is not Valid any more, even if the release fails.
 func (h *Handle) Unlock(ctx context.Context) error {
