@@ -65,6 +65,8 @@ func (a *applications) run(ctx context.Context, q Request) (Sample, error) {
 	switch q.Run {
 	case Pairs:
 		l.step = timed(a.pair)
+	case QuickPairs:
+		l.step = timed(a.quickPair)
 	case HandOffs:
 		l.step = a.contend
 	case Reads, StaleReads:
@@ -93,6 +95,13 @@ func (a *applications) pair(ctx context.Context, worker int) error {
 		return err
 	}
 	return unlock(ctx)
+}
+
+func (a *applications) quickPair(ctx context.Context, worker int) error {
+	if quick, ok := a.of(worker).(QuickApplication); ok {
+		return quick.QuickPair(ctx, lockOf(worker))
+	}
+	return a.pair(ctx, worker)
 }
 
 var epoch = time.Now()

@@ -72,6 +72,14 @@ func (a *application) Lock(ctx context.Context, name string) (func(context.Conte
 	return l.Unlock, nil
 }
 
+func (a *application) QuickPair(ctx context.Context, name string) error {
+	l, err := a.session.Lock(ctx, name)
+	if err == nil {
+		l.StartUnlock()
+	}
+	return err
+}
+
 func (a *application) Read(ctx context.Context, name string, stale bool) error {
 	var how []raftlock.ReadOption
 	if stale {

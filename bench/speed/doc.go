@@ -21,7 +21,9 @@
 // # What is measured
 //
 //   - pairs: each worker takes and releases its own lock again and again.
-//   - syncs: how often the servers wait for the disk during this.
+//   - start-unlock: the same with one worker that does not wait for its releases (Lock.StartUnlock). Only RaftLock has
+//     such a call. The others wait, as in pairs.
+//   - syncs: how often the servers wait for the disk during pairs.
 //   - hand-offs: contenders share one lock, each with its own session. The time of a hand-off is from the holder's call
 //     that releases the lock until the next contender has it.
 //   - reads: 64 readers look who holds a lock: linearizably, and from any server.

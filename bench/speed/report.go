@@ -74,7 +74,7 @@ func (f figure) text(value float64) string { return strconv.FormatFloat(value, '
 
 var (
 	syncsFigure  = figure{name: "waits for the disk per pair", digits: 1, of: func(s load.Sample) float64 { return float64(s.Syncs) / float64(max(s.Ops, 1)) }}
-	waitFigure   = figure{name: "ms until the next one has the lock", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }}
+	waitFigure   = figure{name: "ms until the next one has the lock", digits: 1, of: func(s load.Sample) float64 { return milliseconds(s.Pause) }}
 	pauseFigures = []figure{
 		{name: "ms of pause, median application", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
 		{name: "ms of pause, slowest application", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},
