@@ -34,8 +34,7 @@ func (n *Node) apply(l *Leadership, commands []*command.Command) (fsm.Outcome, e
 		WallNanos: n.cfg.Wall().UnixNano(),
 		Commands:  commands,
 	}
-	// Unlike the generated encoder, the library refuses text that is not UTF-8. Replicas of older
-	// versions could not read such an entry.
+	// Unlike MarshalVT, this refuses text that is not UTF-8, which older replicas could not read.
 	data, err := proto.Marshal(entry)
 	if err != nil {
 		return fsm.Outcome{}, fmt.Errorf("%w: entry cannot be encoded: %w", ErrNotLeading, err)

@@ -18,14 +18,14 @@ func violated(format string, args ...any) error {
 // can show them. It also verifies that the indexes, the counts and the hash agree with
 // the sessions and requests.
 //
-// It walks through the whole state, so it is meant for tests, simulations and Restore.
+// It walks through the whole state and turns hashing on, so it is for tests and simulations.
 // It must not be called during Apply.
 func (s *State) Check() error {
 	s.startHashing()
 	return s.check()
 }
 
-// check is Check, but leaves the hashes out if the state has none.
+// check is Check for Restore. It verifies the hashes only if hashing is on.
 func (s *State) check() error {
 	c := &checker{
 		s: s, of: make(map[ID]*counts, s.sessions.Len()),

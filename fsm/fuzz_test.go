@@ -27,7 +27,7 @@ func FuzzApply(f *testing.F) {
 	} {
 		f.Add(marshal(f, 1, y.parse(line)))
 	}
-	// An older leader passes a field of an unexpected type on. Here it is the number of a command, as text.
+	// An older leader copies a field with the wrong wire type into the log. Here, seq is sent as a string.
 	odd := y.parse([]string{"open", "a"})
 	seq := odd.ProtoReflect().Descriptor().Fields().ByName("seq").Number()
 	odd.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, seq, protowire.BytesType), "1"))

@@ -33,7 +33,8 @@ const (
 // then holds, and is gone after its release.
 //
 // A request in a tree is never changed, because views share it. It is replaced by a new
-// one with the same session and sequence.
+// one with the same session and sequence. (The exception is hash: startHashing sets it,
+// and no view reads it.)
 type request struct {
 	session ID
 	seq     uint64

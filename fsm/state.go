@@ -80,8 +80,8 @@ func decode(data []byte) *command.Entry {
 		return nil
 	}
 	var e command.Entry
-	// The generated decoder is faster. But it refuses a field of an unexpected type, which the library
-	// skips. Replicas of older versions use the library, and all must come to the same result (I6).
+	// UnmarshalVT is faster. But it refuses a field with the wrong wire type, which proto.Unmarshal skips.
+	// Replicas of older versions use proto.Unmarshal, and all must come to the same result (I6).
 	if e.UnmarshalVT(data) != nil && proto.Unmarshal(data, &e) != nil {
 		return nil
 	}

@@ -27,7 +27,8 @@ type tables struct {
 type keys struct {
 	session session
 	request request
-	// A command looks for the same lock or request several times. These say where the last search ended.
+	// The hints remember where the last search ended. That saves time, because a command looks up
+	// the same lock or request several times.
 	lockHint, requestHint btree.PathHint
 }
 

@@ -39,7 +39,7 @@ func (c codec) Marshal(message any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(data)}, err
 }
 
-// Unmarshal implements encoding.CodecV2. The message gets its own memory.
+// Unmarshal implements encoding.CodecV2. It copies the bytes, because gRPC reuses data.
 func (c codec) Unmarshal(data mem.BufferSlice, message any) error {
 	b := batchOf(message)
 	if b == nil {

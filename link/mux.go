@@ -12,24 +12,24 @@ import (
 	"github.com/raftlock/raftlock/internal/undecided"
 )
 
-// Protocol says what a connection of Raft carries. It is also the first four bytes of the
-// connection. After them come one byte with the length of the server id, and then the id. No
-// gRPC connection can begin like this: HTTP/2 begins with "PRI ". If the connection is secured,
-// all of this is inside: nobody on the way can lead it to another server.
+// Protocol is the first four bytes of a Raft connection, and says what the connection carries.
+// After them come one byte with the length of the server id, and then the id. No gRPC connection
+// can begin like this: HTTP/2 begins with "PRI ". With TLS these bytes are encrypted, so nobody
+// can redirect the connection to another server.
 type Protocol string
 
 const (
 	// RaftLibrary carries messages in the format of the Raft library.
 	RaftLibrary Protocol = "rft\x01"
-	// RaftAppends carries new entries and heartbeats in a cheaper format. Agents of older versions
-	// take such a connection for one of gRPC, and close it without a line in their log.
+	// RaftAppends carries new entries and heartbeats in a cheaper format. Older agents treat
+	// such a connection as gRPC, and close it without logging anything.
 	RaftAppends Protocol = "rft\x02"
 )
 
 // ErrServerID means that a server id does not fit into the beginning of a connection.
 var ErrServerID = errors.New("a server id has 1 to 255 bytes")
 
-// DialRaft connects to the Raft half of the peer port at addr. The connection is only for
+// DialRaft opens a Raft connection to the peer port at addr. The connection is only for
 // the given server. Addresses are reused, and Raft does not check which server it talks
 // to. If another server has the address, it closes the connection, and the caller notices
 // that at its first read.
@@ -94,6 +94,7 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 		listener: listener, server: server, secure: secure, undecided: undecided.New(undecidedMax),
 		links: newProtocolListener(listener.Addr()), raft: make(map[Protocol]*protocolListener),
 	}
+	// Register both protocols. Their listeners stay closed until a Raft server starts.
 	_ = m.Raft(RaftLibrary).Close()
 	_ = m.Raft(RaftAppends).Close()
 	return m

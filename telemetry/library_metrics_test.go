@@ -89,7 +89,7 @@ func TestQuantilesAreThoseOfRecentMeasurements(t *testing.T) {
 		measure(1, 100)
 		time.Sleep(summaryWindow)
 		expect("count 100, sum 5050, 0.5: 50, 0.9: 90, 0.99: 99")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		expect("count 100, sum 5050, 0.5: NaN, 0.9: NaN, 0.99: NaN")
 		measure(7, 7)
 		expect("count 101, sum 5057, 0.5: 7, 0.9: 7, 0.99: 7")

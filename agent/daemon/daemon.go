@@ -254,7 +254,7 @@ func (d *Daemon) openStores() (*hraft.Stores, error) {
 	return s, nil
 }
 
-// transport returns Raft's transport, which uses Raft's half of the peer port.
+// transport returns Raft's transport, which uses two protocols on the peer port.
 func (d *Daemon) transport(raft.ServerID) raft.Transport {
 	address := func(id raft.ServerID) (string, bool) { return d.pool.Address(string(id)) }
 	stream := func(p link.Protocol) hraft.Stream {

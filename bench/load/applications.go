@@ -65,8 +65,8 @@ func (a *applications) run(ctx context.Context, q Request) (Sample, error) {
 	switch q.Run {
 	case Pairs:
 		l.step = timed(a.pair)
-	case QuickPairs:
-		l.step = timed(a.quickPair)
+	case StartUnlockPairs:
+		l.step = timed(a.startUnlockPair)
 	case HandOffs:
 		l.step = a.contend
 	case Reads, StaleReads:
@@ -97,9 +97,9 @@ func (a *applications) pair(ctx context.Context, worker int) error {
 	return unlock(ctx)
 }
 
-func (a *applications) quickPair(ctx context.Context, worker int) error {
-	if quick, ok := a.of(worker).(QuickApplication); ok {
-		return quick.QuickPair(ctx, lockOf(worker))
+func (a *applications) startUnlockPair(ctx context.Context, worker int) error {
+	if app, ok := a.of(worker).(StartUnlocker); ok {
+		return app.LockAndStartUnlock(ctx, lockOf(worker))
 	}
 	return a.pair(ctx, worker)
 }

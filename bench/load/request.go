@@ -17,8 +17,9 @@ const (
 	Nothing Workload = ""
 	// Pairs: each worker takes and releases its own lock again and again.
 	Pairs Workload = "pairs"
-	// QuickPairs: the same, but the worker does not wait for its releases, if its application can do that.
-	QuickPairs Workload = "pairs with StartUnlock"
+	// StartUnlockPairs: like Pairs, but the worker does not wait for its releases. An application that has
+	// no such call waits.
+	StartUnlockPairs Workload = "pairs with StartUnlock"
 	// HandOffs: all workers share one lock. The time of a hand-off is from the holder's call
 	// that releases the lock until the next worker has it.
 	HandOffs Workload = "hand-offs"
@@ -68,10 +69,10 @@ type Application interface {
 	Close() error
 }
 
-// QuickApplication is an application that need not wait for a release.
-type QuickApplication interface {
-	// QuickPair waits until the application has the lock, and begins to release it.
-	QuickPair(ctx context.Context, name string) error
+// StartUnlocker is an application that need not wait for a release.
+type StartUnlocker interface {
+	// LockAndStartUnlock waits until the application has the lock, and begins to release it.
+	LockAndStartUnlock(ctx context.Context, name string) error
 }
 
 // Program is what differs between drivers.

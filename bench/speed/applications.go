@@ -72,7 +72,7 @@ func (a *application) Lock(ctx context.Context, name string) (func(context.Conte
 	return l.Unlock, nil
 }
 
-func (a *application) QuickPair(ctx context.Context, name string) error {
+func (a *application) LockAndStartUnlock(ctx context.Context, name string) error {
 	l, err := a.session.Lock(ctx, name)
 	if err == nil {
 		l.StartUnlock()

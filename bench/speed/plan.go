@@ -24,16 +24,16 @@ const (
 type part string
 
 const (
-	partPairs    part = "pairs"
-	partQuick    part = "start-unlock"
-	partSyncs    part = "syncs"
-	partHandOffs part = "hand-offs"
-	partReads    part = "reads"
-	partLeader   part = "leader"
-	partHolder   part = "holder"
+	partPairs       part = "pairs"
+	partStartUnlock part = "start-unlock"
+	partSyncs       part = "syncs"
+	partHandOffs    part = "hand-offs"
+	partReads       part = "reads"
+	partLeader      part = "leader"
+	partHolder      part = "holder"
 )
 
-var parts = []part{partPairs, partQuick, partSyncs, partHandOffs, partReads, partLeader, partHolder}
+var parts = []part{partPairs, partStartUnlock, partSyncs, partHandOffs, partReads, partLeader, partHolder}
 
 // measurement is made once in each round, with every cluster.
 type measurement struct {
@@ -56,7 +56,7 @@ func plan(opt options) (out []measurement) {
 	for _, n := range opt.workers {
 		out = append(out, steady(partPairs, load.Pairs, n, "worker", share))
 	}
-	out = append(out, steady(partQuick, load.QuickPairs, 1, "worker", share))
+	out = append(out, steady(partStartUnlock, load.StartUnlockPairs, 1, "worker", share))
 	out = append(out, measurement{part: partSyncs, title: count(1, "worker"), figures: []figure{syncsFigure}, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 		return c.measure(ctx, load.Request{Run: load.Pairs, Workers: 1, Share: 1, Duration: opt.duration, CountSyncs: true})
 	}})

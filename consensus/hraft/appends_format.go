@@ -12,9 +12,9 @@ import (
 )
 
 // On a connection for appends, the server that accepted it first sends appendsGreeting. Then the
-// other one sends a request, waits for its answer, and so on. Each of these messages begins
-// with the length of its rest, in two bytes. A number is a varint. A text is its length, and
-// then its bytes.
+// other one sends a request, waits for its answer, and so on. Each message starts with a
+// two-byte big-endian length, which does not count these two bytes. A number is a varint. A text is
+// its length, and then its bytes.
 //
 //	request  header, term, leader (text), index and term of the entry before, commit index,
 //	         and up to the end of the message the entries (entry_format.go)
@@ -51,11 +51,11 @@ func putRequest(buffer []byte, q *raft.AppendEntriesRequest) ([]byte, bool) {
 	return endMessage(m), len(m) <= messageMax
 }
 
-// getRequest reads what readMessage has returned. The request has its own memory.
+// getRequest reads what readMessage has returned. It copies the bytes, so the caller may reuse m.
 func getRequest(m []byte) (*raft.AppendEntriesRequest, error) {
 	f := fields{rest: m}
 	q := &raft.AppendEntriesRequest{
-		RPCHeader: f.header(), Term: f.number(), Leader: f.text(),
+		RPCHeader: f.header(), Term: f.number(), Leader: f.text(), //lint:ignore SA1019 see putRequest
 		PrevLogEntry: f.number(), PrevLogTerm: f.number(), LeaderCommitIndex: f.number(),
 	}
 	for beginsWithEntry(f.rest) {
@@ -97,8 +97,8 @@ func getAnswer(m []byte, a *raft.AppendEntriesResponse) error {
 	return nil
 }
 
-// readMessage returns the next message without its length. The message lies in the buffer of r,
-// so it must fit there, and the next read overwrites it.
+// readMessage returns the next message without its length. The result points into r's buffer and
+// is valid until the next read. The buffer must be large enough for the message.
 func readMessage(r *bufio.Reader) ([]byte, error) {
 	m, err := r.Peek(lengthBytes)
 	if err == nil {

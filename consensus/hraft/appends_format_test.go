@@ -17,7 +17,8 @@ import (
 func fullRequest() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("id"), Addr: []byte("addr")},
-		Term:      300, Leader: []byte("leader"), PrevLogEntry: 5, PrevLogTerm: 6, LeaderCommitIndex: 4,
+		Term:      300, PrevLogEntry: 5, PrevLogTerm: 6, LeaderCommitIndex: 4,
+		Leader:  []byte("leader"), //lint:ignore SA1019 the library still fills it in
 		Entries: []*raft.Log{{Index: 6, Term: 300, Type: raft.LogBarrier, Data: []byte("data"), Extensions: []byte("x"), AppendedAt: time.Unix(0, 9)}},
 	}
 }

@@ -62,7 +62,7 @@ func (r *receiver) accept(ctx context.Context) {
 	for {
 		conn, err := r.appends.Accept()
 		if err != nil {
-			return // see Stream
+			return // Accept fails only when the listener is closed
 		}
 		r.running.Go(func() {
 			defer conn.Close()

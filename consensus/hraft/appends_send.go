@@ -20,8 +20,8 @@ import (
 // The library's transport still carries all other messages. It also carries appends that are too
 // large for the format, and those for agents of older versions.
 
-// askAgainAfter is how long a server gets appends by the library's transport after it has refused
-// a connection for appends.
+// If a server refuses a connection for appends, we use the library's transport for it, and try
+// again after askAgainAfter.
 const askAgainAfter = 10 * time.Second
 
 // errUseLibrary means that an append was not sent, and that the library's transport has to send it.
@@ -100,7 +100,8 @@ func (s *appendSender) take(to raft.ServerAddress) (*appendConn, error) {
 }
 
 // dial makes a new connection. An agent of an older version answers with other bytes than the
-// greeting, or closes the connection. So does an agent whose Raft server does not run.
+// greeting, or closes the connection. So does an agent whose Raft server does not run. In these
+// cases dial returns errUseLibrary.
 func (s *appendSender) dial(to raft.ServerAddress) (*appendConn, error) {
 	conn, err := s.stream.Dial(to, messageTimeout)
 	if err != nil {
@@ -113,7 +114,7 @@ func (s *appendSender) dial(to raft.ServerAddress) (*appendConn, error) {
 	}
 	_ = conn.Close()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return nil, err // the library would wait as long again
+		return nil, err // the library's transport would only time out too
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -99,7 +99,7 @@ func TestAppendsUseOneConnectionOfTheirOwn(t *testing.T) {
 		defer x.follower(x.appendsNet.listen("follower"), func(m raft.RPC) { got = append(got, m.Command); echo(m) })()
 		x.mustSend(fullRequest(), 1, 0)
 		time.Sleep(time.Hour)
-		x.mustSend(&raft.AppendEntriesRequest{Term: 2, Leader: make([]byte, 100)}, 1, 0)
+		x.mustSend(&raft.AppendEntriesRequest{Term: 2, RPCHeader: raft.RPCHeader{ID: make([]byte, 100)}}, 1, 0)
 		if !reflect.DeepEqual(got[0], fullRequest()) {
 			x.Errorf("after the second request, the first one is %+v", got[0])
 		}
@@ -127,12 +127,12 @@ func TestAppendsToAnOlderAgent(t *testing.T) {
 				}()
 				stop := x.follower(new(pipes).listen(""), echo)
 				x.mustSend(&raft.AppendEntriesRequest{Term: 1}, 1, 1)
-				time.Sleep(askAgainAfter - 1)
+				time.Sleep(askAgainAfter - time.Nanosecond)
 				x.mustSend(&raft.AppendEntriesRequest{Term: 2}, 1, 1)
 
 				stop() // it is upgraded
 				defer x.follower(x.appendsNet.listen("follower"), echo)()
-				time.Sleep(1)
+				time.Sleep(time.Nanosecond)
 				x.mustSend(&raft.AppendEntriesRequest{Term: 3}, 2, 1)
 			})
 		})

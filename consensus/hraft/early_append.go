@@ -48,8 +48,8 @@ func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bo
 	}
 	if !r.hooks.Go(func() {
 		defer end()
-		// The write blocks this thread. So the goroutines that send the entries go first: they would have to
-		// wait for another thread.
+		// Let the goroutines that send the entries run first. The write blocks this thread, and they
+		// would otherwise have to wait for another one.
 		runtime.Gosched()
 		_ = write(entries) // if it fails, failStop ends this goroutine and stops the server
 	}) {

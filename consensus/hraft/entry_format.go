@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The journal and appends have entries of the log in this format, so it never changes.
+// The journal and appends both use this format for entries of the log. It must never change.
 
 // entryHeader is the length of an entry without its data and extensions: index and term (8
 // bytes each), the time when it was appended (8 bytes, in nanoseconds since 1970), the
@@ -40,8 +40,8 @@ func beginsWithEntry(from []byte) bool {
 		uint64(len(from)-entryHeader) >= uint64(binary.BigEndian.Uint32(from[24:]))+uint64(binary.BigEndian.Uint32(from[28:]))
 }
 
-// getEntry reads the entry at the beginning of from, and returns its length there. The entry
-// has its own memory, because from is used again.
+// getEntry reads the entry at the beginning of from, and returns its length there. It copies
+// the bytes, so the caller may reuse from.
 func getEntry(from []byte, l *raft.Log) int {
 	data := entryHeader + int(binary.BigEndian.Uint32(from[24:]))
 	end := data + int(binary.BigEndian.Uint32(from[28:]))

@@ -15,9 +15,10 @@ import (
 // of them fails.
 //
 // The repair: if the other end has closed the connection, the message is sent again at once.
-// Raft's messages are safe to repeat.
+// Raft's messages are safe to repeat. appendSender keeps connections in the same way, so it needs
+// the repair even if the library is fixed.
 //
-// Test: TestMessagesToAServerThatRestarted.
+// Tests: TestMessagesToAServerThatRestarted, TestAppendToAServerThatRestarted.
 
 // connectionsMax is how many connections to each server are kept, of each kind.
 const connectionsMax = 3

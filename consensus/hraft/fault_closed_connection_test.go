@@ -43,8 +43,8 @@ func (l plainLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn
 }
 
 // A server restarts. The next message to it must arrive, although all connections from before
-// are closed. If the "library alone" half fails, the library has been fixed, and the repair can
-// be removed.
+// are closed. If the "library alone" half fails, the library has been fixed, and only appends
+// still need the repair.
 func TestMessagesToAServerThatRestarted(t *testing.T) {
 	for _, test := range []struct {
 		name  string

@@ -101,22 +101,22 @@ func (s *Session) TryLock(ctx context.Context, name string, opts ...LockOption) 
 }
 
 func (s *Session) acquire(ctx context.Context, a *raftlockv1.Acquire, opts []LockOption) (*Lock, error) {
-	return s.ask(ctx, a, opts).result(ctx)
+	if s.forked() {
+		return nil, ErrForked
+	}
+	return s.startAcquire(ctx, a, opts).wait(ctx)
 }
 
-// asking is a call that has requested a lock. Its method result must be called once.
-type asking struct {
+// pendingAcquire is a call that has requested a lock. Its method wait must be called once.
+type pendingAcquire struct {
 	span trace.Span
 	name string
 	lock *Lock
 	err  error // why the lock could not be requested
 }
 
-// ask requests a lock, and does not wait.
-func (s *Session) ask(ctx context.Context, a *raftlockv1.Acquire, opts []LockOption) asking {
-	if s.forked() {
-		return asking{err: ErrForked}
-	}
+// startAcquire requests a lock, and does not wait.
+func (s *Session) startAcquire(ctx context.Context, a *raftlockv1.Acquire, opts []LockOption) pendingAcquire {
 	for _, o := range opts {
 		o(a)
 	}
@@ -125,14 +125,11 @@ func (s *Session) ask(ctx context.Context, a *raftlockv1.Acquire, opts []LockOpt
 		span.SetAttributes(attrLock.String(a.Lock), attrTry.Bool(a.Try))
 	}
 	l, err := s.requestLock(ctx, a, t)
-	return asking{span: span, name: a.Lock, lock: l, err: err}
+	return pendingAcquire{span: span, name: a.Lock, lock: l, err: err}
 }
 
-// result waits for the lock until ctx ends.
-func (a asking) result(ctx context.Context) (*Lock, error) {
-	if a.span == nil {
-		return nil, a.err
-	}
+// wait waits for the lock until ctx ends.
+func (a pendingAcquire) wait(ctx context.Context) (*Lock, error) {
 	l, err := a.lock, a.err
 	if err == nil {
 		select {

@@ -33,6 +33,9 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 	if len(names) == 0 {
 		return nil, nil
 	}
+	if s.forked() {
+		return nil, ErrForked
+	}
 	awaited := "" // no lock is known to be held yet
 	for round := 0; ; round++ {
 		locks, held, err := s.tryAll(ctx, awaited, names, opts)
@@ -80,8 +83,8 @@ func (s *Session) tryAll(ctx context.Context, awaited string, names []string, op
 	return locks, "", nil
 }
 
-// triesMax is how many unanswered requests a session may have before LockAll tries only one lock at
-// a time. It is far below unansweredMax, so that many callers of LockAll do not reach that limit.
+// LockAll sends tries together until the session has triesMax unanswered requests. Above that, it sends
+// one at a time. The value is far below unansweredMax, so that many callers do not reach that limit.
 const triesMax = 64
 
 func (s *Session) hasRoomForTries() bool {
@@ -90,19 +93,19 @@ func (s *Session) hasRoomForTries() bool {
 	return len(s.unanswered)+len(s.giveBacks) < triesMax
 }
 
-// tryTogether tries the first lock, and as many of the next ones as there is room for. It requests all
-// of them before it waits for an answer, so that one commit can have them. It returns those that it got,
-// the first one that somebody else holds, and the first other error.
+// tryTogether sends tries for as many names as there is room for, at least one, and then waits for the
+// answers. So the tries can share a commit. It returns the locks that it got, the name of the first lock
+// that somebody else holds, and the first other error.
 func (s *Session) tryTogether(ctx context.Context, names []string, opts []LockOption) (locks Locks, held string, err error) {
-	var calls []asking
+	var calls []pendingAcquire
 	for _, name := range names[:min(len(names), triesMax)] {
 		if len(calls) > 0 && !s.hasRoomForTries() {
 			break
 		}
-		calls = append(calls, s.ask(ctx, &raftlockv1.Acquire{Lock: name, Try: true}, opts))
+		calls = append(calls, s.startAcquire(ctx, &raftlockv1.Acquire{Lock: name, Try: true}, opts))
 	}
 	for _, call := range calls {
-		switch l, failure := call.result(ctx); {
+		switch l, failure := call.wait(ctx); {
 		case failure == nil:
 			locks = append(locks, l)
 		case errors.Is(failure, ErrHeld):

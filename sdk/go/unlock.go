@@ -39,12 +39,11 @@ func (l *Lock) Unlock(ctx context.Context) error {
 
 // StartUnlock releases the lock like Unlock, but does not wait for the cluster. The handle is invalid
 // at once, and others can get the lock a moment later. If the program goes on to take another lock,
-// the cluster stores both requests together. So a loop that takes one lock after the other is nearly
-// twice as fast.
+// both requests can share a commit. So a loop that takes one lock after the other is much faster.
 //
-// StartUnlock reports no errors. Call Unlock after it if you want to wait, or to know whether the lock
-// had been lost. Until the release is applied, the lock still counts for limits and quotas, and
-// TryLock may find it held.
+// StartUnlock reports no errors, and makes no span. Call Unlock after it if you want to wait, or to know
+// whether the lock had been lost. Until the release is applied, the lock still counts for limits and
+// quotas, and TryLock may find it held.
 func (l *Lock) StartUnlock() {
 	if !l.session.forked() {
 		_, _, _ = l.startRelease(nil)

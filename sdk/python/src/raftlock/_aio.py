@@ -282,7 +282,7 @@ class AsyncClient:
         try:
             with request_span(ACQUIRE) as span:
                 self._client._request(lock, span, try_, priority, metadata, terms)
-                await _await(lock, span, limit)
+                await _wait_for_grant(lock, span, limit)
             return AsyncLock(lock)
         except BaseException as err:
             lock._undo()
@@ -303,15 +303,15 @@ class AsyncClient:
         left, taking = time_left(timeout, self._client._clock), Taking(names)
         try:
             while (name := taking.next()) is not None:
-                if name == taking.awaited:
+                if name == taking.blocked_on:
                     held = await self._acquire(name, False, ttl, left(), priority, metadata, terms)
                     taking.locks[name] = held._lock
                     continue
-                if name not in taking.asked:
+                if name not in taking.pending:
                     self._client._try_together(taking, asyncio.current_task(), ttl, priority, metadata, terms)
                 try:
-                    with taking.awaiting(name) as (lock, span):
-                        await _await(lock, span, left())
+                    with taking.finish_try(name) as (lock, span):
+                        await _wait_for_grant(lock, span, left())
                 except HeldError:
                     session, pause = taking.start_again(name)
                     await _wait(session.core.ended, pause)
@@ -606,8 +606,8 @@ async def _wait(event: Event, timeout: float | None) -> bool:
     return event.is_set()
 
 
-async def _await(lock: Lock, span: Span, limit: float | None) -> None:
-    """Do what Client._await does, but wait without blocking the thread."""
+async def _wait_for_grant(lock: Lock, span: Span, limit: float | None) -> None:
+    """Do what Client._wait_for_grant does, but wait without blocking the thread."""
     hold = lock._hold
     if not await _wait(hold.decided, limit) and limit is not None and limit < ONE_TRY:
         await _wait(hold.tried, ONE_TRY - limit)

@@ -29,7 +29,7 @@ from raftlock._proto import session_pb2 as pb
 from raftlock._reads import lock_info
 from raftlock._rpc import Rpc, RpcError, call_once
 from raftlock._session import Session
-from raftlock._several import Asked, Locks, Taking
+from raftlock._several import Locks, PendingTry, Taking
 from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit
@@ -233,14 +233,14 @@ class Client(Calls):
         left, taking = time_left(timeout, self._clock), Taking(names)
         try:
             while (name := taking.next()) is not None:
-                if name == taking.awaited:
+                if name == taking.blocked_on:
                     taking.locks[name] = self._acquire(name, False, ttl, left(), priority, metadata, terms)
                     continue
-                if name not in taking.asked:
+                if name not in taking.pending:
                     self._try_together(taking, threading.current_thread(), ttl, priority, metadata, terms)
                 try:
-                    with taking.awaiting(name) as (lock, span):
-                        self._await(lock, span, left())
+                    with taking.finish_try(name) as (lock, span):
+                        self._wait_for_grant(lock, span, left())
                 except HeldError:
                     session, pause = taking.start_again(name)
                     session.wait(session.core.ended, pause)
@@ -294,7 +294,7 @@ class Client(Calls):
         try:
             with request_span(ACQUIRE) as span:
                 self._request(lock, span, try_, priority, metadata, terms)
-                self._await(lock, span, limit)
+                self._wait_for_grant(lock, span, limit)
             return lock
         except BaseException as err:
             # This catches everything, also Ctrl-C and errors of a broken span processor.
@@ -306,7 +306,7 @@ class Client(Calls):
             raise
 
     @staticmethod
-    def _await(lock: Lock, span: Span, limit: float | None) -> None:
+    def _wait_for_grant(lock: Lock, span: Span, limit: float | None) -> None:
         """Wait for a lock that was requested. Raise why not if it is not held after limit seconds."""
         wait, hold = lock._session.wait, lock._hold
         if not wait(hold.decided, limit) and limit is not None and limit < ONE_TRY:
@@ -324,7 +324,7 @@ class Client(Calls):
     ) -> None:
         """Request the next locks without waiting for an answer, so that one commit can have them."""
         for name in taking.together():
-            lock, span = taking.asked[name] = Asked(self._handle(name, ttl, owner), start_span(ACQUIRE))
+            lock, span = taking.pending[name] = PendingTry(self._handle(name, ttl, owner), start_span(ACQUIRE))
             self._request(lock, span, True, priority, metadata, terms)
 
     def _held_by(self, lock: Lock) -> str:

@@ -208,11 +208,11 @@ class Lock:
         """Release the lock like release, but do not wait for the cluster.
 
         The handle is invalid at once, and others can get the lock a moment later. If the program goes
-        on to take another lock, the cluster can store both requests together.
+        on to take another lock, both requests can share a commit.
 
-        This raises no errors. Call release after it if you want to wait, or to know whether the lock
-        had been lost. The end of a with block does that. Until the release is applied, the lock still
-        counts for limits and quotas, and try_lock may find it held.
+        This raises no errors, and makes no span. Call release after it if you want to wait, or to know
+        whether the lock had been lost. The end of a with block does that. Until the release is applied,
+        the lock still counts for limits and quotas, and try_lock may find it held.
         """
         if not self._forked():
             self._start_release()

@@ -13,15 +13,15 @@ from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._errors import InvalidError, LostError, RaftLockError
 from raftlock._lock import GRACE, Lock
 from raftlock._session import Session
-from raftlock._trace import ACQUIRE, Span, request_span
+from raftlock._trace import Span, finishing
 
-# While a session has this many unanswered requests, lock_all tries only one lock at a time. It is far
-# below UNANSWERED_MAX, so that many callers of lock_all do not reach that limit.
+# lock_all sends tries together until the session has this many unanswered requests. Above that, it sends
+# one at a time. The value is far below UNANSWERED_MAX, so that many callers do not reach that limit.
 TRIES_MAX = 64
 
 
-class Asked(NamedTuple):
-    """A lock that was requested ahead, and the span of that request."""
+class PendingTry(NamedTuple):
+    """A lock for which a try was sent, and the span of that request."""
 
     lock: Lock
     span: Span
@@ -41,8 +41,8 @@ class Taking:
         if isinstance(names, str):
             raise InvalidError("lock_all takes a list of names, and not a text")
         self.locks: dict[str, Lock] = {}
-        self.asked: dict[str, Asked] = {}  # the locks that were tried, also those that are in locks now
-        self.awaited: str | None = None  # the lock that was found held
+        self.pending: dict[str, PendingTry] = {}  # tries that were sent, and whose answer was not read yet
+        self.blocked_on: str | None = None  # the lock that was found held
         self._names = list(dict.fromkeys(names))
         self._order = sorted(self._names)
         self._rounds = 0
@@ -54,24 +54,25 @@ class Taking:
     def together(self) -> Iterator[str]:
         """Yield the names of the locks to try now: the next one, and more while their session has room.
 
-        The caller must put each one into asked before it takes the next.
+        The caller must put each one into pending before it takes the next.
         """
         for name in self._order[len(self.locks) : len(self.locks) + TRIES_MAX]:
             yield name
-            requests = self.asked[name].lock._session.core.requests
+            requests = self.pending[name].lock._session.core.requests
             if len(requests.unanswered) + len(requests.give_backs) >= TRIES_MAX:
                 return
 
     @contextlib.contextmanager
-    def awaiting(self, name: str) -> Iterator[Asked]:
-        """The with block waits for the answer to a try. If it raises no error, the lock is taken."""
-        asked = self.asked[name]
+    def finish_try(self, name: str) -> Iterator[PendingTry]:
+        """Wrap the wait for a try: end its span, and record the lock as taken unless the block raises."""
+        pending = self.pending[name]
         try:
-            with request_span(ACQUIRE, asked.span):
-                yield asked
+            with finishing(pending.span):
+                yield pending
         except LostError as err:
             raise _lost(name) from err
-        self.locks[name] = asked.lock
+        self.locks[name] = pending.lock
+        del self.pending[name]
 
     def start_again(self, held: str) -> tuple[Session, float]:
         """Give all locks back, because somebody else holds this one. The call waits for it next.
@@ -80,9 +81,9 @@ class Taking:
         callers that each have the lock that the other one tries could give them back and take them
         again in step, for ever.
         """
-        session = self.asked[held].lock._session
+        session = self.pending[held].lock._session
         self.give_back()
-        self.awaited = held
+        self.blocked_on = held
         self._order = [held, *(name for name in self._order if name != held)]
         longest = min(REDIAL_MAX, REDIAL_MIN << min(self._rounds, 5)) if self._rounds else 0
         self._rounds += 1
@@ -102,10 +103,10 @@ class Taking:
         for name, lock in list(self.locks.items()):
             lock._undo()
             del self.locks[name]
-        for name, asked in list(self.asked.items()):
-            asked.lock._undo()
-            asked.span.abandon()
-            del self.asked[name]
+        for name, pending in list(self.pending.items()):
+            pending.lock._undo()
+            pending.span.abandon()
+            del self.pending[name]
 
 
 def _lost(name: str) -> LostError:

@@ -71,8 +71,13 @@ def current_metadata() -> list[tuple[str, str]]:
     return [(key, value) for key, value in _carrier().items() if value]
 
 
+def request_span(name: str) -> contextlib.AbstractContextManager[Span]:
+    """Start a span that ends with the with block. If the block fails, the span says why."""
+    return finishing(start_span(name))
+
+
 def start_span(name: str) -> Span:
-    """Start a span below the current one. The caller must pass it to request_span, or abandon it."""
+    """Start a span below the current one. The caller must pass it to finishing, or abandon it."""
     if _otel is None:
         return Span(None, None)
     recorded = _otel.get_tracer("raftlock").start_span(name, kind=_otel.SpanKind.CLIENT)
@@ -84,9 +89,8 @@ def start_span(name: str) -> Span:
 
 
 @contextlib.contextmanager
-def request_span(name: str, started: Span | None = None) -> Iterator[Span]:
-    """Start a span, or go on with one. It ends with the with block, and says why if that fails."""
-    span = started or start_span(name)
+def finishing(span: Span) -> Iterator[Span]:
+    """End a span with the with block. If the block fails, the span says why."""
     if span._span is None:
         yield span
         return
