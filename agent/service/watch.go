@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	"github.com/raftlock/raftlock/agent/policy"
 	"github.com/raftlock/raftlock/agent/watch"
@@ -53,6 +54,9 @@ func (s *API) Watch(q *api.WatchRequest, to grpc.ServerStreamingServer[api.Watch
 func (s *API) watchRefusal(err error) error {
 	if errors.Is(err, watch.ErrUnsupported) {
 		return refused(api.Reason_REASON_UNSUPPORTED, err.Error())
+	}
+	if _, isRefusal := err.(interface{ GRPCStatus() *status.Status }); isRefusal {
+		return err // for example, a page of the list was refused
 	}
 	return s.refusal(err, reads)
 }

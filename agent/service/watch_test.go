@@ -343,6 +343,7 @@ func TestRefusedWatches(t *testing.T) {
 	}{
 		{"a long pattern", &api.WatchRequest{Pattern: strings.Repeat("*", command.NameBytesMax+1)}, func(*changing, *API) {}, codes.InvalidArgument, "at most 512 bytes"},
 		{"a long prefix", &api.WatchRequest{Prefix: strings.Repeat("a", command.NameBytesMax+1)}, func(*changing, *API) {}, codes.InvalidArgument, "at most 512 bytes"},
+		{"a prefix that is not UTF-8", &api.WatchRequest{Prefix: "caf\xe9"}, func(*changing, *API) {}, codes.InvalidArgument, "UTF-8"},
 		{"a leader of an older release", &api.WatchRequest{}, func(a *changing, _ *API) { a.old = true }, codes.Unimplemented, "older release"},
 		{"no leader", &api.WatchRequest{}, func(a *changing, _ *API) { a.client.LinkDown() }, codes.Unavailable, "no leader"},
 		{"an agent that stops", &api.WatchRequest{}, func(a *changing, _ *API) { a.hub.Close() }, codes.Unavailable, "stopping"},
