@@ -3,7 +3,10 @@ package hraft
 import (
 	"errors"
 	"io"
+	"net"
 	"syscall"
+
+	"github.com/hashicorp/raft"
 )
 
 // The fault (no upstream issue): a message fails although the other server runs. If this
@@ -11,20 +14,21 @@ import (
 // stops and hands its leadership over, and then nobody leads for seconds.
 //
 // When: the library keeps up to three connections to each server, and does not notice when
-// the other end closes one. So after a restart of the other server, the next message on each
-// of them fails.
+// one is closed: by a restart of the other server, by the kernel after a long silence, or here,
+// because its key was deleted. So the next message on each of them fails. This can be days later,
+// because appends do not use these connections.
 //
-// The repair: if the other end has closed the connection, the message is sent again at once.
-// Raft's messages are safe to repeat. appendSender keeps connections in the same way, so it needs
-// the repair even if the library is fixed.
+// The repair: if the connection was closed, the message is sent again at once. Raft's messages
+// are safe to repeat. appendSender keeps connections in the same way, so it needs the repair
+// even if the library is fixed. A snapshot cannot be read twice, so it gets a new connection.
 //
-// Tests: TestMessagesToAServerThatRestarted, TestAppendToAServerThatRestarted.
+// Tests: TestMessagesToAServerThatRestarted, TestAppendToAServerThatRestarted,
+// TestMessagesAfterIdleConnectionsWereClosed.
 
 // connectionsMax is how many connections to each server are kept, of each kind.
 const connectionsMax = 3
 
-// onOpenConnection sends a message, and sends it again if the other end had closed the
-// connection.
+// onOpenConnection sends a message, and sends it again if the connection was closed.
 func onOpenConnection(send func() error) error {
 	err := send()
 	for tries := 0; tries < connectionsMax && wasClosed(err); tries++ {
@@ -33,13 +37,19 @@ func onOpenConnection(send func() error) error {
 	return err
 }
 
-// wasClosed reports whether an error says that the other end has closed the connection.
+// onNewConnection returns an address for a server under which the library keeps no connections. It
+// closes that of a snapshot afterwards.
+func onNewConnection(to raft.ServerAddress) raft.ServerAddress { return to + snapshotMark }
+
+const snapshotMark = " (snapshot)"
+
+// wasClosed reports whether an error says that the connection was closed.
 func wasClosed(err error) bool {
 	var decoding interface{ Cause() error } // the library's decoder hides the reason in it
 	if errors.As(err, &decoding) {
 		err = decoding.Cause()
 	}
-	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE} {
+	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, syscall.ETIMEDOUT, net.ErrClosed} {
 		if errors.Is(err, closed) {
 			return true
 		}

@@ -2,6 +2,7 @@ package hraft
 
 import (
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -9,15 +10,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// keptLayer is a TCP listener that keeps the connections that it has accepted.
+// keptLayer is a TCP listener that keeps the connections that it has accepted or made.
 type keptLayer struct {
 	tcpLayer
 	mu   sync.Mutex
 	kept []net.Conn
 }
 
-func (l *keptLayer) Accept() (net.Conn, error) {
-	c, err := l.tcpLayer.Accept()
+func (l *keptLayer) Accept() (net.Conn, error) { return l.keep(l.tcpLayer.Accept()) }
+
+func (l *keptLayer) Dial(id raft.ServerID, to string, timeout time.Duration) (net.Conn, error) {
+	return l.keep(l.tcpLayer.Dial(id, to, timeout))
+}
+
+func (l *keptLayer) keep(c net.Conn, err error) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
@@ -93,6 +99,44 @@ func TestMessagesToAServerThatRestarted(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The connection of a vote stays idle while this server leads. Meanwhile the follower may restart, or
+// its key may be deleted here. The leader must still be able to hand over, and to send a snapshot.
+func TestMessagesAfterIdleConnectionsWereClosed(t *testing.T) {
+	for name, send := range map[string]func(*Transport, raft.ServerAddress) error{
+		"hand-over": func(from *Transport, to raft.ServerAddress) error {
+			return from.TimeoutNow("to", to, new(raft.TimeoutNowRequest), new(raft.TimeoutNowResponse))
+		},
+		"snapshot": func(from *Transport, to raft.ServerAddress) error {
+			return from.InstallSnapshot("to", to, new(raft.InstallSnapshotRequest), new(raft.InstallSnapshotResponse), strings.NewReader(""))
+		},
+	} {
+		for _, closer := range []string{"leader", "follower"} {
+			t.Run(name+" after the "+closer+" closed them", func(t *testing.T) {
+				layers := map[string]*keptLayer{"leader": {tcpLayer: listenTCP(t)}, "follower": {tcpLayer: listenTCP(t)}}
+				from, to := NewTransport(libraryOnly(layers["leader"]), nil, testLog()), NewTransport(libraryOnly(layers["follower"]), nil, testLog())
+				defer from.Close()
+				defer to.Close()
+				sent := make(chan error, 1)
+				go func() {
+					sent <- from.RequestVote("to", to.LocalAddr(), new(raft.RequestVoteRequest), new(raft.RequestVoteResponse))
+					layers[closer].closeAll()
+					sent <- send(from, to.LocalAddr())
+				}()
+				for answers := 0; answers < 2; {
+					select {
+					case q := <-to.Consumer():
+						q.Respond(struct{}{}, nil)
+					case err := <-sent:
+						if answers++; err != nil {
+							t.Errorf("message %d: %v", answers, err)
+						}
+					}
+				}
+			})
+		}
 	}
 }
 

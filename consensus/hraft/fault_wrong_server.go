@@ -42,6 +42,6 @@ func serverAt(id raft.ServerID, addr string) raft.ServerAddress {
 
 // Dial implements raft.StreamLayer.
 func (s namedStream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	id, addr, _ := strings.Cut(string(to), idEnd)
+	id, addr, _ := strings.Cut(strings.TrimSuffix(string(to), snapshotMark), idEnd)
 	return s.Stream.Dial(raft.ServerID(id), addr, timeout)
 }

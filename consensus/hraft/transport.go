@@ -148,5 +148,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, q *raft.
 }
 
 func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.reach(id, at, func(to raft.ServerAddress) error { return t.NetworkTransport.InstallSnapshot(id, to, q, a, data) })
+	return t.reach(id, at, func(to raft.ServerAddress) error {
+		return t.NetworkTransport.InstallSnapshot(id, onNewConnection(to), q, a, data)
+	})
 }
