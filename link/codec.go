@@ -15,7 +15,8 @@ type codec struct{ encoding.CodecV2 }
 func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
 
 type batch interface {
-	MarshalVT() ([]byte, error)
+	SizeVT() int
+	MarshalToSizedBufferVT([]byte) (int, error)
 	UnmarshalVT([]byte) error
 }
 
@@ -35,8 +36,11 @@ func (c codec) Marshal(message any) (mem.BufferSlice, error) {
 	if b == nil {
 		return c.CodecV2.Marshal(message)
 	}
-	data, err := b.MarshalVT()
-	return mem.BufferSlice{mem.SliceBuffer(data)}, err
+	// The encoder fills the buffer from its end. If a oneof has a nil message, SizeVT counts a byte
+	// too many, and MarshalVT would return that byte too.
+	data := make([]byte, b.SizeVT())
+	n, err := b.MarshalToSizedBufferVT(data)
+	return mem.BufferSlice{mem.SliceBuffer(data[len(data)-n:])}, err
 }
 
 // Unmarshal implements encoding.CodecV2. It copies the bytes, because gRPC reuses data.

@@ -36,6 +36,18 @@ func TestCodecAgreesWithGRPCs(t *testing.T) {
 	}
 }
 
+func TestCodecEncodesANilMessageAsAnEmptyOne(t *testing.T) {
+	sent := &linkpb.UpBatch{Frames: []*Up{{Frame: &linkpb.Up_Query{Query: &linkpb.Query{Id: 1, Query: &linkpb.Query_Get{}}}}}}
+	var got linkpb.UpBatch
+	data, err := newCodec().Marshal(sent)
+	if err == nil {
+		err = proto.Unmarshal(data.Materialize(), &got)
+	}
+	if err != nil || len(got.Frames) != 1 || got.Frames[0].GetQuery().GetGet() == nil {
+		t.Errorf("%v, %v", &got, err)
+	}
+}
+
 // withEachField returns messages of the same type as empty. Each has a value in another field, down to
 // a depth: some messages can contain themselves.
 func withEachField(empty protoreflect.Message, depth int) (all []protoreflect.Message) {
