@@ -1,7 +1,6 @@
 package raftlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +19,9 @@ type Locks []*Lock
 // lock.
 //
 // Callers of LockAll never wait for each other while they hold some of the locks, so they cannot
-// block each other for ever. LockAll tries all locks at the same time, so a few free ones take no
-// longer than one. If one is held, it gives the others back, waits for that one, and then tries the
-// others again. So callers that want only one of the locks can get ahead of it.
+// block each other for ever. LockAll waits for one lock, and then tries the others, many at a time.
+// If one of those is held, it gives all of them back and waits for that one. So callers that want
+// only one of the locks can get ahead of it.
 //
 // Do not call LockAll while you hold one of the locks: it would wait for you. Errors are those
 // of Lock.
@@ -33,10 +32,9 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 	if len(names) == 0 {
 		return nil, nil
 	}
-	if s.forked() {
-		return nil, ErrForked
-	}
-	awaited := "" // no lock is known to be held yet
+	// It would save a commit to try the first lock too. But then a caller who wants the same locks as
+	// one in the queue would take some of them away from it, and the queue would not decide the order.
+	awaited := names[0]
 	for round := 0; ; round++ {
 		locks, held, err := s.tryAll(ctx, awaited, names, opts)
 		if err != nil || held == "" {
@@ -49,8 +47,8 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 	}
 }
 
-// tryAll waits for the awaited lock, if there is one, and tries the others. If it cannot get one of
-// them, it gives all locks back. If that is because somebody else holds it, tryAll returns its name.
+// tryAll waits for one lock, and tries the others. If it cannot get one of them, it gives all
+// locks back. If that is because somebody else holds it, tryAll returns its name.
 func (s *Session) tryAll(ctx context.Context, awaited string, names []string, opts []LockOption) (locks Locks, held string, err error) {
 	defer func() {
 		if err != nil || held != "" {
@@ -60,14 +58,12 @@ func (s *Session) tryAll(ctx context.Context, awaited string, names []string, op
 			locks = nil
 		}
 	}()
-	rest := slices.Clone(names)
-	if awaited != "" {
-		l, err := s.Lock(ctx, awaited, opts...)
-		if err != nil {
-			return nil, "", err
-		}
-		locks, rest = append(locks, l), slices.DeleteFunc(rest, func(name string) bool { return name == awaited })
+	l, err := s.Lock(ctx, awaited, opts...)
+	if err != nil {
+		return nil, "", err
 	}
+	locks = append(locks, l)
+	rest := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == awaited })
 	for len(rest) > 0 {
 		taken, held, err := s.tryTogether(ctx, rest, opts)
 		if locks = append(locks, taken...); err != nil || held != "" {
@@ -94,8 +90,8 @@ func (s *Session) hasRoomForTries() bool {
 }
 
 // tryTogether sends tries for as many names as there is room for, at least one, and then waits for the
-// answers. So the tries can share a commit. It returns the locks that it got, the name of the first lock
-// that somebody else holds, and the first other error.
+// answers. So the tries can share a commit. It returns the locks that it got, and what became of the first
+// one that it did not get: its name if somebody else holds it, or else the error.
 func (s *Session) tryTogether(ctx context.Context, names []string, opts []LockOption) (locks Locks, held string, err error) {
 	var calls []pendingAcquire
 	for _, name := range names[:min(len(names), triesMax)] {
@@ -108,9 +104,10 @@ func (s *Session) tryTogether(ctx context.Context, names []string, opts []LockOp
 		switch l, failure := call.wait(ctx); {
 		case failure == nil:
 			locks = append(locks, l)
+		case held != "" || err != nil:
 		case errors.Is(failure, ErrHeld):
-			held = cmp.Or(held, call.name)
-		case err == nil:
+			held = call.name
+		default:
 			err = failure
 		}
 	}

@@ -32,9 +32,14 @@ func TestLockAll(t *testing.T) {
 	})
 }
 
+// stopAnsweringTries makes the agent deaf when it gets the first try, and so after the first lock of a LockAll.
+func (f *fake) stopAnsweringTries() {
+	f.with(func() { f.onRequest = func(m *message) { f.deaf = f.deaf || m.GetAcquire().GetTry() } })
+}
+
 func TestLockAllTriesTogether(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
+		f.stopAnsweringTries()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := s.LockAll(ctx, numbered("a", 100)); !errors.Is(err, context.DeadlineExceeded) {
@@ -42,8 +47,21 @@ func TestLockAllTriesTogether(t *testing.T) {
 		}
 		synctest.Wait()
 		sent := strings.Join(f.sent(), " ")
-		if strings.Count(sent, "acquire") != triesMax || strings.Count(sent, "cancel") != triesMax {
-			t.Errorf("want %d acquires and their cancels: %s", triesMax, sent)
+		if strings.Count(sent, "acquire") != 1+triesMax || strings.Count(sent, "cancel") != 1+triesMax {
+			t.Errorf("want %d acquires and their cancels: %s", 1+triesMax, sent)
+		}
+	})
+}
+
+// If this caller took b for a moment, it could take it away from the one who gets a before it.
+func TestLockAllWaitsForItsTurnBeforeItTries(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		f.strangerTakes("a")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := s.LockAll(ctx, []string{"b", "a"})
+		if sent := strings.Join(f.sent(), " "); !errors.Is(err, context.DeadlineExceeded) || strings.Count(sent, "acquire") != 1 {
+			t.Errorf("%v; sent: %s", err, sent)
 		}
 	})
 }
@@ -51,14 +69,20 @@ func TestLockAllTriesTogether(t *testing.T) {
 // Together, these callers want more locks than a session may have unanswered requests.
 func TestManyCallersOfLockAll(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
 		var all sync.WaitGroup
-		for caller := range unansweredMax/triesMax + 1 {
+		const callers = unansweredMax/triesMax + 2
+		for caller := range callers {
+			f.strangerTakes(fmt.Sprint(caller, "/0"))
 			all.Go(func() {
 				if locks, err := s.LockAll(t.Context(), numbered(fmt.Sprint(caller), triesMax)); err != nil || len(locks) != triesMax {
 					t.Errorf("%d locks, %v", len(locks), err)
 				}
 			})
+		}
+		synctest.Wait()
+		f.with(func() { f.deaf = true })
+		for caller := range callers {
+			f.strangerLeaves(fmt.Sprint(caller, "/0"))
 		}
 		synctest.Wait()
 		f.with(func() { f.deaf = false })

@@ -3,6 +3,7 @@
 import math
 import random
 import threading
+from collections import Counter
 from datetime import timedelta
 
 import pytest
@@ -506,13 +507,31 @@ def test_several_locks():
 
 def test_several_locks_are_tried_together():
     with story() as c:
-        c.lock("opens the session").release()
-        c.agent.deaf = True
+        c.agent.on_request = lambda m: getattr(m.acquire, "try") and setattr(c.agent, "deaf", True)
         with pytest.raises(raftlock.WaitTimeout):
             c.lock_all([str(n) for n in range(100)], timeout=1)
         c.world.settle()
-        assert c.agent.sent()[3:].count("acquire") == TRIES_MAX
-        assert c.agent.sent()[3:].count("cancel") == TRIES_MAX
+        sent = Counter(c.agent.sent())
+        assert sent["acquire"] == sent["release"] + sent["cancel"] == 1 + TRIES_MAX
+
+
+def test_several_locks_wait_for_their_turn_before_they_are_tried():
+    """If this caller took b for a moment, it could take it away from the one who gets a before it."""
+    with story() as c:
+        c.agent.stranger_takes("a")
+        with pytest.raises(raftlock.WaitTimeout):
+            c.lock_all(["b", "a"], timeout=1)
+        assert c.agent.sent().count("acquire") == 1
+        c.agent.stranger_leaves("a")
+
+
+def test_each_of_several_locks_is_given_back_once():
+    with story() as c:
+        c.agent.stranger_takes("d")
+        c.world.after(1, lambda: c.agent.stranger_leaves("d"))
+        with c.lock_all(["a", "b", "c", "d"]):
+            sent = Counter(c.agent.sent())
+            assert (sent["release"], sent["cancel"]) == (3, 0)
 
 
 def test_more_locks_than_may_be_unanswered():

@@ -51,17 +51,24 @@ def test_trace_goes_to_the_agent(spans):
 
 def test_each_of_several_locks_has_its_own_span(spans):
     with story() as c:
-        c.agent.stranger_takes("a")
-        c.world.after(1, lambda: c.agent.stranger_leaves("a"))
+        c.agent.stranger_takes("b")
+        c.world.after(1, lambda: c.agent.stranger_leaves("b"))
         with PROVIDER.get_tracer("application").start_as_current_span("work") as work:
-            c.lock_all(["a", "b"]).release()
+            c.lock_all(["a", "b", "c"]).release()
         made = [s for s in spans.get_finished_spans() if s.name == "raftlock.acquire"]
         outcomes = [(s.attributes["raftlock.lock"], s.attributes["raftlock.outcome"]) for s in made]
-        assert outcomes == [("a", "refused"), ("b", "cancelled"), ("a", "held"), ("b", "held")]
+        assert outcomes[:3] == [("a", "held"), ("b", "refused"), ("c", "cancelled")]
+        assert outcomes[3:] == [("b", "held"), ("a", "held"), ("c", "held")]
         sent = [m.trace.traceparent for m in c.agent.log if m.HasField("acquire")]
         for span, traceparent in zip(made, sent, strict=True):
             assert span.parent.span_id == work.get_span_context().span_id
             assert traceparent.startswith(ids(span.context))
+
+
+def test_the_span_of_a_try_says_why_it_was_not_sent(spans):
+    with story() as c, pytest.raises(raftlock.InvalidError):
+        c.lock_all(["a", "b\n"])
+    assert by_name(spans)["raftlock.acquire"].attributes["raftlock.outcome"] == "refused"
 
 
 def test_trace_is_repeated(spans):

@@ -303,7 +303,7 @@ class AsyncClient:
         left, taking = time_left(timeout, self._client._clock), Taking(names)
         try:
             while (name := taking.next()) is not None:
-                if name == taking.blocked_on:
+                if not taking.locks:
                     held = await self._acquire(name, False, ttl, left(), priority, metadata, terms)
                     taking.locks[name] = held._lock
                     continue

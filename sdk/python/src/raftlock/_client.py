@@ -18,6 +18,7 @@ from raftlock._errors import (
     ClosedError,
     HeldError,
     LimitError,
+    RaftLockError,
     SessionEndedError,
     WaitTimeout,
 )
@@ -33,7 +34,7 @@ from raftlock._several import Locks, PendingTry, Taking
 from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit
-from raftlock._trace import ACQUIRE, Span, current_metadata, request_span, start_span
+from raftlock._trace import ACQUIRE, Span, current_metadata, finishing, request_span, start_span
 
 DEFAULT_TTL = 10.0
 # The most sessions that a client can have. It has one for each TTL.
@@ -224,8 +225,8 @@ class Client(Calls):
                 ...
 
         The order of the names does not matter: two callers that want the same locks never wait
-        for each other while they hold some. It tries all locks at the same time. If one is held,
-        it gives the others back, waits for that one, and tries again. So callers that want
+        for each other while they hold some. It waits for one lock and tries the others. If one
+        of those is held, it gives all of them back, and waits for that one. So callers that want
         only one of the locks can overtake it. The timeout is for all locks together. The other
         parameters, and the errors, are those of lock.
         """
@@ -233,7 +234,7 @@ class Client(Calls):
         left, taking = time_left(timeout, self._clock), Taking(names)
         try:
             while (name := taking.next()) is not None:
-                if name == taking.blocked_on:
+                if not taking.locks:
                     taking.locks[name] = self._acquire(name, False, ttl, left(), priority, metadata, terms)
                     continue
                 if name not in taking.pending:
@@ -324,8 +325,13 @@ class Client(Calls):
     ) -> None:
         """Request the next locks without waiting for an answer, so that one commit can have them."""
         for name in taking.together():
-            lock, span = taking.pending[name] = PendingTry(self._handle(name, ttl, owner), start_span(ACQUIRE))
-            self._request(lock, span, True, priority, metadata, terms)
+            lock = self._handle(name, ttl, owner)
+            pending = taking.pending[name] = PendingTry(lock, start_span(ACQUIRE))
+            try:
+                self._request(lock, pending.span, True, priority, metadata, terms)
+            except RaftLockError:
+                with finishing(pending.span):
+                    raise
 
     def _held_by(self, lock: Lock) -> str:
         """Say who holds the lock, for the error of a call that waited for it until its timeout."""

@@ -30,9 +30,9 @@ class PendingTry(NamedTuple):
 class Taking:
     """The locks that a call of Client.lock_all has taken so far, and which ones it requests next.
 
-    The call tries all locks at the same time. If one is held, it gives the others back, waits for that
-    one, and then tries the others again. So nobody waits for a lock while it holds another one, and two
-    callers that want the same locks never wait for each other.
+    The call waits for a lock only while it has none, and then tries the others, many at a time. If one
+    of those is held, it gives all of them back, and waits for that one. So nobody waits for a lock while
+    it holds another one, and two callers that want the same locks never wait for each other.
 
     After any exception, also Ctrl-C, the call must give all back.
     """
@@ -42,7 +42,6 @@ class Taking:
             raise InvalidError("lock_all takes a list of names, and not a text")
         self.locks: dict[str, Lock] = {}
         self.pending: dict[str, PendingTry] = {}  # tries that were sent, and whose answer was not read yet
-        self.blocked_on: str | None = None  # the lock that was found held
         self._names = list(dict.fromkeys(names))
         self._order = sorted(self._names)
         self._rounds = 0
@@ -66,16 +65,13 @@ class Taking:
     def finish_try(self, name: str) -> Iterator[PendingTry]:
         """Wrap the wait for a try: end its span, and record the lock as taken unless the block raises."""
         pending = self.pending[name]
-        try:
-            with finishing(pending.span):
-                yield pending
-        except LostError as err:
-            raise _lost(name) from err
+        with finishing(pending.span):
+            yield pending
         self.locks[name] = pending.lock
         del self.pending[name]
 
     def start_again(self, held: str) -> tuple[Session, float]:
-        """Give all locks back, because somebody else holds this one. The call waits for it next.
+        """Give all locks back, because somebody else holds this one. It is requested first from now on.
 
         Returns how many seconds to pause, and a session whose end ends the pause. Without pauses, two
         callers that each have the lock that the other one tries could give them back and take them
@@ -83,7 +79,6 @@ class Taking:
         """
         session = self.pending[held].lock._session
         self.give_back()
-        self.blocked_on = held
         self._order = [held, *(name for name in self._order if name != held)]
         longest = min(REDIAL_MAX, REDIAL_MIN << min(self._rounds, 5)) if self._rounds else 0
         self._rounds += 1
@@ -95,7 +90,7 @@ class Taking:
             try:
                 _ = lock.token
             except RaftLockError as err:
-                raise _lost(name) from err
+                raise LostError(f"lock {name!r} was lost while the others were taken") from err
         return [self.locks[name] for name in self._names]
 
     def give_back(self) -> None:
@@ -107,10 +102,6 @@ class Taking:
             pending.lock._undo()
             pending.span.abandon()
             del self.pending[name]
-
-
-def _lost(name: str) -> LostError:
-    return LostError(f"lock {name!r} was lost while the others were taken")
 
 
 def start_releases(locks: Iterable[Lock]) -> None:
