@@ -43,6 +43,7 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"requests that wait for one lock":                                    grouped(command.WaitersMax),
 		"requests of one owner that wait for one lock, without a session":    grouped(command.PlainRequestsMax),
 		"sessions of one user on one host; each lock held or waited for":     grouped(command.SessionsMax),
+		"requests of one session that the cluster has not answered yet":      source("sdk/go/session.go", "unansweredMax = 1024", "1,024"),
 		"processes that share one session":                                   grouped(command.ProcessesMax),
 		"requests of one user in a second":                                   grouped(limit.RateDefault),
 		"requests of one user at once, after a pause":                        grouped(limit.BurstDefault),
