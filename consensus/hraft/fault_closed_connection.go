@@ -37,8 +37,9 @@ func onOpenConnection(send func() error) error {
 	return err
 }
 
-// onNewConnection returns an address for a server under which the library keeps no connections. It
-// closes that of a snapshot afterwards.
+// onNewConnection marks an address, so that the library makes a new connection for a snapshot. The
+// library looks idle connections up by address, and never keeps the connection of a snapshot. So it
+// has none for a marked address. namedStream.Dial removes the mark.
 func onNewConnection(to raft.ServerAddress) raft.ServerAddress { return to + snapshotMark }
 
 const snapshotMark = " (snapshot)"

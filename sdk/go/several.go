@@ -104,7 +104,7 @@ func (s *Session) tryTogether(ctx context.Context, names []string, opts []LockOp
 		switch l, failure := call.wait(ctx); {
 		case failure == nil:
 			locks = append(locks, l)
-		case held != "" || err != nil:
+		case held != "" || err != nil: // an earlier name has failed already
 		case errors.Is(failure, ErrHeld):
 			held = call.name
 		default:
