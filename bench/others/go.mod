@@ -7,8 +7,10 @@ replace github.com/raftlock/raftlock => ../..
 tool go.etcd.io/etcd/server/v3
 
 require (
+	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/hashicorp/raft-wal v0.4.0
 	github.com/raftlock/raftlock v0.0.0-00010101000000-000000000000
+	github.com/redis/go-redis/v9 v9.23.0
 	go.etcd.io/etcd/client/v3 v3.7.4
 )
 
@@ -72,6 +74,7 @@ require (
 	go.opentelemetry.io/otel/sdk v1.47.0 // indirect
 	go.opentelemetry.io/otel/trace v1.47.0 // indirect
 	go.opentelemetry.io/proto/otlp v1.11.1 // indirect
+	go.uber.org/atomic v1.12.0 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
 	go.uber.org/zap v1.27.1 // indirect
 	go.yaml.in/yaml/v2 v2.4.4 // indirect

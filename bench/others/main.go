@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	wal "github.com/hashicorp/raft-wal"
 
@@ -12,15 +13,18 @@ import (
 )
 
 func main() {
-	if err := run(os.Stdin, os.Stdout); err != nil {
+	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
 		_, _ = fmt.Fprintf(os.Stderr, "others: %v\n", err)
 		os.Exit(1)
 	}
 }
 
-func run(in io.Reader, out io.Writer) error {
+func run(args []string, in io.Reader, out io.Writer) error {
 	if config := os.Getenv(bare.Variable); config != "" {
 		return bare.Run(config, func(dir string) (bare.Store, error) { return wal.Open(dir) }, in, out)
+	}
+	if slices.Contains(args, "redlock") {
+		return load.Serve(in, out, redlockProgram)
 	}
 	return load.Serve(in, out, etcdProgram)
 }

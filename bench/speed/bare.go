@@ -36,7 +36,7 @@ func startBare(ctx context.Context, c *children, net loopback, name, program str
 	for i := range votersCount {
 		hosts = append(hosts, net.host(firstHost+i))
 	}
-	b := &cluster{name: name}
+	b := &cluster{name: name, makes: func(m measurement) bool { return !m.forServices }}
 	for i := range votersCount {
 		id := fmt.Sprintf("node%d", i)
 		cfg := bare.Config{Self: i, Hosts: hosts, Dir: filepath.Join(c.dir, name+"-"+id)}

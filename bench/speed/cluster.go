@@ -35,6 +35,8 @@ type cluster struct {
 	servers []*server
 	// knowsAll: applications are given the addresses of all servers, and not that of one.
 	knowsAll bool
+	// makes reports whether a measurement can be made with this cluster. If it is nil, all can.
+	makes func(measurement) bool
 	// driver has the applications. It is nil if they are part of the servers.
 	driver *driver
 	// newDriver starts another driver, which can be killed. It is nil like driver.

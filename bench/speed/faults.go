@@ -41,7 +41,7 @@ func (c *cluster) stopLeader(ctx context.Context, signal syscall.Signal, duratio
 }
 
 // killHolder kills a process that holds a lock. The sample's pause is the time until a process on another host,
-// which waited for the lock, has it.
+// which waited for the lock, has it. Its elapsed time ends when the killed process is gone.
 func (c *cluster) killHolder(ctx context.Context, duration time.Duration) (load.Sample, error) {
 	leader, err := c.leader(ctx)
 	if err != nil {
@@ -65,8 +65,9 @@ func (c *cluster) killHolder(ctx context.Context, duration time.Duration) (load.
 	if err := holder.stop(syscall.SIGKILL); err != nil {
 		return load.Sample{}, err
 	}
+	gone := time.Since(killed)
 	m := <-waited
-	return load.Sample{Ops: 1, Pause: m.Sample.Got.Sub(killed)}, m.err
+	return load.Sample{Ops: 1, Elapsed: gone, Pause: m.Sample.Got.Sub(killed)}, m.err
 }
 
 // later is an answer that came while this program did something else.

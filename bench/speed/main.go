@@ -37,8 +37,8 @@ type options struct {
 	dir        string
 }
 
-// timerSlack is by how much the kernel may delay timers. The agent's systemd unit sets it, because Go programs that wait for a
-// disk then need less processor time. Here, all processes inherit it, also those of etcd.
+// timerSlack is by how much the kernel may delay timers. Agents set it for themselves, because Go programs that wait for a
+// disk then need less processor time. To be fair, all processes inherit it here, also those of etcd.
 const timerSlack = time.Millisecond
 
 // workersMax bounds the workers of a measurement.
@@ -91,7 +91,7 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	contenders := f.String("contenders", "2,16,64", "numbers of contenders that pass a lock on")
 	chosen := f.String("measure", join(parts), "what to measure")
 	places := f.String("at", string(atVoter), "agents that the applications use: "+join(allPlaces)+" (voter: one that does not lead)")
-	beside := f.String("beside", join(besides), "what to compare with: etcd, the Raft library with raft-boltdb, and with raft-wal; or none")
+	beside := f.String("beside", join(usualBesides), "what to compare with: "+join(besides)+"; or none (redlock needs the program "+redisServer+")")
 	f.BoolVar(&opt.keys, "keys", false, "compare agents that have a key file with agents in plaintext, at forwarders, and with nothing else")
 	f.StringVar(&opt.sidecar, "sidecar", "", "the agents' binary (default: built from this tree)")
 	f.StringVar(&opt.before, "before", "", "another agents' binary to compare with, like that of an earlier version")
@@ -197,18 +197,22 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 
 // These are the names of what RaftLock can be compared with.
 const (
-	besideEtcd = "etcd"
-	besideBolt = "raft-boltdb"
-	besideWAL  = "raft-wal"
+	besideEtcd    = "etcd"
+	besideBolt    = "raft-boltdb"
+	besideWAL     = "raft-wal"
+	besideRedlock = "redlock"
 )
 
 var (
-	besides   = []string{besideEtcd, besideBolt, besideWAL}
-	allPlaces = []place{atVoter, atLeader, atForwarder, everywhere}
+	// usualBesides need only Go.
+	usualBesides = []string{besideEtcd, besideBolt, besideWAL}
+	besides      = []string{besideEtcd, besideBolt, besideWAL, besideRedlock}
+	allPlaces    = []place{atVoter, atLeader, atForwarder, everywhere}
 )
 
-func (o *options) needsOthers() bool {
-	return !o.keys && (slices.Contains(o.beside, besideEtcd) || slices.Contains(o.beside, besideWAL))
+// compares reports whether the run compares RaftLock with one of these.
+func (o *options) compares(names ...string) bool {
+	return !o.keys && slices.ContainsFunc(o.beside, func(name string) bool { return slices.Contains(names, name) })
 }
 
 // startBeside starts the agents, and what they are compared with.
@@ -220,6 +224,8 @@ func startBeside(ctx context.Context, c *children, net loopback, p programs, opt
 		switch name {
 		case besideEtcd:
 			x, err = startEtcd(ctx, c, net, p, 50)
+		case besideRedlock:
+			x, err = startRedlock(ctx, c, net, p, 75)
 		case besideBolt:
 			x, err = startBare(ctx, c, net, name, "", 100)
 		case besideWAL:

@@ -72,7 +72,7 @@ func plan(opt options) (out []measurement) {
 		measurement{part: partLeader, title: "leader restarted", figures: pauseFigures, forServices: true, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.stopLeader(ctx, syscall.SIGTERM, opt.duration)
 		}},
-		measurement{part: partHolder, title: "holder killed", figures: []figure{waitFigure}, forServices: true, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+		measurement{part: partHolder, title: "holder killed", figures: holderFigures, forServices: true, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.killHolder(ctx, opt.duration)
 		}})
 	return slices.DeleteFunc(out, func(m measurement) bool { return !slices.Contains(opt.parts, m.part) })
@@ -101,7 +101,7 @@ func measureAll(ctx context.Context, opt options, clusters []*cluster, out io.Wr
 	}
 	for round := range opt.rounds {
 		for _, r := range all {
-			if err := r.measureEach(ctx, clusters, out); err != nil {
+			if err := r.measureEach(ctx, clusters, round, out); err != nil {
 				return all, fmt.Errorf("round %d, %s: %w", round+1, r.name(0), err)
 			}
 		}
@@ -109,20 +109,27 @@ func measureAll(ctx context.Context, opt options, clusters []*cluster, out io.Wr
 	return all, nil
 }
 
-// measureEach measures every cluster, and prints a line with the results as they come.
-func (r *result) measureEach(ctx context.Context, clusters []*cluster, out io.Writer) error {
+// measureEach measures every cluster, and prints a line with the results as they come. Each round begins with
+// another cluster, because the one that was measured before may still use the disk or a processor.
+func (r *result) measureEach(ctx context.Context, clusters []*cluster, round int, out io.Writer) error {
 	_, _ = fmt.Fprintf(out, "%s:", r.name(0))
 	defer fmt.Fprintln(out)
-	for i, c := range clusters {
-		if r.forServices && c.driver == nil {
+	samples := make(map[int]load.Sample)
+	for n := range clusters {
+		i := (round + n) % len(clusters)
+		c := clusters[i]
+		if c.makes != nil && !c.makes(r.measurement) {
 			continue
 		}
 		s, err := repeatIfLeaderChanged(ctx, out, func() (load.Sample, error) { return r.measure(ctx, c) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		r.samples[i] = append(r.samples[i], s)
+		samples[i] = s
 		_, _ = fmt.Fprintf(out, " %s %s", c.name, r.figures[0].text(r.figures[0].of(s)))
+	}
+	for i, s := range samples { // only whole rounds count, because a ratio needs both of its samples
+		r.samples[i] = append(r.samples[i], s)
 	}
 	return nil
 }

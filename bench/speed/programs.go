@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,32 +10,41 @@ import (
 )
 
 const (
-	module  = "github.com/raftlock/raftlock"
-	etcdCmd = "go.etcd.io/etcd/server/v3"
+	module      = "github.com/raftlock/raftlock"
+	etcdCmd     = "go.etcd.io/etcd/server/v3"
+	redisServer = "redis-server"
 )
 
 // programs has the paths of the programs that are measured.
 type programs struct {
 	sidecar string
-	// others is the program of bench/others, and etcd the server.
-	others, etcd string
+	// others is the program of bench/others. etcd and redis are the servers.
+	others, etcd, redis string
 }
 
 // build builds the programs that a run needs.
 func build(ctx context.Context, opt options, dir string) (p programs, err error) {
+	if opt.compares(besideRedlock) {
+		if p.redis, err = exec.LookPath(redisServer); err != nil {
+			return p, fmt.Errorf("-beside %s: install Redis first: %w", besideRedlock, err)
+		}
+	}
 	if p.sidecar = opt.sidecar; p.sidecar == "" {
 		if p.sidecar, err = buildSidecar(ctx, dir); err != nil {
 			return p, fmt.Errorf("%w (or give -sidecar)", err)
 		}
 	}
-	if !opt.needsOthers() {
-		return p, nil
-	}
 	if opt.programs != "" {
 		dir = opt.programs
 	}
 	p.others, p.etcd = filepath.Join(dir, "others"), filepath.Join(dir, "etcd")
-	return p, errors.Join(buildOther(ctx, p.others, "."), buildOther(ctx, p.etcd, etcdCmd))
+	if opt.compares(besideEtcd, besideWAL, besideRedlock) {
+		err = buildOther(ctx, p.others, ".")
+	}
+	if err == nil && opt.compares(besideEtcd) {
+		err = buildOther(ctx, p.etcd, etcdCmd)
+	}
+	return p, err
 }
 
 func buildSidecar(ctx context.Context, dir string) (string, error) {

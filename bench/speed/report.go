@@ -73,8 +73,11 @@ type figure struct {
 func (f figure) text(value float64) string { return strconv.FormatFloat(value, 'f', f.digits, 64) }
 
 var (
-	syncsFigure  = figure{name: "waits for the disk per pair", digits: 1, of: func(s load.Sample) float64 { return float64(s.Syncs) / float64(max(s.Ops, 1)) }}
-	waitFigure   = figure{name: "ms until the next one has the lock", digits: 1, of: func(s load.Sample) float64 { return milliseconds(s.Pause) }}
+	syncsFigure   = figure{name: "waits for the disk per pair", digits: 1, of: func(s load.Sample) float64 { return float64(s.Syncs) / float64(max(s.Ops, 1)) }}
+	holderFigures = []figure{
+		{name: "ms until the next one has the lock", digits: 1, of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
+		{name: "ms until the process is gone", digits: 1, isDetail: true, of: func(s load.Sample) float64 { return milliseconds(s.Elapsed) }},
+	}
 	pauseFigures = []figure{
 		{name: "ms of pause, median application", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
 		{name: "ms of pause, slowest application", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},

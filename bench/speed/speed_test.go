@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -176,6 +177,40 @@ func TestFlagsAreRefused(t *testing.T) {
 				t.Errorf("%s was taken", args)
 			}
 		})
+	}
+}
+
+func TestEachRoundBeginsWithAnotherCluster(t *testing.T) {
+	clusters := []*cluster{{name: "a"}, {name: "bb"}, {name: "ccc"}}
+	var order []string
+	r := &result{samples: make([][]load.Sample, len(clusters)), measurement: measurement{
+		figures: []figure{syncsFigure},
+		measure: func(_ context.Context, c *cluster) (load.Sample, error) {
+			if order = append(order, c.name); len(order) == 8 {
+				return load.Sample{}, io.EOF
+			}
+			return load.Sample{Ops: 1, Syncs: len(c.name)}, nil
+		},
+	}}
+	for round, want := range []error{nil, nil, io.EOF} {
+		if err := r.measureEach(t.Context(), clusters, round, io.Discard); !errors.Is(err, want) {
+			t.Fatalf("round %d: %v, want %v", round, err, want)
+		}
+	}
+	if got := strings.Join(order, " "); got != "a bb ccc bb ccc a ccc a" {
+		t.Errorf("the order is %s", got)
+	}
+	// The round that failed has a sample of ccc, and none of a to compare it with.
+	if got := strings.Join(r.cells(syncsFigure), " | "); got != "1.0 (1.0-1.0) | 2.0 (2.0-2.0) | 0.50 | 3.0 (3.0-3.0) | 0.33" {
+		t.Errorf("the row is %s", got)
+	}
+}
+
+func TestRedlockNeedsRedis(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	_, err := build(t.Context(), options{beside: []string{besideRedlock}}, t.TempDir())
+	if !errors.Is(err, exec.ErrNotFound) || !strings.Contains(err.Error(), "install Redis") {
+		t.Errorf("the error is %v", err)
 	}
 }
 
