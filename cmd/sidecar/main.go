@@ -20,8 +20,8 @@ import (
 )
 
 func main() {
-	limitGarbage()
 	relaxTimers()
+	limitGarbage()
 	// The first signal stops the agent cleanly. After it, signals are no longer caught,
 	// so a second one kills the process.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)

@@ -3,10 +3,10 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,11 +19,7 @@ func TestEveryThreadGetsTheSlackUnlessAnotherOneWasChosen(t *testing.T) {
 	if !needs.Root(t, "the timer slack of an agent is not read") {
 		return
 	}
-	relaxed := agentSlack
-	if _, _, no := syscall.AllThreadsSyscall(unix.SYS_GETPID, 0, 0, 0); no == unix.ENOTSUP {
-		relaxed = usualSlack // built with cgo
-	}
-	for given, want := range map[time.Duration]time.Duration{usualSlack: relaxed, time.Microsecond: time.Microsecond} {
+	for given, want := range map[time.Duration]time.Duration{defaultSlack: agentSlack, time.Microsecond: time.Microsecond} {
 		t.Run(given.String(), func(t *testing.T) {
 			// The agent inherits the slack of this thread, which ends with the test.
 			runtime.LockOSThread()
@@ -37,6 +33,18 @@ func TestEveryThreadGetsTheSlackUnlessAnotherOneWasChosen(t *testing.T) {
 			defer func() { _ = log.Close() }()
 			threadsHaveSlack(t, start(t, log, log).cmd.Process.Pid, want)
 		})
+	}
+}
+
+func TestTheAgentStartsNoOtherProgram(t *testing.T) {
+	runtime.LockOSThread()
+	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(defaultSlack), 0, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "--version")
+	cmd.Args[0], cmd.Env = "false", append(os.Environ(), asAgent+"=1") // as after "exec -a false"
+	if said, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(said), "raftlock-sidecar") {
+		t.Errorf("%v: %s", err, said)
 	}
 }
 
