@@ -15,9 +15,6 @@ import (
 	"github.com/raftlock/raftlock/bench/load"
 )
 
-// connections is how many an application has to each server: one for each of its workers.
-const connections = 16
-
 // redlockProgram is the driver for Redlock. The servers are the addresses of independent Redis servers.
 var redlockProgram = load.Program{Leader: firstIfAllAnswer, Open: openRedlock}
 
@@ -39,42 +36,37 @@ type redlockApplication struct {
 	locks   *redsync.Redsync
 }
 
+// openRedlock lets go-redis send the commands of several workers together, as RaftLock's SDK does. That is not the default
+// of go-redis, and makes many workers about twice as fast.
 func openRedlock(ctx context.Context, addresses []string, _ int) (load.Application, error) {
 	a := &redlockApplication{}
 	var pools []redsyncpool.Pool
 	for _, address := range addresses {
-		c := redis.NewClient(&redis.Options{Addr: address, PoolSize: connections})
-		a.clients, pools = append(a.clients, c), append(pools, goredis.NewPool(c))
-		if err := fillPool(ctx, c); err != nil {
+		c := redis.NewClient(&redis.Options{Addr: address})
+		a.clients = append(a.clients, c)
+		pipeline, err := c.AutoPipeline()
+		if err == nil {
+			err = pipeline.Ping(ctx).Err() // connects before the measurement begins
+		}
+		if err != nil {
 			return nil, errors.Join(err, a.Close())
 		}
+		pools = append(pools, goredis.NewPool(pipeline))
 	}
 	a.locks = redsync.New(pools...)
 	return a, nil
 }
 
-// fillPool opens all connections that a client may have. It would open them when its workers first need them, and a
-// short measurement would then count mostly that.
-func fillPool(ctx context.Context, c *redis.Client) error {
-	for range connections {
-		conn := c.Conn()
-		defer conn.Close() // returns it to the pool
-		if err := conn.Ping(ctx).Err(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Lock tries until it has the lock. By default, redsync would give up after about five seconds.
+// Lock tries until it has the lock, and waits only for a majority of the servers. By default, redsync would give up after
+// about five seconds, and wait for all servers.
 func (a *redlockApplication) Lock(ctx context.Context, name string) (func(context.Context) error, error) {
-	m := a.locks.NewMutex(name, redsync.WithExpiry(ttlSeconds*time.Second), redsync.WithTries(math.MaxInt))
+	m := a.locks.NewMutex(name, redsync.WithExpiry(ttlSeconds*time.Second), redsync.WithTries(math.MaxInt), redsync.WithFailFast(true))
 	if err := m.LockContext(ctx); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) error {
 		if released, err := m.UnlockContext(ctx); !released {
-			return errors.Join(fmt.Errorf("release %s: no majority of the servers did", name), err)
+			return errors.Join(fmt.Errorf("release %s: fewer than a majority of the servers released it", name), err)
 		}
 		return nil
 	}, nil

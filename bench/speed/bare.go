@@ -23,7 +23,7 @@ func openBoltDB(dir string) (bare.Store, error) {
 }
 
 // startBare starts nodes that run only the Raft library. The program opens their log store; if none is
-// named, it is this one, with raft-boltdb.
+// named, it is this one, with raft-boltdb. The applications are part of the leader, so some parts cannot be measured.
 func startBare(ctx context.Context, c *children, net loopback, name, program string, firstHost int) (*cluster, error) {
 	if program == "" {
 		self, err := os.Executable()
@@ -36,7 +36,7 @@ func startBare(ctx context.Context, c *children, net loopback, name, program str
 	for i := range votersCount {
 		hosts = append(hosts, net.host(firstHost+i))
 	}
-	b := &cluster{name: name, makes: func(m measurement) bool { return !m.forServices }}
+	b := &cluster{name: name, leftOut: []part{partStaleReads, partLeader, partHolder}}
 	for i := range votersCount {
 		id := fmt.Sprintf("node%d", i)
 		cfg := bare.Config{Self: i, Hosts: hosts, Dir: filepath.Join(c.dir, name+"-"+id)}

@@ -35,8 +35,8 @@ type cluster struct {
 	servers []*server
 	// knowsAll: applications are given the addresses of all servers, and not that of one.
 	knowsAll bool
-	// makes reports whether a measurement can be made with this cluster. If it is nil, all can.
-	makes func(measurement) bool
+	// leftOut has the parts that cannot be measured with this cluster.
+	leftOut []part
 	// driver has the applications. It is nil if they are part of the servers.
 	driver *driver
 	// newDriver starts another driver, which can be killed. It is nil like driver.
@@ -143,6 +143,9 @@ func (c *cluster) measure(ctx context.Context, q load.Request) (load.Sample, err
 	q.Servers = c.addresses(c.place, leader.server)
 	q.Cluster = pids(c.processes())
 	a, err := d.ask(ctx, q)
+	if ctx.Err() != nil {
+		return a.Sample, ctx.Err()
+	}
 	if dead := firstDead(c.processes()); dead != nil {
 		return a.Sample, errors.Join(dead, err)
 	}

@@ -5,9 +5,9 @@
 //	go run ./bench/speed [-duration 3s] [-rounds 3] [-measure pairs,leader] [-workers 1,64] [-beside etcd] [-at forwarder]
 //
 // A figure from one machine says nothing about another machine, or about the same one an hour later. So look at the
-// ratios: RaftLock's figure divided by that of the column before. Every measurement is made once in each round, with one
-// cluster seconds after the other, and each round begins with another cluster. A figure is the median over the rounds, with
-// the smallest and the largest value in brackets. A ratio is the median of the rounds' ratios.
+// ratios: RaftLock's figure divided by that of the column before. In each round, every cluster is measured once, one right
+// after the other. They take turns at going first. A figure is the median over the rounds, with the smallest and the
+// largest value in brackets. A ratio is the median of the rounds' ratios.
 //
 // # What is compared
 //
@@ -15,8 +15,9 @@
 //     says.
 //   - etcd: five servers with default settings. The applications use package concurrency of etcd's client (Session and
 //     Mutex), and know the addresses of all five servers. Their leases last 10 s, which is RaftLock's default.
-//   - redlock: five Redis servers that sync each change. The applications use the library redsync, with locks that last
-//     10 s. It is measured only if -beside names it, because you have to install Redis.
+//   - redlock: five Redis servers that sync each change. The applications use the library redsync with its faster
+//     options, and their locks last 10 s. It is measured only if -beside names it, because you have to install Redis. It has
+//     no figures for hand-offs, reads and leader, because it has no queue, no call that reads a lock, and no leader.
 //   - raft-boltdb and raft-wal: five processes that run only hashicorp/raft, with one of these log stores. Package bare
 //     says what they do. They show what the library costs.
 //
@@ -31,13 +32,13 @@
 //   - reads: 64 readers look who holds a lock: linearizably, and from any server.
 //   - leader: the process that leads is killed, or stopped by SIGTERM and started again. Five applications take and
 //     release locks all the time, at the other servers. Each has a longest time without a lock.
-//   - holder: a process that holds a lock is killed, and another one waits for it, at another server. The second table
-//     says how much of that time the kernel needed to remove the process.
+//   - holder: a process that holds a lock is killed. The figure is the time until a process that waits has the lock. With
+//     RaftLock, the two use different agents. The second table shows how long the kernel needed to remove the killed one.
 //
 // Sixteen workers are goroutines of one application, with one session. So 64 workers are four applications, which is
 // about the usual number on one host. The applications of a cluster are in one process of their own.
 //
-// All processes run with a timer slack of 1 ms, as agents do by themselves.
+// All processes run with a timer slack of 1 ms, which agents also set for themselves.
 //
 // # What encryption costs
 //

@@ -1,9 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"syscall"
 	"time"
 
@@ -41,7 +41,7 @@ func (c *cluster) stopLeader(ctx context.Context, signal syscall.Signal, duratio
 }
 
 // killHolder kills a process that holds a lock. The sample's pause is the time until a process on another host,
-// which waited for the lock, has it. Its elapsed time ends when the killed process is gone.
+// which waited for the lock, has it. Elapsed is the time until the killed process is gone.
 func (c *cluster) killHolder(ctx context.Context, duration time.Duration) (load.Sample, error) {
 	leader, err := c.leader(ctx)
 	if err != nil {
@@ -58,7 +58,7 @@ func (c *cluster) killHolder(ctx context.Context, duration time.Duration) (load.
 	wait(ctx, duration)
 	select {
 	case m := <-waited:
-		return m.Sample, fmt.Errorf("two processes of %s had the same lock, or: %w", c.name, m.err)
+		return m.Sample, cmp.Or(m.err, errors.New("two processes had the same lock"))
 	default:
 	}
 	killed := time.Now()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"os/signal"
 	"runtime"
 	"slices"
@@ -131,6 +132,9 @@ func choose[T ~string](flag, list string, from []T) (out []T, err error) {
 		if !slices.Contains(from, T(text)) {
 			return nil, fmt.Errorf("-%s %q: give some of %s, separated by commas", flag, list, join(from))
 		}
+		if slices.Contains(out, T(text)) {
+			return nil, fmt.Errorf("-%s %q: give each name once", flag, list)
+		}
 		out = append(out, T(text))
 	}
 	return out, nil
@@ -152,6 +156,9 @@ func (o *options) validate(rest []string) error {
 		return fmt.Errorf("-duration %v: give more than nothing", o.duration)
 	case o.rounds < 1:
 		return fmt.Errorf("-rounds %d: give at least 1", o.rounds)
+	}
+	if _, err := exec.LookPath(redisServer); err != nil && o.compares(besideRedlock) {
+		return fmt.Errorf("-beside %s needs %s on your PATH: install Redis", besideRedlock, redisServer)
 	}
 	return nil
 }
@@ -206,7 +213,7 @@ const (
 var (
 	// usualBesides need only Go.
 	usualBesides = []string{besideEtcd, besideBolt, besideWAL}
-	besides      = []string{besideEtcd, besideBolt, besideWAL, besideRedlock}
+	besides      = append(slices.Clone(usualBesides), besideRedlock)
 	allPlaces    = []place{atVoter, atLeader, atForwarder, everywhere}
 )
 

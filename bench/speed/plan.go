@@ -16,6 +16,8 @@ const (
 	readers = 64
 	// share is how many workers are goroutines of one application.
 	share = 16
+	// holdMax is how long a holder lives at most before it is killed. A lock of Redlock is not renewed, and lasts 10 s.
+	holdMax = time.Second
 	// triesMax is how often a measurement is tried if the leader changes each time.
 	triesMax = 5
 )
@@ -29,6 +31,7 @@ const (
 	partSyncs       part = "syncs"
 	partHandOffs    part = "hand-offs"
 	partReads       part = "reads"
+	partStaleReads  part = "stale-reads" // it is chosen with partReads
 	partLeader      part = "leader"
 	partHolder      part = "holder"
 )
@@ -43,8 +46,6 @@ type measurement struct {
 	measure func(context.Context, *cluster) (load.Sample, error)
 	// figures are what is printed of it.
 	figures []figure
-	// forServices: it cannot be made with bare Raft, which has no sessions.
-	forServices bool
 }
 
 func plan(opt options) (out []measurement) {
@@ -63,19 +64,21 @@ func plan(opt options) (out []measurement) {
 	for _, n := range opt.contenders {
 		out = append(out, steady(partHandOffs, load.HandOffs, n, "contender", 1))
 	}
-	stale := steady(partReads, load.StaleReads, readers, "reader", share)
-	stale.forServices = true
-	out = append(out, steady(partReads, load.Reads, readers, "reader", share), stale,
-		measurement{part: partLeader, title: "leader killed", figures: pauseFigures, forServices: true, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+	out = append(out, steady(partReads, load.Reads, readers, "reader", share), steady(partStaleReads, load.StaleReads, readers, "reader", share),
+		measurement{part: partLeader, title: "leader killed", figures: pauseFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.stopLeader(ctx, syscall.SIGKILL, opt.duration)
 		}},
-		measurement{part: partLeader, title: "leader restarted", figures: pauseFigures, forServices: true, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+		measurement{part: partLeader, title: "leader restarted", figures: pauseFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.stopLeader(ctx, syscall.SIGTERM, opt.duration)
 		}},
-		measurement{part: partHolder, title: "holder killed", figures: holderFigures, forServices: true, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
-			return c.killHolder(ctx, opt.duration)
+		measurement{part: partHolder, title: "holder killed", figures: holderFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+			return c.killHolder(ctx, min(opt.duration, holdMax))
 		}})
-	return slices.DeleteFunc(out, func(m measurement) bool { return !slices.Contains(opt.parts, m.part) })
+	chosen := slices.Clone(opt.parts)
+	if slices.Contains(chosen, partReads) {
+		chosen = append(chosen, partStaleReads)
+	}
+	return slices.DeleteFunc(out, func(m measurement) bool { return !slices.Contains(chosen, m.part) })
 }
 
 func count(n int, noun string) string {
@@ -109,8 +112,8 @@ func measureAll(ctx context.Context, opt options, clusters []*cluster, out io.Wr
 	return all, nil
 }
 
-// measureEach measures every cluster, and prints a line with the results as they come. Each round begins with
-// another cluster, because the one that was measured before may still use the disk or a processor.
+// measureEach measures every cluster, and prints a line with the results as they come. The clusters take turns at
+// going first, because the one that was measured before may still use the disk or a processor.
 func (r *result) measureEach(ctx context.Context, clusters []*cluster, round int, out io.Writer) error {
 	_, _ = fmt.Fprintf(out, "%s:", r.name(0))
 	defer fmt.Fprintln(out)
@@ -118,7 +121,7 @@ func (r *result) measureEach(ctx context.Context, clusters []*cluster, round int
 	for n := range clusters {
 		i := (round + n) % len(clusters)
 		c := clusters[i]
-		if c.makes != nil && !c.makes(r.measurement) {
+		if slices.Contains(c.leftOut, r.part) {
 			continue
 		}
 		s, err := repeatIfLeaderChanged(ctx, out, func() (load.Sample, error) { return r.measure(ctx, c) })

@@ -10,25 +10,19 @@ import (
 )
 
 const (
-	module      = "github.com/raftlock/raftlock"
-	etcdCmd     = "go.etcd.io/etcd/server/v3"
-	redisServer = "redis-server"
+	module  = "github.com/raftlock/raftlock"
+	etcdCmd = "go.etcd.io/etcd/server/v3"
 )
 
 // programs has the paths of the programs that are measured.
 type programs struct {
 	sidecar string
-	// others is the program of bench/others. etcd and redis are the servers.
-	others, etcd, redis string
+	// others is the program of bench/others, and etcd the server.
+	others, etcd string
 }
 
 // build builds the programs that a run needs.
 func build(ctx context.Context, opt options, dir string) (p programs, err error) {
-	if opt.compares(besideRedlock) {
-		if p.redis, err = exec.LookPath(redisServer); err != nil {
-			return p, fmt.Errorf("-beside %s: install Redis first: %w", besideRedlock, err)
-		}
-	}
 	if p.sidecar = opt.sidecar; p.sidecar == "" {
 		if p.sidecar, err = buildSidecar(ctx, dir); err != nil {
 			return p, fmt.Errorf("%w (or give -sidecar)", err)

@@ -7,19 +7,25 @@ import (
 	"path/filepath"
 )
 
-const redisPort = "6379"
+const (
+	redisServer = "redis-server"
+	redisPort   = "6379"
+)
 
-// startRedlock starts five independent Redis servers. They sync each change before they answer. Otherwise a server
-// that crashes would forget locks that are held.
+// redlockLeavesOut has what cannot be measured. Redlock has no leader, and no call that reads a lock. It has no queue
+// either: a contender that releases the lock mostly takes it again itself, which is no hand-off.
+var redlockLeavesOut = []part{partLeader, partReads, partStaleReads, partHandOffs}
+
+// startRedlock starts five independent Redis servers. They sync each change before they answer, as agents do.
 func startRedlock(ctx context.Context, c *children, net loopback, p programs, firstHost int) (*cluster, error) {
-	r := &cluster{name: "Redlock", knowsAll: true, makes: redlockMakes}
+	r := &cluster{name: "Redlock", knowsAll: true, leftOut: redlockLeavesOut}
 	for i := range votersCount {
 		name, host := fmt.Sprintf("redis%d", i), net.host(firstHost+i)
 		dir := filepath.Join(c.dir, name)
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return nil, err
 		}
-		s, err := c.start(name, startOptions{path: p.redis, args: []string{
+		s, err := c.start(name, startOptions{path: redisServer, args: []string{
 			"--bind", host, "--port", redisPort, "--dir", dir, "--loglevel", "warning",
 			"--appendonly", "yes", "--appendfsync", "always", "--save", "",
 		}})
@@ -30,10 +36,4 @@ func startRedlock(ctx context.Context, c *children, net loopback, p programs, fi
 		r.servers = append(r.servers, &server{child: s, id: address, address: address})
 	}
 	return r, r.connect(ctx, c, startOptions{path: p.others, args: []string{besideRedlock}})
-}
-
-// redlockMakes reports whether a measurement can be made with Redlock. It has no leader, and no call that reads a lock.
-// It has no queue either: a contender that releases the lock mostly takes it again itself, which is no hand-off.
-func redlockMakes(m measurement) bool {
-	return m.part != partLeader && m.part != partReads && m.part != partHandOffs
 }

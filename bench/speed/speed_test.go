@@ -161,6 +161,7 @@ func eventually(t *testing.T, what string, done func() bool) {
 }
 
 func TestFlagsAreRefused(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
 	for name, args := range map[string]string{
 		"no worker":      "-workers 0",
 		"not a number":   "-workers 1,many",
@@ -171,6 +172,8 @@ func TestFlagsAreRefused(t *testing.T) {
 		"no such part":   "-measure all",
 		"no such place":  "-at home",
 		"no such peer":   "-beside chubby",
+		"a peer twice":   "-beside etcd,etcd",
+		"no Redis":       "-beside redlock",
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := parse(strings.Fields(args), io.Discard); err == nil {
@@ -180,7 +183,7 @@ func TestFlagsAreRefused(t *testing.T) {
 	}
 }
 
-func TestEachRoundBeginsWithAnotherCluster(t *testing.T) {
+func TestClustersTakeTurnsAtGoingFirst(t *testing.T) {
 	clusters := []*cluster{{name: "a"}, {name: "bb"}, {name: "ccc"}}
 	var order []string
 	r := &result{samples: make([][]load.Sample, len(clusters)), measurement: measurement{
@@ -203,14 +206,6 @@ func TestEachRoundBeginsWithAnotherCluster(t *testing.T) {
 	// The round that failed has a sample of ccc, and none of a to compare it with.
 	if got := strings.Join(r.cells(syncsFigure), " | "); got != "1.0 (1.0-1.0) | 2.0 (2.0-2.0) | 0.50 | 3.0 (3.0-3.0) | 0.33" {
 		t.Errorf("the row is %s", got)
-	}
-}
-
-func TestRedlockNeedsRedis(t *testing.T) {
-	t.Setenv("PATH", t.TempDir())
-	_, err := build(t.Context(), options{beside: []string{besideRedlock}}, t.TempDir())
-	if !errors.Is(err, exec.ErrNotFound) || !strings.Contains(err.Error(), "install Redis") {
-		t.Errorf("the error is %v", err)
 	}
 }
 
