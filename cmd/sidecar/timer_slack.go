@@ -40,8 +40,19 @@ func relaxTimers() {
 	}
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(agentSlack), 0, 0, 0)
 	if timerSlack() == agentSlack { // otherwise the program would start again and again
-		_ = syscall.Exec(path, os.Args, os.Environ())
+		startAgain(path)
 	}
+}
+
+// startAgain replaces this program with the one at path. It returns only if that fails.
+func startAgain(path string) {
+	// Go has raised the limit of open files. Exec lowers it again, also if it fails.
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
+		return
+	}
+	_ = syscall.Exec(path, os.Args, os.Environ())
+	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files)
 }
 
 // timerSlack returns that of this thread, or 0 if the kernel does not tell.

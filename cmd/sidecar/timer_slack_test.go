@@ -48,6 +48,24 @@ func TestTheAgentStartsNoOtherProgram(t *testing.T) {
 	}
 }
 
+func TestAStartThatFailsKeepsTheLimitOfOpenFiles(t *testing.T) {
+	const isChild = "TEST_WITH_FEW_FILES"
+	if os.Getenv(isChild) == "" {
+		// Go remembers the limit with which a process began, so this needs a new process.
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", `ulimit -Sn 64 && exec "$@"`, "sh", os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), isChild+"=1")
+		if said, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, said)
+		}
+		return
+	}
+	startAgain(filepath.Join(t.TempDir(), "missing"))
+	var files unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil || files.Cur <= 64 {
+		t.Errorf("it may open %d files (%v)", files.Cur, err)
+	}
+}
+
 func threadsHaveSlack(t *testing.T, pid int, want time.Duration) {
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
