@@ -4,7 +4,6 @@ import inspect
 import re
 import subprocess
 import sys
-import tarfile
 import zipfile
 from importlib import metadata, resources
 from pathlib import Path
@@ -44,6 +43,7 @@ def test_it_is_typed():
     assert f'version = "{metadata.version("raftlock")}"' in (HERE / "pyproject.toml").read_text()
 
 
+@pytest.mark.slow
 def test_sdist_and_wheel(tmp_path):
     """The wheel that is built from the source distribution has every file, and the licence."""
 
@@ -53,8 +53,7 @@ def test_sdist_and_wheel(tmp_path):
 
     build(HERE, "sdist")
     [sdist] = tmp_path.glob("*.tar.gz")
-    with tarfile.open(sdist) as archive:
-        archive.extractall(tmp_path, filter="data")
+    subprocess.run([sys.executable, "-m", "tarfile", "--extract", sdist, tmp_path], check=True)
     build(tmp_path / sdist.name.removesuffix(".tar.gz"), "wheel")
     [wheel] = tmp_path.glob("*.whl")
     with zipfile.ZipFile(wheel) as archive:

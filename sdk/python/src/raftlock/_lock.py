@@ -197,8 +197,11 @@ class Lock:
     def discard(self) -> None:
         """Give the lock back as if it had never been granted, without waiting for the cluster.
 
-        Use this if you took the lock with hold_at_least and did not begin the work: the lock is
-        then free at once. For other locks use release.
+        Use this if you took the lock with hold_at_least, and did not begin the work or the work
+        failed: the lock is then free at once, and another host can try. Call it inside the with
+        block. After a release or a loss it does nothing, and the minimum time runs on. A process
+        that exits next must close its client first, which waits for the cluster. For other locks
+        use release.
         """
         if not self._forked():
             with self._session.mutex:
