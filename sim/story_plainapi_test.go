@@ -122,20 +122,56 @@ func TestStoryPlainWaitIsOver(t *testing.T) {
 	})
 }
 
-// The waiting time is shorter than the time that an answer takes. The lock was granted for a
-// moment, so the answer must not say that another owner holds it. Nobody does.
-func TestStoryPlainWaitTooShort(t *testing.T) {
+// A wait limits only the time in the queue. Here it is shorter than the time that an answer takes.
+func TestStoryPlainShortWait(t *testing.T) {
 	story(t, func(c *Cluster) {
 		ctx, b := context.Background(), c.plainAPI(c.Forwarders[1])
-		_, err := b.Acquire(ctx, plainFor("p", time.Minute, 0))
-		c.must("acquire", err)
-		_, err = b.Release(ctx, &api.ReleaseRequest{Lock: "x", Owner: "p"})
-		c.must("release", err)
 		c.W.Net.SetDelay(50*time.Millisecond, 50*time.Millisecond)
-		_, err = b.Acquire(ctx, plainFor("p", time.Minute, 20*time.Millisecond))
-		if text := status.Convert(err).Message(); !strings.Contains(text, "applied: unknown") || c.token("x") != 0 {
-			c.Fatal("the wait is over: %v; the lock's token is %d", err, c.token("x"))
+		r, err := b.Acquire(ctx, plainFor("o", time.Minute, time.Nanosecond))
+		c.must("acquire a free lock", err)
+		if time.Duration(r.Lock.TtlNanos) != time.Minute {
+			c.Fatal("answered %v", r.Lock)
 		}
+		_, err = b.Acquire(ctx, plainFor("p", time.Minute, time.Millisecond))
+		if i := c.refusedFor("acquire a held lock", err, "HELD", "no"); i.Metadata["holder_owner"] != "o" || c.waiters("x") != 0 {
+			c.Fatal("told %v, with %d waiters left", i.Metadata, c.waiters("x"))
+		}
+
+		// The lock is released between the first try and the cancel.
+		told := make(chan error, 1)
+		go func() {
+			_, err := b.Acquire(ctx, plainFor("p", time.Minute, time.Millisecond))
+			told <- err
+		}()
+		time.Sleep(10 * time.Millisecond)
+		_, err = b.Release(ctx, &api.ReleaseRequest{Lock: "x", Owner: "o", Token: r.Lock.Token})
+		c.must("release", err)
+		if c.refusedFor("granted too late", <-told, "HELD", "unknown"); c.token("x") != 0 {
+			c.Fatal("the late grant was kept")
+		}
+	})
+}
+
+// Without a quorum, a short wait ends in bounded time, although its caller would wait for an hour.
+func TestStoryPlainShortWaitWithoutQuorum(t *testing.T) {
+	story(t, func(c *Cluster) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
+		defer cancel()
+		b := c.plainAPI(c.Forwarders[1])
+		var alone [][]*Host
+		for _, m := range c.Voters {
+			alone = append(alone, []*Host{m.Host})
+		}
+		c.W.Net.Partition(alone...)
+		// The second call is quick, because the agent knows of the outage by then.
+		for _, limit := range []time.Duration{11 * time.Second, time.Second} {
+			began := c.W.Now()
+			_, err := b.Acquire(ctx, plainFor("p", time.Minute, time.Millisecond))
+			if took := c.W.Now() - began; !strings.HasPrefix(status.Convert(err).Message(), "no quorum") || took > limit {
+				c.Fatal("told after %v: %v", took, err)
+			}
+		}
+		c.W.Net.Heal()
 	})
 }
 

@@ -75,33 +75,50 @@ type wait struct {
 // same request to another agent before the wait's lease ends, the request keeps its place
 // in the queue.
 func (c *Client) Acquire(ctx context.Context, want *command.PlainAcquire) (Reply, error) {
-	return c.Take(ctx, want, nil)
+	return c.Take(ctx, want, nil, 0)
 }
 
 // Take is Acquire with terms. If terms is nil, the lock is an ordinary exclusive one.
-func (c *Client) Take(ctx context.Context, want *command.PlainAcquire, terms *command.Terms) (Reply, error) {
+//
+// If limit is not 0, the request leaves the queue when that time has passed since the call. Only ctx
+// limits the first try and the completion of a grant, so a free lock is granted however short limit is.
+func (c *Client) Take(ctx context.Context, want *command.PlainAcquire, terms *command.Terms, limit time.Duration) (Reply, error) {
+	inQueue := ctx
+	if limit > 0 {
+		var stop context.CancelFunc
+		inQueue, stop = context.WithTimeout(ctx, limit)
+		defer stop()
+	}
 	w := &wait{
 		key: requestKey{fsm.PlainID(want.Owner, want.Lock), want.RequestId}, want: want, terms: terms,
 		soon: make(chan struct{}, 1), asked: c.cfg.Clock(),
 	}
 	spans := c.spansBelow(ctx)
 	nameLock(spans, want)
-	r, err := c.acquire(ctx, w, spans)
+	r, err := c.acquire(ctx, inQueue, w, spans)
 	c.measureAcquire(ctx, w, r, err)
 	endSpans(spans, r.Result, err)
 	return r, err
 }
 
-func (c *Client) acquire(ctx context.Context, w *wait, spans *uplink.Spans) (Reply, error) {
+// acquire asks the log until the request is granted or refused. inQueue takes the place of whole while
+// the request is in the lock's queue.
+func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.Spans) (Reply, error) {
 	if no := invalid(take(w.want, w.terms)); no != nil {
 		return Reply{Result: no}, nil // checked with the caller's request id, which the log never sees
 	}
 	if err := c.beginWait(w); err != nil {
 		return Reply{}, err
 	}
+	current := func() context.Context {
+		if w.queues && !w.granted {
+			return inQueue
+		}
+		return whole
+	}
 	for {
-		ask := c.nextRequest(ctx, w)
-		r, err := c.Propose(spans.WaitContext(ctx), w.command(ask))
+		ask := c.nextRequest(inQueue, w)
+		r, err := c.Propose(spans.WaitContext(current()), w.command(ask))
 		if err == nil {
 			c.noteLease(w, ask, r)
 		}
@@ -116,8 +133,8 @@ func (c *Client) acquire(ctx context.Context, w *wait, spans *uplink.Spans) (Rep
 			spans.Waiting(w.want.Lock, r.Standings[0].Position)
 		case err == nil && c.endsSoon(r):
 			c.prepareRepeat(w)
-			w.missed = true
-			continue // renew it at once, and tell nobody until that is done
+			w.granted, w.missed = w.want.RequestId != "", true
+			continue // renew it at once with the lease that the caller wants, and tell nobody until that is done
 		case err == nil && !w.granted && holds(r.Result) && (r.TtlNanos < w.want.TtlNanos || w.leastLater()):
 			w.granted = true
 			c.prepareRepeat(w)
@@ -131,11 +148,11 @@ func (c *Client) acquire(ctx context.Context, w *wait, spans *uplink.Spans) (Rep
 		case (w.queues || w.granted) && (errors.Is(err, ErrQueueFull) || errors.Is(err, ErrTooMany)):
 			// The log has the request already, so the agent asks again later.
 		default:
-			return Reply{}, c.giveUp(ctx, w, err)
+			return Reply{}, c.giveUp(current(), w, err)
 		}
 		c.prepareRepeat(w)
-		if err := c.pause(ctx, w, err != nil); err != nil {
-			return Reply{}, c.giveUp(ctx, w, err)
+		if err := c.pause(current(), w, err != nil); err != nil {
+			return Reply{}, c.giveUp(current(), w, err)
 		}
 	}
 }

@@ -116,6 +116,29 @@ func TestPlainWaitIsGranted(t *testing.T) {
 	})
 }
 
+// The first answer takes longer than the wait and its short lease. The free lock is granted all the same.
+func TestPlainShortWaitForASlowCluster(t *testing.T) {
+	withCluster(t, func(t *testing.T, s *cluster) {
+		const ttl = uint64(time.Minute)
+		told := make(chan Reply, 1)
+		go func() {
+			r, _ := s.c.Take(context.Background(), &command.PlainAcquire{
+				Owner: "o", Lock: "x", TtlNanos: ttl, RequestId: "r", Identity: "uid:1",
+			}, nil, time.Millisecond)
+			told <- r
+		}()
+		for range 2 {
+			p := s.proposal()
+			time.Sleep(2 * time.Second)
+			s.pass(2 * time.Second)
+			s.applied(p, inForce(p, plainHeld))
+		}
+		if r := <-told; r.GetTtlNanos() != ttl {
+			t.Errorf("told %v", r)
+		}
+	})
+}
+
 // A wait names its minimum time only when the lock was granted. If its agent dies before that, the
 // lock does not stay taken for nobody.
 func TestPlainWaitNamesItsLeastTimeLast(t *testing.T) {
@@ -125,7 +148,7 @@ func TestPlainWaitNamesItsLeastTimeLast(t *testing.T) {
 		go func() {
 			_, err := s.c.Take(context.Background(), &command.PlainAcquire{
 				Owner: "o", Lock: "x", TtlNanos: uint64(9 * time.Second), RequestId: "r", Identity: "uid:1",
-			}, &command.Terms{LeastNanos: least})
+			}, &command.Terms{LeastNanos: least}, 0)
 			told <- err
 		}()
 		for _, want := range []uint64{0, least} {

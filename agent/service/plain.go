@@ -16,6 +16,7 @@ import (
 	"github.com/raftlock/raftlock/agent/reason"
 	"github.com/raftlock/raftlock/agent/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/lease"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -32,6 +33,8 @@ const (
 	// raised. The agent renews a wait with a log entry every third of its lease, and
 	// no rate limit counts these entries.
 	plainWaitTTLMin = time.Second
+	// plainGrantTimeout is how long after the end of a wait the agent may still complete a grant.
+	plainGrantTimeout = time.Second
 	// When the time of a wait is over, the agent cancels the wait. plainCancelTimeout
 	// is how long it waits until the cancel is applied, so that it can tell the
 	// caller whether the request had any effect.
@@ -86,11 +89,18 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	waiting := ctx
 	if wait > 0 {
 		var stopWaiting context.CancelFunc
-		waiting, stopWaiting = context.WithTimeout(ctx, wait)
+		// The first try has at least as much time as a request without a wait. But without a
+		// quorum, the caller is told so when its wait is over.
+		waiting, stopWaiting = context.WithTimeout(ctx, max(wait+plainGrantTimeout, readTimeout))
 		defer stopWaiting()
+		defer time.AfterFunc(wait, func() {
+			if s.a.Reach() == api.Reason_REASON_NO_QUORUM {
+				stopWaiting()
+			}
+		}).Stop()
 		s.stopWhenDenied(waiting, q.Lock, stopWaiting)
 	}
-	l, err := s.take(waiting, ask, terms)
+	l, err := s.take(waiting, ask, terms, wait)
 	if err != nil {
 		claim.End()
 		return nil, s.waitOver(ctx, q, err)
@@ -140,8 +150,8 @@ func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAc
 // take asks for a lock and returns the hold, with enough of its lease left to use it,
 // or a refusal. One error is not a refusal yet: a *plain.WaitOver, which waitOver
 // handles.
-func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.Terms) (*api.PlainLock, error) {
-	r, err := s.a.Plain().Take(ctx, a, terms)
+func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.Terms, wait time.Duration) (*api.PlainLock, error) {
+	r, err := s.a.Plain().Take(ctx, a, terms, wait)
 	var over *plain.WaitOver
 	switch {
 	case errors.As(err, &over):
@@ -157,14 +167,15 @@ func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.
 
 // waitOver returns the error for a wait that ended without the lock, because its time
 // was over or because the caller gave up. (A caller that gave up does not see the
-// answer.) It says HELD only if the request was cancelled and has had no effect.
+// answer.) It says HELD only if the request was cancelled, so that nothing is left of it.
 func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) error {
 	var over *plain.WaitOver
 	if !errors.As(err, &over) {
 		return err
 	}
 	unsent := errors.Is(err, plain.ErrNotSent) && !errors.Is(err, plain.ErrUnknown)
-	if errors.Is(ctx.Err(), context.Canceled) || unsent {
+	unanswered := !over.Waited && errors.Is(err, context.DeadlineExceeded) // its cancel would fare no better
+	if errors.Is(ctx.Err(), context.Canceled) || unsent || unanswered {
 		return s.refusal(err, changes)
 	}
 	// This context may outlast the caller's own deadline. Then the caller does not
@@ -176,9 +187,9 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 		return s.refusal(errors.Join(plain.ErrUnknown, plain.Unreached(s.a.Reach()), err), changes)
 	}
 	if over.Granted() {
-		// The lock was granted for a while, so the request had an effect. Do not use
-		// err here: it may say that no leader was reached.
-		return s.refusal(errors.Join(plain.ErrUnknown, context.DeadlineExceeded), changes)
+		// Others may have seen the grant, so the answer must not say "applied: no".
+		return refusal(reasons.Table[api.Reason_REASON_HELD].Code, api.Reason_REASON_HELD, true,
+			"the wait is over; a grant that came too late was given back; try again later, or wait longer")
 	}
 	if why := s.mayNot(ctx, policy.Take, q.Lock); why != "" {
 		return refused(api.Reason_REASON_DENIED, why) // the policy has changed since the wait began
@@ -186,9 +197,6 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 	var holder *api.Holder
 	if r, err := s.get(left, &api.GetRequest{Lock: q.Lock}); err == nil {
 		holder = r.Lock.Holder
-	}
-	if holder == nil && !over.Waited {
-		return refusedWith("allow more time", api.Reason_REASON_CANCELLED, "the wait was over before the cluster had answered", nil)
 	}
 	return refusedWith("try again later, or wait longer", api.Reason_REASON_HELD, "the wait is over, and somebody else holds the lock", holder)
 }

@@ -70,7 +70,8 @@ type PlainAcquire struct {
 	// TTL is at least TTLMin; 0 means 30 s. With a Wait, a TTL below 1 s is raised to
 	// 1 s, and the answer shows that.
 	TTL time.Duration
-	// Wait is the longest time to wait in the queue; 0 means not to wait.
+	// Wait is the longest time to wait in the queue; 0 means not to wait. A free lock is
+	// granted however short Wait is. Only the context limits the whole call.
 	Wait time.Duration
 	// Priority: a higher one is served first. If the owner already holds the lock, its
 	// Priority and Metadata do not change.
@@ -132,7 +133,7 @@ type PlainRelease struct {
 // Errors:
 //   - ErrHeld: somebody else holds the lock, and did so during all of Wait.
 //   - ErrRevoked: this owner holds the lock, and an administrator wants it back.
-//   - ErrCancelled: ctx ended, or Wait was over before the cluster had answered.
+//   - ErrCancelled: ctx ended.
 //   - ErrUnsupported: the request is for a shared lock, permits or a minimum time, and the
 //     cluster does not know these yet.
 //   - ErrInvalid, ErrLimit, ErrRateLimited, ErrQueueFull, ErrDenied, ErrNoLeader,
