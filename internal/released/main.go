@@ -16,8 +16,8 @@
 // can run old and new agents in one cluster. A clone may lack old commits, so the source
 // is in an archive, without tests:
 //
-//	git archive --format=tar.gz -9 COMMIT -- '*.go' '*go.mod' go.sum ':!*_test.go' \
-//		':!*/testdata' ':!bench' ':!deploy' ':!examples' ':!sim' ':!tools' \
+//	git archive --format=tar.gz -9 COMMIT -- agent api cmd consensus fsm gossip internal lease \
+//		link sdk/go telemetry trust uds go.mod go.sum ':!*_test.go' ':!*/testdata/*' \
 //		> internal/released/testdata/COMMIT/source.tar.gz
 //
 // The command reads commands, flags, JSON, errors and metrics from the reference pages,

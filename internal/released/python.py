@@ -1,6 +1,8 @@
 """Prints what the Python SDK exports, one a line: "Client.lock: ttl=None"."""
 
+import importlib
 import inspect
+import pkgutil
 
 import raftlock
 
@@ -24,7 +26,7 @@ def show_class(name, cls):
         print(f"{name}: is {', '.join(known)}")
         if cls is not raftlock.RaftLockError:
             return
-    elif not name.endswith("Lock"):  # clients make these
+    elif "." in name or not name.endswith("Lock"):  # clients make these
         show_call(name, cls)
     members = {m for m in dir(cls) if not m.startswith("_") and not hasattr(Exception, m)}
     members |= set(getattr(cls, "__dataclass_fields__", ()))
@@ -36,9 +38,20 @@ def show_class(name, cls):
             show_call(f"{name}.{member}", inspect.getattr_static(cls, member))
 
 
-for exported in sorted(raftlock.__all__):
-    value = getattr(raftlock, exported)
+def show(name, value):
     if inspect.isclass(value):
-        show_class(exported, value)
+        show_class(name, value)
+    elif inspect.isfunction(value):
+        show_call(name, value)
     else:
-        print(f"{exported}: {value!r}")
+        print(f"{name}: {value!r}")
+
+
+for exported in sorted(raftlock.__all__):
+    show(exported, getattr(raftlock, exported))
+for found in pkgutil.iter_modules(raftlock.__path__):  # the adapters
+    if not found.name.startswith("_"):
+        module = importlib.import_module(f"raftlock.{found.name}")
+        own = [n for n, v in vars(module).items() if n[0] != "_" and getattr(v, "__module__", "") == module.__name__]
+        for exported in sorted(getattr(module, "__all__", own)):
+            show(f"{found.name}.{exported}", getattr(module, exported))

@@ -15,15 +15,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/internal/needs"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// bin is the folder with today's programs, and with the Go program that was written for
-// the released version.
+// bin is the folder with today's programs.
 var bin string
 
 func TestMain(m *testing.M) {
-	os.Exit(devagent.Main(m, root, &bin, "./internal/released/testdata/46062b7/goprogram"))
+	os.Exit(devagent.Main(m, root, &bin))
 }
 
 // startWithin is how long an agent may take until it has a leader.
@@ -38,10 +38,43 @@ func night(token uint64) raftlock.LockInfo {
 	return raftlock.LockInfo{Name: "späte schicht/nacht 1", Owner: "keeper", Token: token}
 }
 
+// backedUp has the locks of the backup that 1f140e07 saved.
+var backedUp = []raftlock.LockInfo{
+	kept(1), night(2),
+	{Name: "read", Owner: "r2", Token: 3, Shared: true, HeldBy: []raftlock.Holder{{Owner: "r2", Token: 3}, {Owner: "r1", Token: 3}}},
+	{Name: "gpu", Owner: "g1", Token: 4, HeldBy: []raftlock.Holder{{Owner: "g1", Token: 4}, {Owner: "g2", Token: 5}}},
+	{
+		Name: "nightly", Owner: "uid:0@vm", Token: 6, Kept: 22 * time.Hour,
+		Metadata: map[string]string{"command": "sh", "pid": "22202", "started": "2026-12-26T01:51:58Z", "user": "root"},
+	},
+}
+
+// A backup that a released version saved can be restored, with all its locks.
+func TestBackupIsRestored(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "rl") // short: a socket's path has a bound
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	// The restore ends the agent, and waits until it has been started again.
+	agent := `"$0" --dev --dev-dir "$1"; exec "$0" --dev --dev-dir "$1"`
+	devagent.Run(t, exec.Command("sh", "-c", agent, filepath.Join(bin, "raftlock-sidecar"), dir))
+	socket := filepath.Join(dir, "raftlock.sock")
+	checkStored(t, socket, nil, "forgotten")
+	restore := exec.Command(filepath.Join(bin, "raftlock"), "snapshot", "restore", "testdata/1f140e07/backup.snap",
+		"--yes", "--now", "--admin-socket", filepath.Join(dir, "admin.sock"))
+	if out, err := restore.CombinedOutput(); err != nil {
+		t.Fatalf("restore: %v\n%s", err, out)
+	}
+	checkStored(t, socket, backedUp, "new")
+}
+
 // Data that a released version stored can be opened, with all its locks, and tokens go
 // on rising. The data is opened twice, because the first start of today's agent may
 // change files.
 func TestStoredDataOpens(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		archive string
 		locks   []raftlock.LockInfo
@@ -62,6 +95,10 @@ func TestStoredDataOpens(t *testing.T) {
 		{
 			"46062b7/three-voters", []raftlock.LockInfo{kept(6)},
 			[]string{"raftlock", "demo", "--voters", "3", "--forwarders", "1", "--dir"}, "f1.sock",
+		},
+		{
+			"1f140e07/one-agent-killed", append(slices.Clone(backedUp), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 7}),
+			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
 		},
 	} {
 		t.Run(c.archive, func(t *testing.T) {
@@ -89,12 +126,14 @@ func checkStored(t *testing.T, socket string, want []raftlock.LockInfo, name str
 		t.Fatal(err)
 	}
 	defer func() { _ = client.Close() }()
-	page, err := client.List(ctx, raftlock.Filter{})
+	page, err := client.List(ctx, raftlock.Filter{}, raftlock.WithPeople())
 	if err != nil {
 		t.Fatal(err)
 	}
-	same := func(a, b raftlock.LockInfo) bool {
-		return a.Name == b.Name && a.Owner == b.Owner && a.Token == b.Token && maps.Equal(a.Metadata, b.Metadata)
+	sameHolder := func(a, b raftlock.Holder) bool { return a.Owner == b.Owner && a.Token == b.Token }
+	same := func(got, want raftlock.LockInfo) bool {
+		return got.Name == want.Name && got.Owner == want.Owner && got.Token == want.Token && maps.Equal(got.Metadata, want.Metadata) &&
+			got.Shared == want.Shared && got.Kept >= want.Kept && (want.HeldBy == nil || slices.EqualFunc(got.HeldBy, want.HeldBy, sameHolder))
 	}
 	byName := func(a, b raftlock.LockInfo) int { return cmp.Compare(a.Name, b.Name) }
 	if want = slices.SortedFunc(slices.Values(want), byName); !slices.EqualFunc(page.Locks, want, same) {
@@ -148,6 +187,7 @@ func unpack(t *testing.T, archive string) string {
 // The data that a released version stored gets a journal for new entries as soon as the upgrade
 // is finished. If the agent is killed after that, nothing is lost.
 func TestStoredDataGetsAJournal(t *testing.T) {
+	needs.Long(t)
 	oneAtATime(t)
 	dir := unpack(t, "46062b7/one-agent-with-snapshot")
 	socket, locks := filepath.Join(dir, "raftlock.sock"), []raftlock.LockInfo{
