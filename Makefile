@@ -1,6 +1,6 @@
 # Everything that a person or a CI job runs by hand. It needs GNU make, bash, and
-# Go with its module proxy. The README says what "make test" needs beyond that.
-# A target that needs more than Go checks for it first (tools/host.sh).
+# Go with its module proxy. A target that needs more checks for it first
+# (tools/host.sh), but for the tests: they leave out what this host cannot run.
 
 SHELL       := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -38,8 +38,7 @@ ifneq ($(shell git status --porcelain Makefile >/dev/null 2>&1 && echo yes),yes)
 export GOFLAGS := $(GOFLAGS) -buildvcs=false
 endif
 
-# Bound on one package's tests. All of them together aim at ten minutes on two
-# cores; a package that comes near this bound by itself is too slow.
+# Bound on one package's tests. A package that comes near it is too slow.
 TEST_TIMEOUT ?= 15m
 
 # How many packages, or mutants, are tested at a time. Many tests mostly wait, for example
@@ -103,40 +102,18 @@ trace: ## one trace of a contended acquire, on real processes: printed, and as O
 	@$(COMPILE) ./cmd/sidecar ./cmd/raftlock
 	RAFTLOCK_TRACE='$(CURDIR)/bin/trace.json' $(GO) test -count=1 -run 'TestTrace$$' -v ./sim/processes
 
+TEST = GO='$(GO)' MAKE='$(MAKE)' AT_ONCE=$(AT_ONCE) TEST_TIMEOUT=$(TEST_TIMEOUT) SEARCHES='$(SEARCHES)' tools/test.sh
+
 .PHONY: test
-test: host-test programs ## run all tests, which takes some ten minutes on two cores
-	@echo 'The tests take some ten minutes on two cores. Each Go package is named when it is done.'
-	@'$(MAKE)' --no-print-directory --keep-going --jobs=2 test-simulated test-real
-	@$(HOST) left-out
+test: build ## test every package, in at most five minutes on two cores after compiling
+	@$(TEST) short
 
-# "make verify" vets.
-GO_TEST = $(FIXED_SEEDS) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
-	$(GO) test -vet=off -timeout $(TEST_TIMEOUT) -skip '$(SEARCHES)'
-
-# These packages simulate. They need much processor time, but it does not matter when they get it. Most
-# other tests wait for real processes. So both run at the same time, and the others go first (nice).
-SIMULATED := '/raftlock/(fsm|sim|sim/replay)$$'
-
-.PHONY: test-simulated
-test-simulated:
-	nice -n 5 env $(GO_TEST) $$($(GO) list ./... | grep -E $(SIMULATED))
-
-# Two packages take much longer than the others. They begin first, so that neither runs alone at the end.
-.PHONY: test-real
-test-real: python-test
-	$(GO_TEST) -p $(AT_ONCE) $$($(GO) list ./sim/processes ./internal/docs ./... | grep -vE $(SIMULATED))
-	$(GO) -C deploy/schematest test -timeout $(TEST_TIMEOUT) ./...
-
-.PHONY: host-test
-host-test:
-	@$(HOST) go test left-out
-
-# Tests that draw at random draw the same each time, so that "make test" fails
-# for the change at hand. "make search" draws anew.
-FIXED_SEEDS := RAFTLOCK_SEED=1 RAPID_SEED=1
+.PHONY: test-all
+test-all: build ## also the long tests: the whole simulation, upgrades, browsers, the oldest Python dependencies
+	@$(TEST) all
 
 .PHONY: deploy-check
-deploy-check: host-test ## run what is deployed: units, image, manifests (most of it as root)
+deploy-check: ## run what is deployed: units, image, manifests (most of it as root)
 	$(GO) test -count=1 -v -timeout $(TEST_TIMEOUT) ./deploy/...
 	$(GO) -C deploy/schematest test -count=1 -timeout $(TEST_TIMEOUT) ./...
 
@@ -148,11 +125,11 @@ adapters-test: ## test the lock for client-go, and tokens in SQLite and PostgreS
 .PHONY: race
 race: export CGO_ENABLED := 1
 race: host-race $(PYTHON_DEV)/$(MADE) ## run the tests of packages with goroutines under the race detector, the short way
-	$(FIXED_SEEDS) $(GO) test -race -short -skip '^TestSpeedOfAgents$$' -timeout $(TEST_TIMEOUT) $(RACE_PACKAGES) # it measures speed
+	RAFTLOCK_SEED=1 RAPID_SEED=1 $(GO) test -race -short -skip '^TestSpeedOfAgents$$' -timeout $(TEST_TIMEOUT) $(RACE_PACKAGES) # it measures speed
 
 .PHONY: host-race
 host-race:
-	@$(HOST) go cc test left-out
+	@$(HOST) go cc
 
 .PHONY: lint
 lint: lint-format lint-vet python-lint lint-static ## check formatting, go vet, staticcheck, ruff, mypy
@@ -239,20 +216,15 @@ python-venv: $(PYTHON_DEV)/$(MADE) ## make .bin/python, a virtual environment wi
 
 PYTEST := bin/python -m pytest -p no:cacheprovider sdk/python/tests
 
-# Since Python 3.12 a fork beside threads is warned of. The tests fork on purpose,
-# and look at all that their programs print.
+.PHONY: python-oldest
+python-oldest: $(PYTHON_OLDEST)/.installed
+
+# Since Python 3.12 a fork beside threads prints a warning. The tests fork on purpose.
 python-test: export PYTHONWARNINGS := ignore:This process:DeprecationWarning
 
 .PHONY: python-test
-python-test: host-python programs $(PYTHON_DEV)/$(MADE) $(PYTHON_OLDEST)/.installed ## run the Python SDK's tests, also with its oldest dependencies
-	@echo 'The tests of the Python SDK, which take some two minutes.'
-	@$(PYTHON_OLDEST)/$(PYTEST) >$(BIN)/python-oldest.log 2>&1 & oldest=$$!; failed=0; \
-	echo 'with the newest dependencies:'; $(PYTHON_DEV)/$(PYTEST) || failed=1; \
-	wait $$oldest || failed=1; echo 'with the oldest dependencies:'; cat $(BIN)/python-oldest.log; exit $$failed
-
-.PHONY: host-python
-host-python:
-	@$(HOST) go python
+python-test: python-venv python-oldest programs ## run only the Python SDK's tests, also with its oldest dependencies
+	failed=0; for env in $(PYTHON_DEV) $(PYTHON_OLDEST); do $$env/$(PYTEST) || failed=1; done; exit $$failed
 
 .PHONY: python-lint
 python-lint: $(PYTHON_DEV)/$(MADE) ## check the Python SDK and examples by ruff and mypy --strict

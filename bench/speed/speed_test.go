@@ -18,6 +18,7 @@ import (
 
 	"github.com/raftlock/raftlock/bench/bare"
 	"github.com/raftlock/raftlock/bench/load"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // programVariable makes the test's binary the program.
@@ -48,6 +49,12 @@ func TestEveryLineIsPrinted(t *testing.T) {
 		"with keys":        "-workers 1 -contenders 2 -measure pairs,hand-offs -keys",
 	} {
 		t.Run(name, func(t *testing.T) {
+			if !strings.Contains(args, "-measure") {
+				needs.Long(t)
+				if !needs.Root(t, "disk syncs are not counted") {
+					args += " -measure " + strings.ReplaceAll(join(parts), ",syncs", "")
+				}
+			}
 			t.Parallel()
 			everyLineIsPrinted(t, append(strings.Fields(args), "-sidecar", sidecar, "-duration", "40ms", "-rounds", "1"))
 		})

@@ -157,9 +157,7 @@ func TestAlertsFire(t *testing.T) {
 			t.Errorf("alerts_test.yaml does not let %s fire", r.Alert)
 		}
 	}
-	if !needs.Optional(t, "promtool", "the alerts are not run") {
-		return
-	}
+	needs.Programs(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "alerts.yaml"}, {"test", "rules", "alerts_test.yaml"}, {"check", "config", "--syntax-only", "prometheus.yaml"}} {
 		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)

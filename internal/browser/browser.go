@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // patience is how long a page may take to show what a test waits for.
@@ -38,15 +40,11 @@ type answer struct {
 	Error  *struct{ Message string }
 }
 
-// Here reports whether this host has a Chromium. If not, the test leaves the page out, in CI too, if
-// none could be installed there.
-func Here(t testing.TB) bool {
+// Needed leaves the test to "make test-all", and leaves it out if this host has no Chromium.
+func Needed(t testing.TB) {
 	t.Helper()
-	_, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Log("the page is not opened: there is no chromium on this host. On Debian: apt-get install chromium")
-	}
-	return err == nil
+	needs.Long(t)
+	needs.Programs(t, "chromium")
 }
 
 // Open starts Chromium with an empty profile, and opens a page. When the test ends, it fails if a

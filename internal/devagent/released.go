@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 )
 
 // Released returns the folder with the programs of a released version, such as
@@ -78,4 +80,21 @@ func Unpack(archive, to string) error {
 			return err
 		}
 	}
+}
+
+// lock waits until no other process makes the folder dir, by locking a file beside it.
+// The tests of several packages run in several processes at the same time, so one of
+// them makes the folder and the others wait.
+func lock(dir string) (unlock func(), err error) {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return nil, err
+	}
+	file, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return func() { _ = file.Close() }, nil
 }

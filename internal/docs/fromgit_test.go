@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 const (
@@ -30,6 +31,8 @@ func main() { println(raftlock.ErrLost.Error()) }
 // folder. Its git server is a repository in a temporary folder, with the files of this
 // tree.
 func TestInstallFromGitServer(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "git")
 	home, app, target := t.TempDir(), t.TempDir(), t.TempDir()
 	server := served(t)
 	python, _ := devagent.Python(t, root)

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // pip can install the SDK from its folder. Its dependencies are in the environment
 // already, and are not installed again.
 func TestPythonFromTheFolder(t *testing.T) {
+	needs.Long(t)
 	python, _ := devagent.Python(t, root)
 	to := t.TempDir()
 	install := exec.Command(python, "-m", "pip", "--quiet", "--disable-pip-version-check", "install",

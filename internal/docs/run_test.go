@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // bound is longer than any block should take.
@@ -117,9 +118,13 @@ func (r *reader) sh(t *testing.T, b block) {
 	r.bash(t, b, b.text)
 }
 
+// hostPrograms finds the programs of a block that a minimal host does not have.
+var hostPrograms = regexp.MustCompile(`\b(curl|jq)\b`)
+
 // bash runs text, which is a part of block b, and returns what it printed.
 func (r *reader) bash(t *testing.T, b block, text string) string {
 	t.Helper()
+	needs.Programs(t, hostPrograms.FindAllString(text, -1)...)
 	if _, ok := b.mark("in the background"); ok {
 		r.background(t, text)
 		return ""

@@ -20,7 +20,7 @@ func newClone(t *testing.T) *clone {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "my clone")
 	c := &clone{t: t, dir: dir, path: filepath.Join(dir, "path")}
-	for _, name := range []string{"Makefile", "go.mod", "tools/host.sh", "tools/compile.sh", "sdk/python/pyproject.toml",
+	for _, name := range []string{"Makefile", "go.mod", "tools/host.sh", "tools/compile.sh", "tools/test.sh", "sdk/python/pyproject.toml",
 		"sdk/python/requirements/dev.txt", "sdk/python/requirements/oldest.txt"} {
 		text, err := os.ReadFile(filepath.Join("../..", name))
 		if err != nil {
@@ -31,7 +31,7 @@ func newClone(t *testing.T) *clone {
 	if err := os.MkdirAll(filepath.Join(dir, "sdk/python/src"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"bash", "sh", "make", "awk", "cat", "cut", "dirname", "env", "find", "mkdir", "paste", "rm", "sed", "sort", "touch", "tr", "true", "wc"} {
+	for _, name := range []string{"bash", "sh", "make", "cat", "dirname", "env", "find", "grep", "mkdir", "nice", "nproc", "rm", "sed", "sort", "tee", "touch", "true", "wc"} {
 		real, err := exec.LookPath(name)
 		if err != nil {
 			t.Fatal(err)
@@ -98,7 +98,6 @@ func TestTargetsNameWhatTheyLack(t *testing.T) {
 	}
 	c.fakeGo()
 	for target, wants := range map[string]string{
-		"test":        "apt-get install curl iproute2 python3 python3-venv systemd",
 		"python-venv": "apt-get install python3 python3-venv",
 		"trace":       "apt-get install curl iproute2",
 		"race":        "apt-get install gcc",
@@ -153,15 +152,35 @@ func TestAnotherPythonMakesItsEnvironments(t *testing.T) {
 	}
 }
 
-// "make test" must fail only because of a change in the code, never by chance. So its
-// random tests have fixed seeds.
-func TestSeedsAreFixed(t *testing.T) {
+// "make test" runs every part, whichever fails, and whatever the host lacks. Its output ends with
+// what was left out and what failed.
+func TestOneFailureHidesNoOther(t *testing.T) {
+	c := newClone(t)
+	c.fake("go", `case "$*" in
+"list ./sim/processes "*) echo github.com/raftlock/raftlock/fsm; echo github.com/raftlock/raftlock/uds ;;
+test*/fsm) printf -- '--- FAIL: TestA (1s)\nnoise\nFAIL\tgithub.com/raftlock/raftlock/fsm\t1s\n'; exit 1 ;;
+test*/uds) echo curl >>"$RAFTLOCK_LEFT_OUT"; printf 'FAIL\tgithub.com/raftlock/raftlock/uds [build failed]\n'; exit 1 ;;
+*schematest*) printf 'ok  \tschemas with seeds %s\n' "$RAFTLOCK_SEED$RAPID_SEED" ;;
+esac`)
+	said, ok := c.make("test")
+	c.wants(said, "schemas with seeds 11", "Left out: the tests that need Python (make python-venv), curl.\n"+
+		"FAILED, with details in .bin/test-logs/go.log:\n  uds [build failed]\n"+
+		"FAILED, with details in .bin/test-logs/simulated.log:\n  fsm TestA\n")
+	if ok || strings.Contains(said, "noise") {
+		t.Errorf("it passed (%v), or printed the logs:\n%s", ok, said)
+	}
+}
+
+// Only "make test-all" in CI fails because tests were left out.
+func TestNothingIsLeftOutInCI(t *testing.T) {
 	c := newClone(t)
 	c.fakeGo()
-	plan, _ := c.make("-n", "test")
-	c.wants(plan, "RAFTLOCK_SEED=1 RAPID_SEED=1 ")
-	plan, _ = c.make("-n", "search")
-	if strings.Contains(plan, "RAFTLOCK_SEED=1") {
-		t.Errorf("make search draws no fresh seeds:\n%s", plan)
+	for _, try := range []struct {
+		target, ci string
+		ok         bool
+	}{{"test", "CI=true", true}, {"test-all", "CI=", true}, {"test-all", "CI=true", false}} {
+		if said, ok := c.make(try.target, try.ci); ok != try.ok || !strings.Contains(said, "Left out: ") {
+			t.Errorf("%+v:\n%s", try, said)
+		}
 	}
 }

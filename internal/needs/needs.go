@@ -1,26 +1,24 @@
-// Package needs says in one line what a test lacks on this host, and how to get it. For
-// example, if systemd is missing, the developer reads the name of the Debian package,
-// not a shell's message about a missing program. Parts that need root may be left out
-// on a developer's host, but never in CI.
+// Package needs is the only way for a test to be left out: because it is too long for
+// "make test", or because this host lacks something. What the host lacks goes into the file
+// that RAFTLOCK_LEFT_OUT names. tools/test.sh prints that file in one line, and fails
+// "make test-all" for it in CI. So a green run in CI means that everything was tested.
 //
-// It exports Programs, Optional, Systemd, Root, Namespaces and InCI, for tests. It starts no
-// goroutine.
+// It starts no goroutine.
 package needs
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
-	"strings"
 	"testing"
 )
 
-// debian has, for each program that tests run, the Debian package that contains it.
+// debian has the Debian package of each program whose package has another name.
 var debian = map[string]string{
-	"curl":                    "curl",
 	"ip":                      "iproute2",
+	"tc":                      "iproute2",
+	"nft":                     "nftables",
+	"flock":                   "util-linux",
 	"nsenter":                 "util-linux",
 	"promtool":                "prometheus",
 	"setpriv":                 "util-linux",
@@ -32,95 +30,95 @@ var debian = map[string]string{
 	"systemd-sysusers":        "systemd",
 }
 
-// systemd has a full path, because its folder is in nobody's PATH.
+// systemd has a full path, because its directory is in nobody's PATH.
 const systemd = "/lib/systemd/systemd"
 
 // Systemd lists the programs that are needed to boot a systemd and to use it.
 var Systemd = []string{systemd, "systemctl", "systemd-sysusers", "unshare", "nsenter", "setpriv", "ip"}
 
-// Programs fails the test if one of the programs is not on this host.
+// Long leaves the test to "make test-all".
+func Long(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip(`too long for -short: "make test-all" runs it`)
+	}
+}
+
+// Programs leaves the test out if one of the programs is not on this host.
 func Programs(t testing.TB, programs ...string) {
 	t.Helper()
-	if said := lacking(programs, exec.LookPath); said != "" {
-		t.Fatal(said)
+	if missing := Missing(programs...); missing != "" {
+		LeaveOut(t, missing)
 	}
 }
 
-// Optional reports whether a program is on this host. If not, the test leaves something out,
-// which leftOut names. In CI the test fails, as for Root.
-func Optional(t testing.TB, program, leftOut string) bool {
-	t.Helper()
-	return may(t, lacking([]string{program}, exec.LookPath), leftOut)
-}
-
-func lacking(programs []string, find func(string) (string, error)) string {
-	var missing, packages []string
+// Missing returns the Debian package of the first of the programs that is not on this host,
+// or "" if all are there.
+func Missing(programs ...string) string {
 	for _, program := range programs {
-		if _, err := find(program); err != nil {
-			missing = append(missing, program)
-			packages = append(packages, debian[program])
+		if _, err := exec.LookPath(program); err == nil {
+			continue
 		}
+		if name, ok := debian[program]; ok {
+			return name
+		}
+		return program
 	}
-	if len(missing) == 0 {
-		return ""
-	}
-	slices.Sort(packages)
-	return "not on this host: " + strings.Join(missing, ", ") + ". On Debian: apt-get install " + strings.Join(slices.Compact(packages), " ")
+	return ""
 }
 
-// Namespaces returns "" if a test can start a process in new namespaces here. Otherwise
-// it returns the reason why not. Some containers do not allow it, even to root. In a
-// chroot, it works only if the root folder is a mount point. tools/host.sh tries the
-// same.
+// Namespaces returns "" if a test can start a process in new namespaces here, and otherwise
+// what it lacks. Some containers do not allow it, even to root. In a chroot, it works only for
+// root, and only if the root directory is a mount point. tools/host.sh tries the same.
 func Namespaces() string {
+	if missing := Missing("unshare"); missing != "" {
+		return missing
+	}
 	args := []string{"--mount", "--net", "--pid", "--fork", "true"}
 	if os.Getuid() != 0 {
 		args = append([]string{"--user", "--map-root-user"}, args...)
 	}
-	out, err := exec.Command("unshare", args...).CombinedOutput()
-	if err == nil {
-		return ""
+	if exec.Command("unshare", args...).Run() != nil {
+		return "the right to create namespaces"
 	}
-	return fmt.Sprintf("no namespaces can be made (%v: %s)", err, bytes.TrimSpace(out))
+	return ""
 }
 
-// Root reports whether the test may do the part that needs root and namespaces. If not,
-// leftOut says what is left out. On a developer's host, that is only logged. In CI the
-// test fails, because a green run there has to mean that everything was tested.
+// Root reports whether the test may do the part that needs root and namespaces. leftOut
+// describes that part.
 func Root(t testing.TB, leftOut string) bool {
 	t.Helper()
-	lacks := "not root"
+	missing := "root"
 	if os.Getuid() == 0 {
-		lacks = Namespaces()
+		missing = Namespaces()
 	}
-	if lacks != "" {
-		lacks += " (run it as root where namespaces can be made)"
+	if missing != "" {
+		t.Logf("this needs %s: %s", missing, leftOut)
+		Record(missing)
 	}
-	return may(t, lacks, leftOut)
+	return missing == ""
 }
 
-// InCI reports whether the variable CI says that this is a CI job.
-func InCI() bool {
-	ci := os.Getenv("CI")
-	return ci != "" && ci != "false" && ci != "0"
-}
-
-// log has the methods of a test that the function may needs.
-type log interface {
-	Helper()
-	Logf(format string, args ...any)
-	Errorf(format string, args ...any)
-}
-
-func may(t log, lacks, leftOut string) bool {
+// LeaveOut ends the test, because it needs something that is missing on this host.
+func LeaveOut(t testing.TB, missing string) {
 	t.Helper()
-	switch {
-	case lacks == "":
-		return true
-	case InCI():
-		t.Errorf("%s, and CI is set: %s. To leave it out, unset CI", lacks, leftOut)
-	default:
-		t.Logf("%s: %s", lacks, leftOut)
+	Record(missing)
+	t.Skipf("this needs %s", missing)
+}
+
+// Record notes that tests were left out because something is missing on this host. It panics if
+// it cannot, because they would look as if they had passed.
+func Record(missing string) {
+	path := os.Getenv("RAFTLOCK_LEFT_OUT")
+	if path == "" {
+		return
 	}
-	return false
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err == nil {
+		defer func() { _ = file.Close() }()
+		_, err = fmt.Fprintln(file, missing)
+	}
+	if err != nil {
+		panic(err)
+	}
 }

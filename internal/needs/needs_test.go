@@ -1,69 +1,30 @@
 package needs
 
 import (
-	"errors"
-	"fmt"
-	"strings"
+	"os"
+	"path/filepath"
 	"testing"
 )
 
-func TestLackingNamesThePackage(t *testing.T) {
-	only := func(there ...string) func(string) (string, error) {
-		return func(program string) (string, error) {
-			for _, p := range there {
-				if p == program {
-					return "/usr/bin/" + p, nil
-				}
-			}
-			return "", errors.New("not found")
-		}
+func TestWhatIsLeftOutIsRecorded(t *testing.T) {
+	dir := t.TempDir()
+	record := filepath.Join(dir, "left-out")
+	t.Setenv("RAFTLOCK_LEFT_OUT", record)
+	t.Setenv("PATH", dir)
+	if err := os.WriteFile(filepath.Join(dir, "curl"), nil, 0o755); err != nil {
+		t.Fatal(err)
 	}
-	for _, c := range []struct {
-		name     string
-		programs []string
-		there    []string
-		want     string
-	}{
-		{"all are there", []string{"ip", "curl"}, []string{"curl", "ip"}, ""},
-		{"one is not", []string{"systemd-analyze", "ip"}, []string{"ip"}, "not on this host: systemd-analyze. On Debian: apt-get install systemd"},
-		{"two of one package", []string{"unshare", "nsenter", "ip"}, nil, "not on this host: unshare, nsenter, ip. On Debian: apt-get install iproute2 util-linux"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			if got := lacking(c.programs, only(c.there...)); got != c.want {
-				t.Errorf("it says %q, want %q", got, c.want)
-			}
+	var ran []string
+	for _, program := range []string{"curl", "ip", "git"} {
+		t.Run(program, func(t *testing.T) {
+			Programs(t, "curl", program)
+			ran = append(ran, program)
 		})
 	}
-	for _, program := range append(Systemd, "systemd-analyze", "systemd-socket-activate") {
-		if got := lacking([]string{program}, only()); strings.HasSuffix(got, "install ") {
-			t.Errorf("it says %q", got)
-		}
+	if len(ran) != 1 || ran[0] != "curl" {
+		t.Errorf("with only curl on the PATH, the tests of %v ran", ran)
 	}
-}
-
-type fakeTest struct{ logged, failed string }
-
-func (f *fakeTest) Helper()                           {}
-func (f *fakeTest) Logf(format string, args ...any)   { f.logged = fmt.Sprintf(format, args...) }
-func (f *fakeTest) Errorf(format string, args ...any) { f.failed = fmt.Sprintf(format, args...) }
-
-// Tests that need root may be left out on a developer's host, and nowhere else.
-func TestRootIsNeededInCI(t *testing.T) {
-	for _, c := range []struct {
-		lacks, ci           string
-		may, logged, failed bool
-	}{
-		{"", "", true, false, false},
-		{"", "true", true, false, false},
-		{"not root", "", false, true, false},
-		{"not root", "false", false, true, false},
-		{"not root", "true", false, false, true},
-		{"no namespaces", "1", false, false, true},
-	} {
-		t.Setenv("CI", c.ci)
-		var f fakeTest
-		if got := may(&f, c.lacks, "nothing is run"); got != c.may || (f.logged != "") != c.logged || (f.failed != "") != c.failed {
-			t.Errorf("%+v: %v, %+v", c, got, f)
-		}
+	if got, err := os.ReadFile(record); string(got) != "iproute2\ngit\n" {
+		t.Errorf("recorded %q, %v", got, err)
 	}
 }

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// If CI skips a test, the test shows nothing, but it looks as if it had passed.
+// A skipped test looks as if it had passed. So only package needs skips tests: it says so, and
+// fails CI.
 func TestNoTestIsSkipped(t *testing.T) {
 	for _, f := range mustGoFiles(t) {
 		if !f.test {
@@ -16,7 +17,7 @@ func TestNoTestIsSkipped(t *testing.T) {
 			s, ok := n.(*ast.SelectorExpr)
 			if ok && (strings.HasPrefix(s.Sel.Name, "Skip") && s.Sel.Name != "SkipDir" && s.Sel.Name != "SkipAll") {
 				if x, ok := s.X.(*ast.Ident); ok && (x.Name == "t" || x.Name == "b" || x.Name == "f") {
-					t.Errorf("%s: %s.%s: narrow what is tested, or make what it needs", fset.Position(s.Pos()), x.Name, s.Sel.Name)
+					t.Errorf("%s: %s.%s: say what the test needs with package internal/needs", fset.Position(s.Pos()), x.Name, s.Sel.Name)
 				}
 			}
 			return true

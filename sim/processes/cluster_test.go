@@ -29,6 +29,9 @@ const (
 
 // A cluster has several agents. Each is a process.
 type cluster struct {
+	// release is the release that old agents run.
+	release string
+
 	t      testing.TB // the current test; the shared cluster is used by several, one after another
 	dir    string
 	agents []*agent
@@ -52,7 +55,7 @@ type agent struct {
 	client *raftlock.Client
 	// foreign means that another program has started the agent, and will end it.
 	foreign bool
-	// old means that the agent runs the program of the last release. With alternates, each
+	// old means that the agent runs the program of its cluster's release. With alternates, each
 	// start changes old.
 	old, alternates bool
 	// news are flags that the last release does not know.
@@ -231,7 +234,7 @@ func (a *agent) startAs(s spawn) {
 		a.old = !a.old
 	}
 	if a.old {
-		s.path, s.args = releasedProgram(a.c.t, agentProgram), a.args
+		s.path, s.args = releasedProgram(a.c.t, a.c.release, agentProgram), a.args
 	} else {
 		s.path, s.args = program(a.c.t, agentProgram), slices.Concat(a.args, a.news)
 	}

@@ -39,7 +39,8 @@ func TestUnderFire(t *testing.T) {
 		t.Cleanup(func() { must(t, unix.Unmount(data, unix.MNT_DETACH)) })
 	}
 	if seed%2 == 1 {
-		fmt.Println("agents of the last release and of this tree run together: each start of an agent changes its program")
+		f.release = []string{release1, release2}[seed/4%2]
+		fmt.Println("agents of", f.release, "and of this tree run together: each start of an agent changes its program")
 	}
 	if seed%4 >= 2 {
 		fmt.Println("voters are replaced when they have been away for 5s")

@@ -1,7 +1,9 @@
 package processes
 
 import (
+	"cmp"
 	"errors"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -61,14 +63,12 @@ func TestMain(m *testing.M) {
 // outerMain runs this binary again, in a network namespace and a mount namespace of its
 // own. Afterwards it removes the run's directory.
 func outerMain() int {
-	if lacks := needs.Namespaces(); lacks != "" {
-		err := fmt.Errorf("every test of this package runs processes in network namespaces, and %s", lacks)
-		if needs.InCI() {
-			return complain(err)
-		}
-		fmt.Println("left out:", err)
+	if missing := cmp.Or(needs.Missing("ip", "curl"), needs.Namespaces()); missing != "" {
+		fmt.Println("left out: every test of this package needs", missing)
+		needs.Record(missing)
 		return 0
 	}
+	flag.Parse()
 	dir, remove, err := runDir()
 	if err != nil {
 		return complain(err)
@@ -229,25 +229,34 @@ func clock() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// build builds the programs that we ship, and those of the last release. Only the outer process can do this, because a
+// build builds the programs that we ship, and those of the releases. Only the outer process can do this, because a
 // module proxy cannot be reached from inside the network namespaces.
 func build(dir string) error {
 	bin := filepath.Join(dir, "bin")
 	if err := errors.Join(os.Mkdir(bin, 0o700), devagent.Programs(root, bin)); err != nil {
 		return err
 	}
-	released, err := devagent.Released(root, lastRelease)
-	if err != nil {
-		return fmt.Errorf("build the programs of %s: %w", lastRelease, err)
+	if testing.Short() {
+		return nil
 	}
-	return os.Symlink(released, filepath.Join(dir, lastRelease))
+	for _, release := range []string{release1, release2} {
+		released, err := devagent.Released(root, release)
+		if err == nil {
+			err = os.Symlink(released, filepath.Join(dir, release))
+		}
+		if err != nil {
+			return fmt.Errorf("build the programs of %s: %w", release, err)
+		}
+	}
+	return nil
 }
 
 const (
 	root         = "../.." // the module's folder
 	agentProgram = "raftlock-sidecar"
 	toolProgram  = "raftlock"
-	lastRelease  = "46062b7"
+	release1     = "46062b7"  // 0.1.0
+	release2     = "1f140e07" // 0.2.0
 )
 
 // shipped says where the source of each program is.
@@ -271,9 +280,10 @@ func program(t testing.TB, name string) string {
 	return runPath("bin", name)
 }
 
-// releasedProgram returns the path of a program of the last release.
-func releasedProgram(t testing.TB, name string) string {
+// releasedProgram returns the path of a program of a release. Only "make test-all" builds those.
+func releasedProgram(t testing.TB, release, name string) string {
 	t.Helper()
-	must(t, noteFiles(devagent.SourceOf(root, lastRelease)))
-	return runPath(lastRelease, name)
+	needs.Long(t)
+	must(t, noteFiles(devagent.SourceOf(root, release)))
+	return runPath(release, name)
 }

@@ -2,29 +2,18 @@ package processes
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
-)
 
-// pythonEnv is the variable with the path of a Python interpreter that has the SDK. make
-// sets it. By default, the interpreter that "make python-venv" makes is used.
-const pythonEnv = "RAFTLOCK_PYTHON"
+	"github.com/raftlock/raftlock/internal/devagent"
+)
 
 func pythonProgram(t testing.TB) string {
 	t.Helper()
-	path := os.Getenv(pythonEnv)
-	if path == "" {
-		path = filepath.Join("..", "..", ".bin", "python", "bin", "python")
-	}
-	path, err := filepath.Abs(path)
-	must(t, err)
-	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("no Python with the SDK in it (make python-venv makes one; %s names another): %v", pythonEnv, err)
-	}
+	path, _ := devagent.Python(t, root)
 	must(t, noteFiles(filepath.Join("..", "..", "sdk", "python", "src")))
 	return path
 }

@@ -22,6 +22,7 @@ func TestFromPlaintextToKeys(t *testing.T) {
 	const owner, plainLock = "owner-in-the-clear", "lock-in-the-clear"
 	p := plan{agents: 3, expect: 3, apart: true}
 	c := newCluster(t, p)
+	c.release = release1
 	for _, a := range c.agents {
 		a.old = true
 	}

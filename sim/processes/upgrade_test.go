@@ -15,7 +15,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// A cluster of the last release is upgraded under load, agent by agent, as docs/hosts.md
+// A cluster of 0.1.0 is upgraded under load, agent by agent, as docs/hosts.md
 // says. Nobody may lose a lock or wait for long, and tokens must rise. One agent goes back
 // to the last release and forward again. That works until the upgrade is finished. Shared locks
 // are refused until then, because the last release does not know them.
@@ -23,6 +23,7 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	p := plan{agents: 6, expect: 5}
 	c := newCluster(t, p)
+	c.release = release1
 	for _, a := range c.agents {
 		a.old = true
 	}
@@ -67,13 +68,40 @@ func TestRollingUpgrade(t *testing.T) {
 	figure(t, "from the stop of an agent until the next one can be upgraded: %s", spread(took))
 }
 
-// A voter of the last release dies during an upgrade, and is replaced. Then it comes back
+// The same for a cluster of 0.2.0, which has shared locks throughout.
+func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
+	t.Parallel()
+	p := plan{agents: 4, expect: 3}
+	c := newCluster(t, p)
+	c.release = release2
+	for _, a := range c.agents {
+		a.old = true
+	}
+	c.form(p)
+	w := c.witnessed(c.agents)
+	r := c.roles()
+	job := r.voters[0].startOldJob("a long job")
+	r.leader.shares("")
+	for _, a := range slices.Concat(r.others, r.voters, []*agent{r.leader}) {
+		w.change(a, false)
+		a.shares("")
+	}
+	back := c.roles().leader
+	w.change(back, true)
+	back.shares("")
+	w.change(back, false)
+	job.end()
+	w.leave()
+}
+
+// A voter of 0.1.0 dies during an upgrade, and is replaced. Then it comes back
 // with its old program, which never notices that it was replaced. Its applications must be
 // served, and the voters must stay as they are.
 func TestReplacedVoterOfTheLastReleaseReturns(t *testing.T) {
 	t.Parallel()
 	p := plan{agents: 4, expect: 3}
 	c := newCluster(t, p)
+	c.release = release1
 	for _, a := range c.agents {
 		a.old, a.news = true, []string{"--replace-after", "5s"}
 	}
@@ -154,7 +182,7 @@ func (a *agent) startOldJob(lock string) *oldJob {
 	t := a.c.t
 	t.Helper()
 	j := &oldJob{at: a, runner: home.start(t, spawn{
-		path: releasedProgram(t, toolProgram), args: []string{"run", "--socket", a.socket, lock, "--", "sleep", "1h"}, log: a.log,
+		path: releasedProgram(t, a.c.release, toolProgram), args: []string{"run", "--socket", a.socket, lock, "--", "sleep", "1h"}, log: a.log,
 	})}
 	t.Cleanup(j.runner.kill)
 	until(t, formTime, "the job has its lock", func() (err error) {

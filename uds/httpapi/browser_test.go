@@ -79,9 +79,7 @@ func openPage(t *testing.T, of api.RaftLockServer) *browser.Page {
 
 // A person looks at the page in a real browser: with the mouse, and without.
 func TestPageInBrowser(t *testing.T) {
-	if !browser.Here(t) {
-		return
-	}
+	browser.Needed(t)
 	b := busy{news: make(chan *api.Change)}
 	p := openPage(t, b)
 
@@ -165,9 +163,7 @@ func (i interrupted) Watch(_ *api.WatchRequest, to api.RaftLock_WatchServer) err
 }
 
 func TestPageForgetsAnUnfinishedList(t *testing.T) {
-	if !browser.Here(t) {
-		return
-	}
+	browser.Needed(t)
 	p := openPage(t, interrupted{begun: new(atomic.Bool)})
 	p.Sees("#locks", "held")
 	p.Sees("#locks-title", "Locks that are held: 1")
@@ -188,9 +184,7 @@ func (f freezing) Status(ctx context.Context, q *api.StatusRequest) (*api.Status
 
 // A person must not go on reading that all is well.
 func TestPageTellsThatTheAgentIsSilent(t *testing.T) {
-	if !browser.Here(t) {
-		return
-	}
+	browser.Needed(t)
 	f := freezing{frozen: new(atomic.Bool)}
 	p := openPage(t, f)
 	p.Sees("#detail", "Locks work.")
@@ -201,9 +195,7 @@ func TestPageTellsThatTheAgentIsSilent(t *testing.T) {
 
 // Several can hold a lock, and one process can share it with itself.
 func TestHoldsOfSharedLocks(t *testing.T) {
-	if !browser.Here(t) {
-		return
-	}
+	browser.Needed(t)
 	var got string
 	openPage(t, busy{}).Read(`import("/page/holds.js").then(({ Holds }) => {
 		const holds = new Holds();

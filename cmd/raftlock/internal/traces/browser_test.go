@@ -13,9 +13,7 @@ import (
 )
 
 func TestPageInBrowser(t *testing.T) {
-	if !browser.Here(t) {
-		return
-	}
+	browser.Needed(t)
 	s := newServer(t)
 	ctx, stop := context.WithCancel(t.Context())
 	var serving sync.WaitGroup

@@ -9,9 +9,7 @@ import (
 
 // A visitor presses every button. The cluster is a model; TestDemoPage presses them in a real one.
 func TestPageInBrowser(t *testing.T) {
-	if !browser.Here(t) {
-		return
-	}
+	browser.Needed(t)
 	s, demo, _ := serve(t)
 	demo.turn = 500 * time.Millisecond
 	end := demo.begin()
