@@ -49,7 +49,27 @@ func (d journalFolder) Open(content []byte) (JournalFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f, nil
+	return directFile{f}, nil
+}
+
+// directFile is a file that may be open with O_DIRECT.
+type directFile struct{ *os.File }
+
+// WriteAt gives up O_DIRECT if the file system refuses the write's alignment, as one with sectors
+// larger than recordBlock does. O_DSYNC stays, so the write is as durable as before.
+func (f directFile) WriteAt(data []byte, at int64) (int, error) {
+	n, err := f.File.WriteAt(data, at)
+	if !errors.Is(err, unix.EINVAL) {
+		return n, err
+	}
+	flags, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
+	if err == nil {
+		_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, flags&^unix.O_DIRECT)
+	}
+	if err != nil {
+		return n, fmt.Errorf("switch off O_DIRECT for %s: %w", f.Name(), err)
+	}
+	return f.File.WriteAt(data, at)
 }
 
 func (d journalFolder) open(content []byte, flags int) (*os.File, error) {

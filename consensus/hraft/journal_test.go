@@ -369,8 +369,28 @@ func TestJournalIsDurable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if flags, err := unix.FcntlInt(f.(*os.File).Fd(), unix.F_GETFL, 0); err != nil || flags&unix.O_DSYNC == 0 {
+	if flags, err := unix.FcntlInt(f.(directFile).Fd(), unix.F_GETFL, 0); err != nil || flags&unix.O_DSYNC == 0 {
 		t.Errorf("a write can return before the disk has it: flags %o, %v", flags, err)
+	}
+}
+
+// A disk with sectors of 16 KiB refuses a direct write of 4 KiB. Every disk refuses one of a few
+// bytes in the same way.
+func TestJournalSurvivesLargeSectors(t *testing.T) {
+	dir := journalFolder(t.TempDir())
+	f, err := dir.Create(make([]byte, 2*testHalf))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if n, err := f.WriteAt([]byte("record"), 1); n != 6 || err != nil {
+		t.Fatalf("%d bytes written: %v", n, err)
+	}
+	if content, err := os.ReadFile(dir.path()); err != nil || string(content[1:7]) != "record" {
+		t.Errorf("the record is not in the file: %v", err)
+	}
+	if flags, err := unix.FcntlInt(f.(directFile).Fd(), unix.F_GETFL, 0); err != nil || flags&unix.O_DSYNC == 0 {
+		t.Errorf("writes are no longer durable: flags %o, %v", flags, err)
 	}
 }
 
