@@ -157,6 +157,12 @@ for kind in deb rpm; do
 	within systemctl stop waiter.service holder.service
 
 	pid=$(within systemctl show --value --property=MainPID raftlock.service)
+	if [[ $kind == deb ]]; then
+		within sh -c 'printf "#!/bin/sh\nexit 101\n" >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d'
+		install_package new
+		[[ $(within systemctl show --value --property=MainPID raftlock.service) == "$pid" ]] || fail 'the agent was restarted, although policy-rc.d forbids it'
+		within rm /usr/sbin/policy-rc.d
+	fi
 	within sh -c 'echo "expct: 1" >>/etc/raftlock/sidecar.yaml'
 	install_package new
 	[[ $(within systemctl show --value --property=MainPID raftlock.service) == "$pid" ]] || fail 'the agent was stopped, although its settings have a mistake'

@@ -14,13 +14,22 @@ check() {
 	systemd-run "$@" /usr/bin/raftlock-sidecar config check
 }
 
+# restart: dpkg, unlike rpm, calls this script with a word. Its administrator's policy-rc.d may
+# forbid the restart. deb-systemd-invoke asks it.
+restart() {
+	case "$1" in
+	[0-9]*) systemctl restart raftlock.service ;;
+	*) deb-systemd-invoke restart raftlock.service ;;
+	esac
+}
+
 # An image that is being built has no systemd that runs.
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	if systemctl --quiet is-active raftlock.service; then
 		# The sockets stay open during the restart, and processes keep their locks.
 		if check; then
-			systemctl restart raftlock.service || true
+			restart "$1" || true
 		else
 			echo 'The RaftLock agent still runs in its old version, because the new one would not accept its settings. To see why: raftlock-sidecar config check. Then type: systemctl restart raftlock.service'
 		fi

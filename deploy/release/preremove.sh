@@ -7,7 +7,11 @@ case "$1" in
 remove | 0)
 	units='raftlock.service raftlock.socket raftlock-admin.socket'
 	if [ -d /run/systemd/system ]; then
-		systemctl stop $units
+		if [ "$1" = remove ]; then
+			deb-systemd-invoke stop $units # it asks the administrator's policy-rc.d
+		else
+			systemctl stop $units
+		fi
 	fi
 	systemctl --quiet disable $units
 	;;

@@ -48,25 +48,47 @@ func TestFilesOfThePackageExist(t *testing.T) {
 	}
 }
 
-// An upgrade must not stop the agent, and a removal must. dpkg and rpm say in their own ways
-// which of them it is.
-func TestOnlyRemovalStopsTheAgent(t *testing.T) {
-	bin := t.TempDir()
-	if err := os.WriteFile(filepath.Join(bin, "systemctl"), []byte("#!/bin/sh\necho systemctl \"$@\"\n"), 0o755); err != nil {
+// calls runs a maintainer script as if systemd and the agent were running, and returns the commands
+// that it has called. They only print their arguments.
+func calls(t *testing.T, script, args string) string {
+	t.Helper()
+	text, err := os.ReadFile(script)
+	if err != nil {
 		t.Fatal(err)
 	}
-	for call, removes := range map[string]bool{
-		"remove": true, "upgrade 0.3.0": false, // dpkg
-		"0": true, "1": false, // rpm: so many versions stay
-	} {
-		cmd := exec.Command("sh", append([]string{"preremove.sh"}, strings.Fields(call)...)...)
-		cmd.Env = []string{"PATH=" + bin}
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Errorf("%s: %v: %s", call, err, out)
+	bin := t.TempDir()
+	for _, name := range []string{"systemctl", "systemd-run", "systemd-sysusers", "deb-systemd-invoke"} {
+		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\necho "+name+" \"$@\"\n"), 0o755); err != nil {
+			t.Fatal(err)
 		}
-		if disables := strings.Contains(string(out), "disable raftlock.service raftlock.socket raftlock-admin.socket"); disables != removes {
-			t.Errorf("%s: it calls %q", call, out)
+	}
+	booted := strings.ReplaceAll(string(text), "/run/systemd/system", bin)
+	cmd := exec.Command("sh", append([]string{"-c", booted, script}, strings.Fields(args)...)...)
+	cmd.Env = []string{"PATH=" + bin}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Errorf("%s %s: %v: %s", script, args, err, out)
+	}
+	return string(out)
+}
+
+// An upgrade must not stop the agent, and a removal must. dpkg says in words which of them it is,
+// and rpm by how many versions stay. Under dpkg, only deb-systemd-invoke may stop or restart the
+// agent, because it obeys policy-rc.d.
+func TestScriptsStopAndRestartTheAgent(t *testing.T) {
+	const units = "raftlock.service raftlock.socket raftlock-admin.socket"
+	changes := regexp.MustCompile(`(?m)^.*(start|stop|disable) raftlock.*$`)
+	for _, c := range []struct{ script, args, want string }{
+		{"preremove.sh", "remove", "deb-systemd-invoke stop " + units + "; systemctl --quiet disable " + units},
+		{"preremove.sh", "upgrade 0.3.0", ""},
+		{"preremove.sh", "0", "systemctl stop " + units + "; systemctl --quiet disable " + units},
+		{"preremove.sh", "1", ""},
+		{"postinstall.sh", "configure 0.2.0", "deb-systemd-invoke restart raftlock.service"},
+		{"postinstall.sh", "abort-upgrade 0.3.0", "deb-systemd-invoke restart raftlock.service"},
+		{"postinstall.sh", "2", "systemctl restart raftlock.service"},
+	} {
+		if got := strings.Join(changes.FindAllString(calls(t, c.script, c.args), -1), "; "); got != c.want {
+			t.Errorf("%s %s calls %q, want %q", c.script, c.args, got, c.want)
 		}
 	}
 }
