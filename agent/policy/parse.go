@@ -41,13 +41,22 @@ func Parse(file, text string) (*Policy, error) {
 	if len(p.rules) == 0 && len(r.errs) == 0 {
 		r.fail(top, "there are no rules, so nobody could take a lock: to allow everything, write rules: [{who: anyone, may: [take, read]}]")
 	}
+	p.typos = r.typos
 	return p, errors.Join(r.errs...)
 }
 
 // reader collects the mistakes of a file.
 type reader struct {
-	file string
-	errs []error
+	file  string
+	errs  []error
+	typos []string
+}
+
+// warn notes that a word probably has a typo, unless typo is empty.
+func (r *reader) warn(word *yaml.Node, typo string) {
+	if typo != "" {
+		r.typos = append(r.typos, fmt.Sprintf("%s:%d: %q probably matches nothing, because it %s", r.file, word.Line, word.Value, typo))
+	}
 }
 
 func (r *reader) fail(n *yaml.Node, format string, args ...any) {
@@ -78,6 +87,9 @@ func (r *reader) document(text string) *yaml.Node {
 // star matches a word that begins with "*", which is a sign of YAML's own.
 var star = regexp.MustCompile(`^[^#"']*(:|-|\[|,)\s*\*`)
 
+// questionMark matches a list in brackets with a "?", which is such a sign there too.
+var questionMark = regexp.MustCompile(`^[^#"']*\[[^#"']*\?`)
+
 // yamlLine matches the parser's own line number.
 var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
 
@@ -86,6 +98,9 @@ func (r *reader) notYAML(text string, err error) {
 		switch {
 		case star.MatchString(line):
 			r.fail(&yaml.Node{Line: i + 1}, "a word begins with *: put it between quotes, such as \"*/x\"")
+			return
+		case questionMark.MatchString(line):
+			r.fail(&yaml.Node{Line: i + 1}, "a word in brackets has a ?: put it between quotes, such as [\"db?\"]")
 			return
 		case strings.Contains(line[:len(line)-len(strings.TrimLeft(line, " \t"))], "\t"):
 			r.fail(&yaml.Node{Line: i + 1}, "the line begins with a tab: indent with blanks")
@@ -237,8 +252,9 @@ func (r *reader) limit(n *yaml.Node) int {
 func (r *reader) locks(n *yaml.Node) (patterns []string) {
 	for _, word := range r.words(n) {
 		if complaint := command.ValidName(word.Value); complaint != "" {
-			r.fail(word, "no lock has such a name: %s", strings.TrimPrefix(complaint, "lock: "))
+			r.fail(word, "no lock has such a name: %s, got %.60q", strings.TrimPrefix(complaint, "lock: "), word.Value)
 		}
+		r.warn(word, typoInLocks(word.Value))
 		patterns = append(patterns, word.Value)
 	}
 	if len(patterns) == 0 && len(r.errs) == 0 {
@@ -281,6 +297,10 @@ func (r *reader) who(n *yaml.Node) (who []selector) {
 			r.fail(word, "%q: a pattern works for units and pods only: name each %s, or a group that has them all", word.Value, first)
 		case s.kind == unit && !strings.ContainsAny(s.value, ".*"):
 			r.fail(word, "%q: write the unit's whole name, such as unit:%s.service", word.Value, s.value)
+		case s.kind == unit:
+			r.warn(word, typoIn(s.value))
+		case s.kind == pod:
+			r.warn(word, typoInPod(s.value))
 		}
 		if n, ok := number(s.value); ok {
 			s.id, s.answered = ID{Number: n, Exists: true}, true

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -28,6 +27,7 @@ type Policy struct {
 	file   string
 	rules  []rule
 	quotas []quota
+	typos  []string // warnings about patterns; see Remarks
 }
 
 // rule is one item of the file's list of rules.
@@ -106,26 +106,4 @@ func (d Decision) String() string {
 		text += fmt.Sprintf(". Line %d might, but %s", d.doubt.line, d.doubt.why)
 	}
 	return text
-}
-
-// Remarks returns warnings about rules that are allowed, but hardly meant. It needs the
-// result of WithIDs.
-func (p *Policy) Remarks() (remarks []string) {
-	for _, who := range p.selectors() {
-		for _, s := range who {
-			if s.isMissing() {
-				remarks = append(remarks, fmt.Sprintf("%s:%d: %s does not exist on this host, so it fits nobody here", p.file, s.line, s))
-			}
-		}
-	}
-	last := 0 // the line of a rule after which no other one decides
-	for _, r := range p.rules {
-		if last != 0 {
-			remarks = append(remarks, fmt.Sprintf("%s:%d: this rule never decides anything, because the one in line %d fits everybody and every lock", p.file, r.line, last))
-		}
-		if len(r.locks) == 0 && slices.ContainsFunc(r.who, func(s selector) bool { return s.kind == anyone }) {
-			last = cmp.Or(last, r.line)
-		}
-	}
-	return remarks
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -47,7 +48,8 @@ environment variables and file as for a start.`,
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", cmp.Or(path, "no file was read; flags and variables"))
+			read := slices.DeleteFunc([]string{path, f.opt.PolicyFile}, func(file string) bool { return file == "" })
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", cmp.Or(strings.Join(read, ": ok\n"), "no file was read; flags and variables"))
 			return asFailure(err)
 		},
 	}

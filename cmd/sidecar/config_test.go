@@ -106,6 +106,11 @@ func TestCheckReadsThePolicy(t *testing.T) {
 	if code != 0 || !strings.Contains(errs, policy+":2: user:no-such-user does not exist on this host") {
 		t.Errorf("%d, %q", code, errs)
 	}
+	policy = written(t, "rules:\n- locks: bank/*, ci/*\n  who: anyone\n  may: []\n")
+	code, out, errs := try(nil, "", "config", "check", "--policy-file", policy)
+	if code != 0 || out != policy+": ok\n" || !strings.Contains(errs, "warning: "+policy+`:2: "bank/*, ci/*" probably matches nothing`) {
+		t.Errorf("%d, %q, %q", code, out, errs)
+	}
 	code, _, errs = try(nil, "", "config", "check", "--policy-file", policy+".old")
 	if code != 64 || !strings.Contains(errs, "--policy-file") || !strings.Contains(errs, "no such file") {
 		t.Errorf("%d, %q", code, errs)

@@ -1,0 +1,59 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+)
+
+// A pattern with a typo still loads, and gets one warning with its file and line.
+func TestTyposInPatterns(t *testing.T) {
+	for line, want := range map[string]string{
+		"locks: bank/*, ci/*":                 "write a list as [a, b]",
+		"locks: bank/*;ci/*":                  "write a list as [a, b]",
+		"locks: bank/* ci/*":                  "has a space",
+		`locks: "bank/* "`:                    "has a space",
+		"locks: “bank/*”":                     "quotation mark “",
+		"locks: [ci/*, ‘bank/*’]":             "quotation mark ‘",
+		"locks: bank/*'":                      "quotation mark '",
+		"locks: bank/*\u00a0":                 "invisible character U+00A0",
+		"locks: \u200bbank/*":                 "invisible character U+200B",
+		"locks: bank/*\ufe0f":                 "invisible character U+FE0F",
+		"locks: bank\u2013eu/*":               "U+2013",
+		"locks: bank/\u2217":                  "U+2217",
+		"locks: bank/{a}":                     "the wildcards are * and ?",
+		"locks: bank/.*":                      "regular expression",
+		"locks: bank/":                        "end it with *",
+		`locks: "!bank/*"`:                    "negates nothing",
+		"locks: -bank/*":                      "a space follows the dash",
+		"locks: bank/*#ours":                  "a comment begins after a space",
+		"who: unit:a.service, unit:b.service": "write a list as [a, b]",
+		"who: pod:web-0":                      "metadata.uid",
+		"who: user:bank\u200b":                "invisible character U+200B",
+
+		`locks: [bank/*, "*/x", jobs.*, "a?b", "db:1", größe/*, 銀行/*]`: "",
+		`who: [unit:a\x2db@*.service, pod:0b1f9c3e-*, user:0]`:       "",
+	} {
+		rest := "who: anyone"
+		if strings.HasPrefix(line, "who") {
+			rest = "locks: x"
+		}
+		for _, text := range []string{
+			"rules:\n- may: []\n  " + line + "\n  " + rest,
+			"quotas:\n- held: 1\n  " + line + "\n  " + rest + "\nrules: [{who: anyone, may: read}]",
+		} {
+			p, err := Parse("p.yaml", text)
+			if err != nil {
+				t.Errorf("%q: %v", text, err)
+				continue
+			}
+			nobody := map[Name]ID{}
+			for _, name := range p.Names() {
+				nobody[name] = ID{}
+			}
+			got := p.WithIDs(nobody).Remarks()
+			if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], "p.yaml:3: ") || !strings.Contains(got[0], want)) {
+				t.Errorf("%q: %q, want %q", text, got, want)
+			}
+		}
+	}
+}
