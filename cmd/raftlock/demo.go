@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -35,9 +36,10 @@ soon as all are started. Without --dir, everything is in a temporary folder that
 removed at the end. With a DIR that was used before, that cluster starts again.
 
 Ctrl-C stops all agents; a second Ctrl-C kills them. They also end if the demo dies.
+The demo stops too if its output is a pipe that nobody reads any more.
 
 Exit status: 0 stopped by Ctrl-C or TERM; 1 it could not start, or all agents have
-exited; 64 wrong use.`,
+exited; 64 wrong use; 141 its output was closed.`,
 		Example: `  raftlock demo
   raftlock demo --voters 3 --forwarders 1 --dir /tmp/rl
   raftlock demo -- --election-timeout 500ms --heartbeat-interval 50ms`,
@@ -56,7 +58,7 @@ exited; 64 wrong use.`,
 			if err != nil {
 				return exit(runner.ExitUsage, err)
 			}
-			cfg.Extra, cfg.Program, cfg.Out = args, os.Args[0], cmd.OutOrStdout()
+			cfg.Extra, cfg.Program = args, os.Args[0]
 			self, err := os.Executable()
 			if err != nil {
 				return exit(exitDemo, err)
@@ -64,8 +66,15 @@ exited; 64 wrong use.`,
 			cfg.Worker = []string{self, workerVerb}
 			ctx, hurry, done := twoInterrupts(cmd.Context())
 			defer done()
+			ctx, stop := context.WithCancelCause(ctx)
+			defer stop(nil)
+			runner.SurviveLostOutput()
+			cfg.Out = stopOnBrokenPipe{cmd.OutOrStdout(), stop}
 			if err := demo.Run(ctx, cfg, hurry); err != nil {
 				return exit(exitDemo, err)
+			}
+			if errors.Is(context.Cause(ctx), syscall.EPIPE) {
+				return exit(runner.ExitSignal+int(syscall.SIGPIPE), nil)
 			}
 			return nil
 		},
@@ -78,6 +87,21 @@ exited; 64 wrong use.`,
 	f.StringVar(&cfg.Page, "page", "127.0.0.1:0", "loopback host:port of the web page (port 0: a free one), or off")
 	f.StringVar(&cfg.Sidecar, "sidecar", "", "the agent's executable (default: RAFTLOCK_SIDECAR, else raftlock-sidecar beside this program, else in PATH)")
 	return cmd
+}
+
+// stopOnBrokenPipe calls stop when a write finds that the reader has gone. SIGPIPE would end the
+// process before it has cleaned up.
+type stopOnBrokenPipe struct {
+	out  io.Writer
+	stop context.CancelCauseFunc
+}
+
+func (w stopOnBrokenPipe) Write(text []byte) (int, error) {
+	n, err := w.out.Write(text)
+	if errors.Is(err, syscall.EPIPE) {
+		w.stop(err)
+	}
+	return n, err
 }
 
 // workerVerb is the hidden command that is one of the workers of a demo.
@@ -101,7 +125,10 @@ func twoInterrupts(ctx context.Context) (context.Context, <-chan struct{}, func(
 	ctx, cancel := context.WithCancel(ctx)
 	hurry, over, idle := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	if !signal.Ignored(syscall.SIGHUP) { // by nohup
+		signal.Notify(signals, syscall.SIGHUP)
+	}
 	go func() {
 		defer close(idle)
 		for _, act := range []func(){cancel, func() { close(hurry) }} {

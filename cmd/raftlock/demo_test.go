@@ -391,3 +391,16 @@ func TestDemoKeepsWhatIsNeeded(t *testing.T) {
 		}
 	}
 }
+
+// As in "raftlock demo | head -1".
+func TestDemoWithoutAReaderCleansUp(t *testing.T) {
+	t.Parallel()
+	temporary := shortDir(t)
+	p := prepare(t, []string{"TMPDIR=" + temporary}, "demo", "--voters", "1", "--forwarders", "0", "--page", "off", "--sidecar", sidecar(t))
+	_ = p.out.Close()
+	p.begin()
+	p.exits(128 + int(syscall.SIGPIPE))
+	if left, err := os.ReadDir(temporary); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}

@@ -63,6 +63,7 @@ stopped yet.`,
 			if !given("revoke-after") {
 				d.revokeAfter = -1
 			}
+			runner.SurviveLostOutput() // dying at a line of progress would leave the drain half done
 			ctx, done := interruptible(cmd.Context())
 			defer done()
 			cmd.SetContext(ctx)

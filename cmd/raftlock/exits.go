@@ -80,7 +80,7 @@ func (g *global) explain(err error) error {
 			return &exitError{code: o.code, err: withAdvice(err, o.next)}
 		}
 	}
-	if file, ok := errors.AsType[*fs.PathError](err); ok && file.Op == "write" {
+	if isWriteError(err) {
 		return &exitError{code: exitOutput, err: fmt.Errorf("the agent has answered, but the answer could not be written: %w", err)}
 	}
 	var told *raftlock.Error
@@ -91,6 +91,11 @@ func (g *global) explain(err error) error {
 	}
 	next := runner.NoAgentHint(g.socket) + socketHint(g.socket, err.Error())
 	return &exitError{code: runner.ExitNoAgent, err: fmt.Errorf("%w; %s", err, next)}
+}
+
+func isWriteError(err error) bool {
+	file, ok := errors.AsType[*fs.PathError](err)
+	return ok && file.Op == "write"
 }
 
 // withAdvice adds to an error what to do next, unless the agent's text says it already.

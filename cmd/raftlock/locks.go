@@ -184,6 +184,9 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	for i, w := range l.Queue {
 		fmt.Fprintf(&b, "%8d: %s\n", i+1, plain(waiterText(w)))
 	}
+	if queue := runner.QueueText(l); queue != "" {
+		fmt.Fprintf(&b, "queue:    %s\n", plain(queue))
+	}
 	for _, k := range sortedKeys(l.Metadata) {
 		fmt.Fprintf(&b, "metadata: %s=%s\n", plain(k), plain(l.Metadata[k]))
 	}

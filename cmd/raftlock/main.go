@@ -41,8 +41,11 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	switch {
 	case err == nil:
 		return 0
-	case !errors.As(err, &exit):
-		// The commands themselves return only exitErrors, so this error comes from cobra.
+	case errors.As(err, &exit):
+	case isWriteError(err):
+		exit = &exitError{code: exitOutput, err: fmt.Errorf("the answer could not be written: %w", err)}
+	default:
+		// The commands return no other errors, so this one comes from cobra.
 		exit = &exitError{code: runner.ExitUsage, err: errors.New(usage(cmd.CommandPath(), err.Error()))}
 	}
 	if exit.err != nil {

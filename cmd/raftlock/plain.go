@@ -41,6 +41,7 @@ The lock is held until raftlock release, or until its TTL has passed. It is not
 freed if your script dies: raftlock run does that. Choose an owner that no other
 job uses, such as "deploy-$BUILD": jobs with the same owner share the lock.
 If OWNER holds the lock already, it is renewed: running the command again is safe.
+Its TTL then only rises, as with raftlock renew.
 
 More on owners and on interrupted commands: docs/shell.md`,
 		Example: `  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m) || exit
@@ -80,11 +81,14 @@ func (a *acquisition) check(cmd *cobra.Command) error {
 	if err := checkPermits(cmd, a.req.Permits); err != nil {
 		return exit(runner.ExitUsage, err)
 	}
-	terms := runner.Terms{Shared: a.req.Shared, Permits: a.req.Permits, AtLeast: a.req.HoldAtLeast}
-	if err := terms.Validate(); err != nil {
+	if err := a.terms().Validate(); err != nil {
 		return exit(runner.ExitUsage, err)
 	}
 	return nil
+}
+
+func (a *acquisition) terms() runner.Terms {
+	return runner.Terms{Shared: a.req.Shared, Permits: a.req.Permits, AtLeast: a.req.HoldAtLeast}
 }
 
 // run takes the lock and prints its token.
@@ -96,7 +100,7 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 	ctx, done := interruptible(cmd.Context())
 	defer done()
 	cmd.SetContext(ctx)
-	err := withSignalStatus(ctx, a.printToken(cmd, a.req.Wait, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
+	err := withSignalStatus(ctx, a.printToken(cmd, a.req.TTL, a.req.Wait, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
 		l, err := a.await(ctx, c, cmd.ErrOrStderr())
 		if err == nil && a.granted != nil {
 			err = a.granted(ctx, c, l)
@@ -120,7 +124,6 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 	waiting, over := context.WithCancel(ctx)
 	var notice sync.WaitGroup
 	if a.req.Wait > 0 && !a.quiet {
-		runner.SurviveLostOutput()
 		log := runner.OpenLog(stderr)
 		defer log.Close()
 		w := runner.Waiting{Client: c, Socket: a.socket, Lock: a.req.Lock, Log: log}
@@ -129,8 +132,24 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 	l, err := c.Acquire(ctx, a.req)
 	over()
 	notice.Wait()
+	if errors.Is(err, raftlock.ErrHeld) && (a.req.Shared || a.req.Permits > 0) && !a.quiet {
+		info, _ := c.Get(ctx, a.req.Lock, raftlock.WithPeople()) // without it, the error only says less
+		if blocked := runner.BlockedText(info, a.terms()); blocked != "" {
+			return l, exit(runner.ExitNotAcquired, explained{fmt.Sprintf("acquire %q: %s", a.req.Lock, blocked), err})
+		}
+	}
 	return l, adviseWait(adviseIfUnknown(err, fmt.Sprintf("%q may hold it: repeat the command, or raftlock release it", a.req.Owner)), a.req)
 }
+
+// explained is an error with a better text than that of its cause.
+type explained struct {
+	text  string
+	cause error
+}
+
+func (e explained) Error() string { return e.text }
+
+func (e explained) Unwrap() error { return e.cause }
 
 // adviseWait adds to an ErrHeld how to wait, or to wait longer.
 func adviseWait(err error, req raftlock.PlainAcquire) error {
@@ -160,6 +179,9 @@ func newRenew(g *global) *cobra.Command {
 		Short: "Hold a lock for another TTL, and print its token",
 		Long: `Renew a lock that raftlock acquire took. The token stays the same.
 
+The TTL of a held lock only rises: another process of OWNER may rely on the longer
+one. To get a shorter TTL, release the lock and acquire it again.
+
 Exit status 76: OWNER does not hold the lock any more, or not with this token.
 Stop the work that the lock protects. Running the command again is safe.`,
 		Example: `  raftlock renew deploy --owner "deploy-$BUILD" --token "$token" || stop_work
@@ -171,14 +193,14 @@ Stop the work that the lock protects. Running the command again is safe.`,
 			if err := checkToken(cmd, req.Token); err != nil {
 				return err
 			}
-			return g.printToken(cmd, 0, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
+			return g.printToken(cmd, req.TTL, 0, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
 				l, err := c.Renew(ctx, req)
 				return l, adviseIfUnknown(err, "it may be renewed, or not: repeat the command")
 			})
 		},
 	})
 	ownerFlag(cmd, &req.Owner)
-	durationVar(cmd.Flags(), &req.TTL, "ttl", "", 0, "the new TTL (default: the one it has)")
+	durationVar(cmd.Flags(), &req.TTL, "ttl", "", 0, "raise the TTL to this; a shorter one is ignored, with a warning (default: the one it has)")
 	tokenFlag(cmd, &req.Token)
 	return cmd
 }
@@ -218,18 +240,29 @@ the lock even if OWNER has acquired it anew since.`,
 }
 
 // printToken calls ask, which takes or renews a lock. It prints the lock's token, or with
-// --json the whole answer.
-func (g *global) printToken(cmd *cobra.Command, longer time.Duration, ask func(context.Context, *raftlock.Client) (raftlock.PlainLock, error)) error {
+// --json the whole answer. ttl is the value of --ttl.
+func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask func(context.Context, *raftlock.Client) (raftlock.PlainLock, error)) error {
+	runner.SurviveLostOutput()
 	return g.call(cmd, longer, func(ctx context.Context, c *raftlock.Client) error {
 		l, err := ask(ctx, c)
 		if err != nil {
 			return err
 		}
-		if g.json {
-			return printJSON(cmd.OutOrStdout(), l)
+		if cmd.Flags().Changed("ttl") && ttl > 0 && l.TTL > ttl {
+			log := runner.OpenLog(cmd.ErrOrStderr())
+			defer log.Close()
+			_, _ = fmt.Fprintf(log, "raftlock: --ttl %v is ignored: %q keeps its TTL of %v, because the TTL of a held lock only rises; to shorten it, release the lock and acquire it again\n", ttl, l.Name, l.TTL)
 		}
-		_, err = fmt.Fprintln(cmd.OutOrStdout(), l.Token)
-		return err
+		if g.json {
+			err = printJSON(cmd.OutOrStdout(), l)
+		} else {
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), l.Token)
+		}
+		if err != nil {
+			// Do not release it: the owner may have held it before, and may be working under it.
+			return exit(exitOutput, fmt.Errorf("the answer could not be written: %w; %q holds %q with token %d: raftlock release frees it", err, l.Owner, l.Name, l.Token))
+		}
+		return nil
 	})
 }
 

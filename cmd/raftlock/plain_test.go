@@ -302,3 +302,31 @@ func TestPlainHoldsAreShown(t *testing.T) {
 		t.Errorf("%q", out)
 	}
 }
+
+// Scripts get the same status and output as for any renewal, and people are told.
+func TestTTLOnlyRises(t *testing.T) {
+	_, socket := startAgent(t)
+	for _, c := range []struct{ args, says string }{
+		{"acquire --ttl 1h", ""},
+		{"renew --ttl 2s", `--ttl 2s is ignored: "a" keeps its TTL of 1h0m0s`},
+		{"acquire --ttl 2s", "only rises"},
+		{"acquire", ""},
+		{"renew", ""},
+		{"renew --ttl 2h", ""},
+	} {
+		code, out, errs := typed(append(strings.Fields(c.args), "a", "--owner", "me", "--socket", socket)...)
+		if code != 0 || out != "1\n" || !strings.Contains(errs, c.says) || c.says == "" && errs != "" {
+			t.Errorf("%s: %d, %q, %q", c.args, code, out, errs)
+		}
+	}
+}
+
+func TestAcquireWithoutAReaderSaysThatItHolds(t *testing.T) {
+	t.Parallel()
+	_, socket := startAgent(t)
+	p := prepare(t, nil, "acquire", "a", "--owner", "me", "--socket", socket)
+	_ = p.out.Close()
+	p.begin()
+	p.exits(exitOutput)
+	p.says(`"me" holds "a" with token 1`)
+}

@@ -51,7 +51,7 @@ func (a *Agent) Acquire(ctx context.Context, r *raftlockv1.AcquireRequest) (*raf
 		}
 		c.metadata = r.Metadata
 	}
-	c.ttl = ttl
+	c.ttl = max(c.ttl, ttl)
 	return &raftlockv1.AcquireResponse{Lock: plainLock(l.name, c, Clock()+c.ttl/100*98)}, nil
 }
 
@@ -88,7 +88,7 @@ func (a *Agent) Renew(_ context.Context, r *raftlockv1.RenewRequest) (*raftlockv
 		return nil, err
 	}
 	if r.TtlNanos != nil {
-		c.ttl = time.Duration(*r.TtlNanos)
+		c.ttl = max(c.ttl, time.Duration(*r.TtlNanos))
 	}
 	a.note("renew %s %d", r.Lock, c.token)
 	return &raftlockv1.RenewResponse{Lock: plainLock(r.Lock, c, Clock()+c.ttl/100*98)}, nil
