@@ -105,7 +105,7 @@ func New(cfg Config) (*Agent, error) {
 	})
 	a.member = replica.NewSwitch(replica.SwitchConfig{
 		Self: self, Server: a.raft, ClusterID: a.ClusterID, Members: a.membersNow, Twins: a.twins, Record: a.bootstrap, Log: cfg.Log,
-		TryDisk: a.tryDisk,
+		TryDisk: a.tryDisk, Marked: a.sessions.BeatSoon,
 	})
 	if a.recovery, err = recovery.New(recovery.Config{
 		Self: self, Expect: cfg.Bootstrap.Expect, Forwarder: cfg.Bootstrap.Forwarder, ClusterID: a.bootstrap.ClusterID, Members: a.bootstrap.Members,

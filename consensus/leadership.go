@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,9 @@ type Leadership struct {
 	ended bool
 	want  int // the proposer is woken when this many proposals are queued
 	queue []queued
+	// deferAbove and deferred belong to DeferNewer. If deferAbove is 0, nothing is deferred.
+	deferAbove uint32
+	deferred   []queued
 	// ordinary and vital say how much of the queue belongs to each class of proposals.
 	ordinary load
 	vital    load
@@ -95,14 +99,45 @@ func (l *Leadership) Propose(p Proposal) error {
 		return ErrQueueFull
 	}
 	class.add(q, 1)
-	l.queue = append(l.queue, q)
+	if l.defers(p) {
+		l.deferred = append(l.deferred, q)
+	} else {
+		l.enqueue(q)
+	}
+	return nil
+}
+
+// enqueue appends to the queue, and wakes the proposer. The caller holds mu.
+func (l *Leadership) enqueue(q ...queued) {
+	l.queue = append(l.queue, q...)
 	if l.hasEnough() {
 		select {
 		case l.wake <- struct{}{}:
 		default:
 		}
 	}
-	return nil
+}
+
+// DeferNewer is for a cluster whose version is about to be raised. Until Resume is called, a
+// command that needs a version above this one waits instead of being refused. All proposals
+// after it wait too, so that they keep their order. They count towards the queue's limits.
+func (l *Leadership) DeferNewer(version uint32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.deferAbove = version
+}
+
+// Resume ends DeferNewer, and queues the proposals that have waited.
+func (l *Leadership) Resume() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.enqueue(l.deferred...)
+	l.deferAbove, l.deferred = 0, nil
+}
+
+// defers reports whether p has to wait for Resume. The caller holds mu.
+func (l *Leadership) defers(p Proposal) bool {
+	return l.deferAbove != 0 && !p.NeverDeferred && (len(l.deferred) > 0 || command.KindVersion(p.Command) > l.deferAbove)
 }
 
 // hasEnough reports whether the proposer can stop waiting for more proposals: the queue
@@ -168,7 +203,7 @@ func (l *Leadership) end() []queued {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = true
-	rest := l.queue
-	l.queue = nil
+	rest := slices.Concat(l.queue, l.deferred)
+	l.queue, l.deferred = nil, nil
 	return rest
 }

@@ -379,11 +379,7 @@ func TestOwnersOfPermitsKeepThem(t *testing.T) {
 	}
 	owners := map[string]bool{"web": true, "bank": false} // the value says who is the user: one over TCP, or this process
 	for owner, overTCP := range owners {
-		reason := "UNSUPPORTED" // until the new cluster has its newest version
-		for reason == "UNSUPPORTED" {
-			reason = ask(overTCP, "acquire", owner)
-		}
-		if reason != "" {
+		if reason := ask(overTCP, "acquire", owner); reason != "" {
 			t.Fatal(reason)
 		}
 	}

@@ -58,6 +58,14 @@ func (l *Leader) Agents() []Agent {
 func (l *Leader) Announce(members map[string]bool, mark uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if mark > l.mark {
+		// The cluster's version waits for the marks, so repeat the last answers with the new one.
+		for _, d := range l.links {
+			if d.heard != nil {
+				d.answerLastBeat()
+			}
+		}
+	}
 	l.members, l.mark = members, mark
 }
 

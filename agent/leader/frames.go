@@ -62,11 +62,16 @@ func (d *downlink) beatArrived(b *linkpb.Beat) bool {
 	}
 	l.leases.Beat(d.hello.Incarnation, d.heardAt, except)
 	d.lastBeat.Store(b.Number)
+	d.answerLastBeat()
+	return true
+}
+
+// answerLastBeat wakes answerBeats.
+func (d *downlink) answerLastBeat() {
 	select {
 	case d.newBeat <- struct{}{}:
 	default:
 	}
-	return true
 }
 
 // answerBeats answers the beats. Before each answer it gets a proof that this leadership

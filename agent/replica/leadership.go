@@ -33,6 +33,7 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 		FirstVoters: s.cfg.FirstVoters(),
 		NameOf:      func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Log: log,
 	})
+	work.keeper.Begin(state)
 	s.mu.Lock()
 	s.leading = work
 	s.mu.Unlock()

@@ -43,7 +43,9 @@ type SwitchConfig struct {
 	Record  Record
 	// TryDisk reports whether the disk that has the record has room for a Raft server too.
 	TryDisk func() error
-	Log     *slog.Logger
+	// Marked is called when the data directory has a new mark, for which the leader waits.
+	Marked func()
+	Log    *slog.Logger
 }
 
 // Twins looks for another agent that runs on a copy of this agent's data. *membership.Twins
@@ -246,7 +248,11 @@ func (w *Switch) mark(version uint32) error {
 		w.next = time.Now().Add(retryAfterMost)
 		return nil
 	}
-	return w.cfg.Record.Mark(version)
+	if err := w.cfg.Record.Mark(version); err != nil {
+		return err
+	}
+	w.cfg.Marked()
+	return nil
 }
 
 // journalVersion is the cluster version for which a data directory must be marked before its

@@ -80,6 +80,7 @@ type Keeper struct {
 	voters     int           // how many voters there are to be, if the state does not say it
 	oldUntil   time.Duration // when a member was last seen that knows no newer cluster version
 	handedOver bool          // it has tried to hand leadership over
+	deferring  bool          // newer commands wait for the version of a new cluster; see Begin
 	names      map[consensus.ServerID]known
 	// behind says since when a member is in contact without catching up.
 	behind map[string]time.Duration
@@ -124,7 +125,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		case <-k.wake:
 		}
 		next := lookEvery
-		if k.look(ctx) {
+		if k.look(ctx) || k.deferring {
 			next = lookSoon
 		}
 		k.looked = k.cfg.Clock()
@@ -144,6 +145,10 @@ func (k *Keeper) look(ctx context.Context) (changed bool) {
 	s := k.survey(servers, now)
 	k.members = k.membersToAnnounce(servers)
 	k.cfg.Leader.Announce(k.members, s.mark)
+	if k.deferring {
+		k.raiseEarly(ctx, s, now)
+		return !k.deferring // s may be out of date, so look again soon
+	}
 	return now >= k.notBefore && k.act(ctx, servers, s)
 }
 

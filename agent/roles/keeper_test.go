@@ -141,6 +141,34 @@ func TestClusterVersionIsRaised(t *testing.T) {
 	})
 }
 
+// Commands wait for a newer version only in a cluster that no older program has used.
+func TestOnlyANewClusterDefersCommands(t *testing.T) {
+	const newest = command.VersionNewest
+	first := func(version uint32) []leader.Agent {
+		return []leader.Agent{{Name: "b", Server: &linkpb.HelloServer{Id: "2", Version: newest, VersionFirst: version}}}
+	}
+	for name, c := range map[string]struct {
+		version uint32
+		written bool
+		links   []leader.Agent
+		want    bool
+	}{
+		"the member has no link yet":        {1, false, nil, true},
+		"the member is new":                 {1, false, first(newest), true},
+		"the member was upgraded":           {1, false, first(1), false},
+		"the member runs the first release": {1, false, []leader.Agent{{Name: "b"}}, false},
+		"a forwarder runs an old release":   {1, false, []leader.Agent{{Name: "f"}}, true},
+		"the number of voters is missing":   {newest, false, first(newest), true},
+		"all is done":                       {newest, true, nil, false},
+	} {
+		s := survey{version: c.version, votersWritten: c.written, links: c.links, agents: byServer(c.links, 0)}
+		s.Servers = []Server{{ID: "2", Name: "b", Role: Voter}}
+		if got := s.mayBeRaisedSoon(); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
+
 func newKeeper() *Keeper { return NewKeeper(KeeperConfig{Clock: func() time.Duration { return 0 }}) }
 
 // Only a server that does not answer can be removed by order, and it must be a member.

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/leader"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
@@ -20,6 +23,57 @@ import (
 // leader and without a break, before the cluster gets it. Until then people can go back to the
 // release that they had before.
 const raiseAfter = 24 * time.Hour
+
+// deferMax is how long newer commands wait for the version of a new cluster. It is used up only
+// if a member does not link to the leader, or cannot mark its data directory.
+const deferMax = 10 * time.Second
+
+// Begin must be called before Run, and before any agent can propose a command. state is that at
+// the beginning of the leadership.
+//
+// A new cluster starts at the first version, and its leader needs a moment to raise it. Commands
+// of newer versions wait for that, so that the cluster can do everything from its first request
+// on. A cluster that has sessions is not new, and its holders must never be delayed.
+func (k *Keeper) Begin(state *fsm.State) {
+	k.deferring = state.Version() < command.VersionNewest
+	state.Sessions(func(fsm.SessionInfo) bool {
+		k.deferring = false
+		return false
+	})
+	if k.deferring {
+		k.cfg.Leadership.DeferNewer(state.Version())
+	}
+}
+
+// raiseEarly raises the version of a new cluster without waiting for settleTime. It resumes the
+// deferred commands when that is done, or when it turns out that it will not happen soon.
+func (k *Keeper) raiseEarly(ctx context.Context, s survey, now time.Duration) {
+	if s.mayBeRaisedSoon() && now-k.since < deferMax {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+		if k.raise(ctx, s) == nil { // act tries again, and reports the error
+			return
+		}
+	}
+	k.deferring = false
+	k.cfg.Leadership.Resume()
+}
+
+// mayBeRaisedSoon reports whether raise has something left to do that needs neither an
+// administrator nor raiseAfter, as far as the members have linked to the leader yet.
+func (s survey) mayBeRaisedSoon() bool {
+	if s.version >= versionVoters && !s.votersWritten {
+		return true // an administrator's number must come after this one
+	}
+	for _, m := range s.Servers {
+		a, linked := s.agents[m.ID]
+		saysNoVersion := func(a leader.Agent) bool { return a.Server == nil && a.Name == m.Name }
+		if m.Role != None && (linked && a.Server.GetVersionFirst() <= s.version || slices.ContainsFunc(s.links, saysNoVersion)) {
+			return false
+		}
+	}
+	return s.version < command.VersionNewest
+}
 
 // planVersion finds out which version the cluster has and could have, and for which one the members
 // have to mark their data directories. s.Servers has only members.
@@ -89,7 +143,7 @@ var errNoAnswer = errors.New("no answer in time")
 // propose puts one command into the log, and waits for its result.
 func (k *Keeper) propose(ctx context.Context, c *command.Command) error {
 	answer := make(chan error, 1)
-	err := k.cfg.Leadership.Propose(consensus.Proposal{Command: c, Done: func(r *command.Result, err error) {
+	err := k.cfg.Leadership.Propose(consensus.Proposal{Command: c, NeverDeferred: true, Done: func(r *command.Result, err error) {
 		if err == nil && r.GetCode() != command.Code_CODE_OK {
 			err = fmt.Errorf("%v: %s", r.GetCode(), r.GetDetail())
 		}

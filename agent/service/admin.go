@@ -57,23 +57,20 @@ func (d *Admin) SetVoters(ctx context.Context, q *api.SetVotersRequest) (*api.Se
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	now, err := d.members(ctx)
-	switch {
-	case err != nil:
+	if _, err := d.members(ctx); err != nil {
 		return nil, err
-	case now.Version < command.KindVersion(set):
-		return nil, notNow("the number of voters cannot be set yet: if the cluster was just made, try again in a few seconds; " +
-			"if it was upgraded, raftlock admin finish-upgrade finishes that")
 	}
 	r, err := d.s.a.Plain().Propose(ctx, set)
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, d.s.refusal(err, changes)
-	}
-	if r.Code != command.Code_CODE_OK {
+	case r.Code == command.Code_CODE_UNKNOWN_KIND:
+		return nil, notNow("the number of voters cannot be set yet: " + r.Detail + "; upgrade and start all agents, then run raftlock admin finish-upgrade")
+	case r.Code != command.Code_CODE_OK:
 		return nil, refused(api.Reason_REASON_INVALID, r.Detail)
 	}
 	d.s.log.Info("number of voters set", "voters", q.Voters)
-	now = d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Voters == q.Voters })
+	now := d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Voters == q.Voters })
 	return &api.SetVotersResponse{Outlook: now.GetOutlook()}, nil
 }
 
@@ -166,11 +163,14 @@ func (d *Admin) order(ctx context.Context, o *linkpb.Order) error {
 // members returns what the leader says about the members of Raft. It fails if there is no
 // leader, or if the leader cannot take orders yet.
 func (d *Admin) members(ctx context.Context) (*linkpb.MembersAnswer, error) {
-	_, leader, _, linked := d.s.a.LeaderLink()
-	if !linked {
+	// An agent that has just started, or an election, needs a moment.
+	m := d.follow(ctx, func(m *linkpb.MembersAnswer) bool {
+		_, _, _, linked := d.s.a.LeaderLink()
+		return linked && m.GetVersion() != 0
+	})
+	if _, _, _, linked := d.s.a.LeaderLink(); !linked {
 		return nil, d.s.refusal(errors.Join(plain.ErrNotSent, plain.Unreached(d.s.a.Reach())), changes)
 	}
-	m := d.s.a.Members(ctx, leader)
 	if m.GetVersion() == 0 {
 		return nil, notNow("the leader runs an older release, which cannot do this; install the new one on all hosts first")
 	}

@@ -109,8 +109,9 @@ func TestSetVoters(t *testing.T) {
 		says   string
 	}{
 		{"as many as there are", 3, func(*scripted) {}, codes.OK, ""},
+		{"a new cluster, whose leader defers the command", 3, func(a *scripted) { a.members.Version = 1 }, codes.OK, ""},
 		{"an even number", 4, func(*scripted) {}, codes.InvalidArgument, "1, 3, 5 or 7"},
-		{"an upgrade that is not finished", 5, func(a *scripted) { a.members.Version = 1 }, codes.FailedPrecondition, "finish-upgrade"},
+		{"an upgrade that is not finished", 5, func(a *scripted) { a.answer.Code = command.Code_CODE_UNKNOWN_KIND }, codes.FailedPrecondition, "finish-upgrade"},
 		{"a leader of an older release", 5, func(a *scripted) { a.members.Version = 0 }, codes.FailedPrecondition, "older release"},
 		{"no leader", 5, func(a *scripted) { a.leader = "" }, codes.Unavailable, "no leader"},
 	} {
@@ -122,7 +123,7 @@ func TestSetVoters(t *testing.T) {
 				if status.Code(err) != c.code || !strings.Contains(status.Convert(err).Message(), c.says) {
 					t.Errorf("%v, %v", r, err)
 				}
-				if done := len(a.proposed) == 1 && a.proposed[0].GetSetVoters().GetVoters() == c.voters; done != (c.code == codes.OK) {
+				if done := len(a.proposed) == 1 && a.answer.Code == command.Code_CODE_OK && a.proposed[0].GetSetVoters().GetVoters() == c.voters; done != (c.code == codes.OK) {
 					t.Errorf("proposed: %v", a.proposed)
 				}
 				if c.code == codes.OK && !slices.Equal(r.Outlook, []string{"soon"}) {

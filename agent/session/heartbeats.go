@@ -24,6 +24,14 @@ func (h *Host) shortestTTL() time.Duration {
 	return shortest
 }
 
+// BeatSoon sends the next beat at once, because Config.Report has news for the leader.
+func (h *Host) BeatSoon() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.beatSoon = true
+	h.cfg.Wake()
+}
+
 // sendBeat sends a beat, which speaks for every session that the leader has confirmed on
 // this link. The beat excepts each session whose process this agent cannot vouch for now.
 // It does so even if the session is not confirmed as far as this agent knows: the leader

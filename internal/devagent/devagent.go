@@ -95,8 +95,7 @@ type Agent struct {
 }
 
 // Start starts the agent in bin as "make run" does, with further flags. The agent runs
-// until the test ends. Start returns when a lock of each kind could be taken and released: a
-// new cluster refuses shared locks and permits for its first seconds.
+// until the test ends. Start returns when a shared lock could be taken and released.
 func Start(t testing.TB, bin string, flags ...string) *Agent {
 	t.Helper()
 	home, err := os.MkdirTemp("", "rl") // short: a socket's path has a bound
