@@ -175,6 +175,9 @@ type target struct {
 }
 
 func parseTarget(text string) (target, error) {
+	if strings.Contains(text, "://") {
+		return target{}, errors.New("this is a URL: give host or host:port")
+	}
 	host, port := text, ""
 	if n := len(text); n > 2 && text[0] == '[' && text[n-1] == ']' {
 		host = text[1 : n-1]

@@ -261,6 +261,8 @@ func (o Options) validateNetwork(bad complain) {
 	}
 	bad(o.GossipPort != 0 && o.GossipPort == o.PeerPort, "--gossip-port and --peer-port are both %d: both use TCP, so give two ports", o.GossipPort)
 	if _, port, err := net.SplitHostPort(o.HTTP); err == nil && port != "0" {
+		_, err := net.LookupPort("tcp", port)
+		bad(err != nil, "--http %q: give a port from 1 to 65535", o.HTTP)
 		bad(port == strconv.Itoa(o.PeerPort) || port == strconv.Itoa(o.GossipPort), "--http %s has the port of another flag: give it one of its own", o.HTTP)
 	}
 	bad(o.Dev && len(o.Join) > 0, "--dev is one host alone: leave --join out, or --dev")

@@ -36,6 +36,8 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"a group's number", func(o *Options) { o.SocketGroup = "54321" }, nil},
 		{"one port twice", func(o *Options) { o.GossipPort = o.PeerPort }, []string{"--gossip-port", "--peer-port"}},
 		{"HTTP for everybody", func(o *Options) { o.HTTP = "0.0.0.0:80" }, []string{"--http", "loopback"}},
+		{"HTTP on no port", func(o *Options) { o.HTTP = "127.0.0.1:79510" }, []string{`--http "127.0.0.1:79510"`, "65535"}},
+		{"a URL to join", func(o *Options) { o.Join = []string{"http://a"} }, []string{`--join "http://a"`, "URL"}},
 		{"HTTP on a taken port", func(o *Options) { o.HTTP = "127.0.0.1:7950" }, []string{"--http"}},
 		{"elections faster than heartbeats", func(o *Options) { o.ElectionTimeout = 500 * time.Millisecond }, []string{"--election-timeout", "--heartbeat-interval"}},
 		{"initial and expect differ", func(o *Options) { o.Initial = []string{"a", "b"} }, []string{"--initial", "--expect"}},

@@ -87,6 +87,9 @@ func (r *reader) document(text string) *yaml.Node {
 // star matches a word that begins with "*", which is a sign of YAML's own.
 var star = regexp.MustCompile(`^[^#"']*(:|-|\[|,)\s*\*`)
 
+// invisibleSpace matches a no-break space or the like in the indentation, or around a key's colon.
+var invisibleSpace = regexp.MustCompile(`^[ -]*([\w-]+:?)?[\x{a0}\x{2000}-\x{200d}\x{202f}\x{2060}\x{3000}]`)
+
 // questionMark matches a list in brackets with a "?", which is such a sign there too.
 var questionMark = regexp.MustCompile(`^[^#"']*\[[^#"']*\?`)
 
@@ -98,6 +101,12 @@ func (r *reader) notYAML(text string, err error) {
 		switch {
 		case star.MatchString(line):
 			r.fail(&yaml.Node{Line: i + 1}, "a word begins with *: put it between quotes, such as \"*/x\"")
+			return
+		case strings.HasPrefix(line, "```"):
+			r.fail(&yaml.Node{Line: i + 1}, "%.60q is not a part of a policy: delete the line", line)
+			return
+		case invisibleSpace.MatchString(line):
+			r.fail(&yaml.Node{Line: i + 1}, "%.60q has an invisible character where YAML needs a space: type the line again", line)
 			return
 		case questionMark.MatchString(line):
 			r.fail(&yaml.Node{Line: i + 1}, "a word in brackets has a ?: put it between quotes, such as [\"db?\"]")
@@ -285,6 +294,8 @@ func (r *reader) who(n *yaml.Node) (who []selector) {
 		case otherKinds[first] != "":
 			s.kind = otherKinds[first]
 			r.fail(word, "write %s, not %s", s, word.Value)
+		case !known && !colon && typed.Nearest(strings.ToLower(first), []string{string(anyone)}) != "":
+			r.fail(word, "%q: did you mean anyone? For a user, write user:%s", word.Value, word.Value)
 		case !known && colon:
 			r.fail(word, "%q: %s", word.Value, meant(first, kinds, "write user:, group:, unit: or pod: before the name"))
 		case !known:

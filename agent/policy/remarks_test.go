@@ -31,7 +31,7 @@ func TestTyposInPatterns(t *testing.T) {
 		"who: user:bank\u200b":                "invisible character U+200B",
 
 		`locks: [bank/*, "*/x", jobs.*, "a?b", "db:1", größe/*, 銀行/*]`: "",
-		`who: [unit:a\x2db@*.service, pod:0b1f9c3e-*, user:0]`:       "",
+		`who: [unit:a\x2db@*.service, pod:0b1f9c3e-*, user:0]`:         "",
 	} {
 		rest := "who: anyone"
 		if strings.HasPrefix(line, "who") {

@@ -102,7 +102,7 @@ done. With --token, running the command again is safe.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Lock = args[0]
 			if cmd.Flags().Changed("token") && req.Token == 0 {
-				return exit(runner.ExitUsage, errors.New("no grant has the token 0; raftlock get shows the token"))
+				return exit(runner.ExitUsage, errors.New("--token: no grant has the token 0; raftlock get shows the token"))
 			}
 			if req.Now && !yes && !confirmed(cmd, fmt.Sprintf("Two may work under %q at the same time. Type yes to go on: ", req.Lock)) {
 				return exit(runner.ExitUsage, errors.New("nothing was done; --now needs --yes, or the answer yes, typed at a terminal"))

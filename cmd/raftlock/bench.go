@@ -39,6 +39,9 @@ the Raft log. Ctrl-C ends it, prints the figures so far and releases all locks.
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkTTL(ttl); err != nil {
+				return err
+			}
 			if cmd.Flags().Changed("contend") {
 				cfg.Workers, cfg.Contend = contend, true
 			}
@@ -60,7 +63,11 @@ the Raft log. Ctrl-C ends it, prints the figures so far and releases all locks.
 
 func checkBench(cfg bench.Config) error {
 	if cfg.Workers < 1 || cfg.Workers > bench.WorkersMax {
-		return fmt.Errorf("%d workers; give 1 to %d", cfg.Workers, bench.WorkersMax)
+		flag := "--workers"
+		if cfg.Contend {
+			flag = "--contend"
+		}
+		return fmt.Errorf("%s: %d workers is out of range; give 1 to %d", flag, cfg.Workers, bench.WorkersMax)
 	}
 	if cfg.Duration <= 0 {
 		return fmt.Errorf("--duration %v is not above zero; give a longer one", cfg.Duration)

@@ -49,7 +49,7 @@ func TestBenchWrongUse(t *testing.T) {
 		{"--workers 1 --contend 1", 64, "contend workers"},
 		{"--duration 0s", 64, "--duration 0s"},
 		{"--timeout 0s", 64, "--timeout 0s"},
-		{"--ttl 1ms", 64, "TTL 1ms"},
+		{"--ttl 1ms", 64, "--ttl 1ms is out of range"},
 		{"--prefix " + strings.Repeat("x", 513), 64, "bytes"},
 		{"--timeout 50ms --socket " + socket + "x", 69, "is the agent running"},
 	} {

@@ -29,7 +29,7 @@ command again is safe.`,
 		ValidArgsFunction: cobra.FixedCompletions(numbers, cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := strconv.ParseUint(args[0], 10, 32)
-			if err != nil {
+			if err != nil || n%2 == 0 || n > 7 {
 				return exit(runner.ExitUsage, fmt.Errorf("%q is no number of voters; give 1, 3, 5 or 7", args[0]))
 			}
 			var resp *raftlockv1.SetVotersResponse

@@ -54,8 +54,10 @@ stopped yet.`,
 			switch {
 			case d.cancel && (given("wait") || given("revoke-after")):
 				return exit(runner.ExitUsage, errors.New("--cancel ends the drain at once; leave the other flags out"))
-			case d.wait < 0 || d.revokeAfter < 0:
-				return exit(runner.ExitUsage, errors.New("a time is negative; give 0 or more"))
+			case d.wait < 0:
+				return exit(runner.ExitUsage, fmt.Errorf("--wait %v is negative; give 0 or more", d.wait))
+			case d.revokeAfter < 0:
+				return exit(runner.ExitUsage, fmt.Errorf("--revoke-after %v is negative; give 0 or more", d.revokeAfter))
 			}
 			if !given("wait") {
 				d.wait = -1

@@ -38,8 +38,8 @@ var bareSeconds = regexp.MustCompile(`(^-?|[0-9]m)[0-9.]+$`)
 // parseDuration accepts what input.Duration accepts, and also numbers without a unit.
 // Those are seconds, as for sleep, timeout and flock: "5" is 5 s, and "1m30" is 90 s.
 func parseDuration(text string) (time.Duration, error) {
-	if bareSeconds.MatchString(text) {
-		text += "s"
+	if d, err := input.Duration(text + "s"); err == nil && bareSeconds.MatchString(text) {
+		return d, nil
 	}
 	return input.Duration(text)
 }

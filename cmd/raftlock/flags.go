@@ -3,11 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/cmd/raftlock/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // notGiven is the value of a number whose flag was not given.
@@ -41,10 +43,22 @@ func checkPermits(cmd *cobra.Command, permits int) error {
 	return nil
 }
 
+// checkTTL refuses a --ttl that no agent accepts. 0 stands for the default.
+func checkTTL(ttl time.Duration) error {
+	const ttlMax = 24 * time.Hour
+	if ttl != 0 && (ttl < raftlock.TTLMin || ttl > ttlMax) {
+		return exit(runner.ExitUsage, fmt.Errorf("--ttl %v is out of range; give %v to %v", ttl, raftlock.TTLMin, ttlMax))
+	}
+	return nil
+}
+
 // oneLock checks the arguments of commands that take the name of one lock.
 func oneLock(cmd *cobra.Command, args []string) error {
-	if len(args) == 1 {
+	switch len(args) {
+	case 0:
+		return fmt.Errorf("%s takes one lock's name, and none was given", cmd.CommandPath())
+	case 1:
 		return nil
 	}
-	return fmt.Errorf("%s takes one lock's name, and %d words were given", cmd.CommandPath(), len(args))
+	return fmt.Errorf("%s takes one lock's name, and %d words were given: %q", cmd.CommandPath(), len(args), args)
 }

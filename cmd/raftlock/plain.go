@@ -18,6 +18,9 @@ import (
 // plainTTL is the TTL that the agent uses if the request has none.
 const plainTTL = 30 * time.Second
 
+// waitTTLMin is the TTL to which the agent raises a shorter one, if the request may wait.
+const waitTTLMin = time.Second
+
 // acquisition is what raftlock acquire and raftlock hold have in common: most flags, the wait
 // for the lock, and the exit statuses.
 type acquisition struct {
@@ -73,7 +76,10 @@ func (a *acquisition) addFlags(f *pflag.FlagSet) {
 // check refuses flags that contradict each other, before anything is asked.
 func (a *acquisition) check(cmd *cobra.Command) error {
 	if err := checkExitStatuses(a.conflict); err != nil {
-		return exit(runner.ExitUsage, err)
+		return exit(runner.ExitUsage, fmt.Errorf("--conflict-exit-code %w", err))
+	}
+	if err := checkTTL(a.req.TTL); err != nil {
+		return err
 	}
 	if a.req.Wait < 0 {
 		return exit(runner.ExitUsage, fmt.Errorf("--wait %v is negative; give how long to wait", a.req.Wait))
@@ -193,6 +199,9 @@ Stop the work that the lock protects. Running the command again is safe.`,
 			if err := checkToken(cmd, req.Token); err != nil {
 				return err
 			}
+			if err := checkTTL(req.TTL); err != nil {
+				return err
+			}
 			return g.printToken(cmd, req.TTL, 0, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
 				l, err := c.Renew(ctx, req)
 				return l, adviseIfUnknown(err, "it may be renewed, or not: repeat the command")
@@ -248,7 +257,7 @@ func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask f
 		if err != nil {
 			return err
 		}
-		if cmd.Flags().Changed("ttl") && ttl > 0 && l.TTL > ttl {
+		if cmd.Flags().Changed("ttl") && ttl > 0 && l.TTL > ttl && (longer == 0 || l.TTL > waitTTLMin) {
 			log := runner.OpenLog(cmd.ErrOrStderr())
 			defer log.Close()
 			_, _ = fmt.Fprintf(log, "raftlock: --ttl %v is ignored: %q keeps its TTL of %v, because the TTL of a held lock only rises; to shorten it, release the lock and acquire it again\n", ttl, l.Name, l.TTL)
@@ -280,7 +289,7 @@ func tokenFlag(cmd *cobra.Command, token *uint64) {
 // variable for the token is empty: that must not mean "any token".
 func checkToken(cmd *cobra.Command, token uint64) error {
 	if token == 0 && cmd.Flags().Changed("token") {
-		return exit(runner.ExitUsage, errors.New("no grant has the token 0; raftlock get shows the token"))
+		return exit(runner.ExitUsage, errors.New("--token: no grant has the token 0; raftlock get shows the token"))
 	}
 	return nil
 }

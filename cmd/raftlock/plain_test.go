@@ -59,7 +59,7 @@ func TestPlainVerbs(t *testing.T) {
 		{"wrong use", []line{
 			{"acquire a", 64, "", "--owner"},
 			{"acquire --owner me", 64, "", "acquire takes one lock's name"},
-			{"acquire a --owner me --ttl 1ms", 64, "", "TTL 1ms is below 200ms"},
+			{"acquire a --owner me --ttl 1ms", 64, "", "--ttl 1ms is out of range; give 200ms to 24h"},
 			{"acquire a --owner me --wait -1s", 64, "", "--wait -1s is negative"},
 			{"acquire a --owner me --metadata x", 64, "", "x"},
 			{"acquire a --owner me --timeout 0", 64, "", "--timeout 0s"},

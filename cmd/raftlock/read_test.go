@@ -244,7 +244,7 @@ func TestAdmin(t *testing.T) {
 		{"forget another", []string{"forget-founder", "bad"}, 75, "no such list"},
 		{"voters", []string{"voters", "5"}, 0, "the cluster is to have 5 voters\n  start two more agents\n"},
 		{"voters in JSON", []string{"voters", "5", "--json"}, 0, `"start two more agents"`},
-		{"an even number of voters", []string{"voters", "4"}, 64, "must be 1, 3, 5 or 7"},
+		{"an even number of voters", []string{"voters", "4"}, 64, `"4" is no number of voters; give 1, 3, 5 or 7`},
 		{"no number of voters", []string{"voters", "many"}, 64, "give 1, 3, 5 or 7"},
 		{"remove", []string{"remove", "gone"}, 0, "gone was removed\n"},
 		{"remove later", []string{"remove", "last"}, 75, "last is not removed yet\n  n4 takes its place when it has caught up\n"},

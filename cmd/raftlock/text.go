@@ -37,8 +37,12 @@ func socketHint(socket string, text string) string {
 	return "; this was " + socket
 }
 
-// notANumber matches how package strconv refuses a number.
-var notANumber = regexp.MustCompile(`strconv\.Parse(?:Int|Uint): parsing (".*"): invalid syntax`)
+// These match how package strconv refuses a value.
+var (
+	notANumber = regexp.MustCompile(`strconv\.Parse(?:Int|Uint): parsing (".*"): invalid syntax`)
+	outOfRange = regexp.MustCompile(`strconv\.Parse(?:Int|Uint): parsing (".*"): value out of range`)
+	notABool   = regexp.MustCompile(`strconv\.ParseBool: parsing (".*"): invalid syntax`)
+)
 
 // usage turns cobra's error into one line. If cobra suggests other commands, its error
 // has six lines. command is what the user typed, as far as cobra has recognized it.
@@ -46,6 +50,8 @@ func usage(command, text string) string {
 	text = strings.Replace(text, `required flag(s) "owner" not set`, "--owner is missing: a name of your choice for the lock's holder", 1)
 	text = strings.Replace(text, `required flag(s) "pid" not set`, "--pid is missing: the process for which the lock is held, such as $$", 1)
 	text = notANumber.ReplaceAllString(text, "$1 is not a whole number")
+	text = outOfRange.ReplaceAllString(text, "$1 is out of range")
+	text = notABool.ReplaceAllString(text, "$1 is neither true nor false")
 	what, meant, found := strings.Cut(text, "\n\nDid you mean this?\n")
 	if !found {
 		return what + "; " + command + " --help shows how"

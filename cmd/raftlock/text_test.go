@@ -16,6 +16,14 @@ func TestWrongUseNamesTheWayOn(t *testing.T) {
 		{"run -- sh -c true", "then --, then a command: raftlock run nightly-report -- ./report.sh; raftlock run --help shows how"},
 		{"run hello --tyr -- true", "unknown flag: --tyr; raftlock run --help shows how"},
 		{"--sokcet /s", "unknown flag: --sokcet; raftlock --help shows how"},
+		{"acquire a --owner me --ttl 100d", "--ttl 2400h0m0s is out of range; give 200ms to 24h0m0s"},
+		{"renew a --owner me --ttl -1", "--ttl -1s is out of range; give 200ms to 24h0m0s"},
+		{"acquire a --owner me -E 300", "--conflict-exit-code 300 is no exit status; give 0 to 255"},
+		{"acquire a --owner me --priority 99999999999", `"99999999999" is out of range; raftlock acquire --help shows how`},
+		{"acquire a --owner me --shared=ja", `"ja" is neither true nor false; raftlock acquire --help shows how`},
+		{"acquire a --owner me --shared true", `2 words were given: ["a" "true"]; raftlock acquire --help shows how`},
+		{"admin drain --revoke-after -1", "--revoke-after -1s is negative; give 0 or more"},
+		{"demo --page 127.0.0.1:99999", `--page "127.0.0.1:99999": give a loopback host:port, such as 127.0.0.1:8080, or off`},
 		{"list", "did you mean raftlock ls?"},
 	} {
 		if code, _, errs := typed(strings.Fields(c.typed)...); code != 64 || !strings.HasSuffix(errs, c.want+"\n") {

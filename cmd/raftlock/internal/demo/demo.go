@@ -55,7 +55,11 @@ func (c *Config) Validate() error {
 	if c.Forwarders < 0 || c.Voters+c.Forwarders > agentsMax {
 		wrong = append(wrong, fmt.Errorf("--forwarders %d: ask for 0 to %d", c.Forwarders, agentsMax-c.Voters))
 	}
-	if host, _, err := net.SplitHostPort(c.Page); c.Page != PageOff && (err != nil || !page.LoopbackHost(host)) {
+	host, port, err := net.SplitHostPort(c.Page)
+	if err == nil {
+		_, err = net.LookupPort("tcp", port)
+	}
+	if c.Page != PageOff && (err != nil || !page.LoopbackHost(host)) {
 		wrong = append(wrong, fmt.Errorf("--page %q: give a loopback host:port, such as 127.0.0.1:8080, or off", c.Page))
 	}
 	return errors.Join(wrong...)
