@@ -79,7 +79,7 @@ async def test_tasks_that_give_up_leave_nothing_behind(aio, client):
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.05):
                 await aio.lock("busy-aio")
-        waiting = asyncio.create_task(aio._acquire("busy-aio", False, None, None, 0, None))
+        waiting = asyncio.create_task(aio.lock("busy-aio"))
         await eventually(lambda: client.get("busy-aio").waiters == 1)
         waiting.cancel()
         with pytest.raises(asyncio.CancelledError):
@@ -125,6 +125,7 @@ async def test_a_block_that_takes_too_long_is_cancelled(aio, client):
     await eventually(lambda: not client.get("long-aio").held)
 
 
+@pytest.mark.slow
 @task
 async def test_a_cancelled_block_stays_cancelled(aio, client):
     """Other code cancels the task, with or without a loss of the lock."""

@@ -1,5 +1,6 @@
 """A forked child cannot use its parent's locks, and does not disturb them."""
 
+import pytest
 from conftest import outputs, script
 
 # The child ends by sys.exit, so that the interpreter runs all finalisers.
@@ -201,6 +202,7 @@ def run(text, agent):
     return out.splitlines()
 
 
+@pytest.mark.slow
 def test_forked_child_does_nothing(agent):
     assert run(PARENT, agent) == ["child: had a lock of its own", "parent: held all the time"]
 
@@ -213,6 +215,7 @@ def test_workers_that_fork_first(agent):
     assert run(POOL, agent) == ["6"]
 
 
+@pytest.mark.slow
 def test_fork_while_threads_are_busy(agent):
     """If another thread has a mutex during the fork, the child must not wait for it."""
     assert run(FORK_UNDER_LOAD, agent) == ["held"]

@@ -9,12 +9,15 @@ from fake import SECOND, TTL, holders_share, story
 from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
 
 import raftlock
-from raftlock import _aio, _trace
-from raftlock._client import ORDINARY
+from raftlock import _aio, _aio_lock, _trace
+from raftlock._terms import Terms
 
 SOURCES = str(Path(raftlock.__file__).parent)
 # The files that run in the caller's thread. Answers of the agent are handled in another thread.
-OURS = {f"{SOURCES}/{name}.py" for name in ("_aio", "_client", "_lock", "_session", "_several", "_trace")}
+OURS = {
+    f"{SOURCES}/{name}.py"
+    for name in ("_aio", "_aio_lock", "_client", "_lock", "_session", "_several", "_trace")
+}
 OURS |= {
     f"{SOURCES}/_core/{name}.py" for name in ("converting", "core", "holds", "locking", "requests", "stream")
 }
@@ -73,7 +76,7 @@ def in_a_task(c, monkeypatch):
     async def at_once(call, *args):
         return call(*args)
 
-    monkeypatch.setattr(_aio, "_wait", wait)
+    monkeypatch.setattr(_aio_lock, "_wait", wait)
     monkeypatch.setattr(_aio.asyncio, "to_thread", at_once)
     monkeypatch.setattr(_aio.asyncio, "current_task", threading.current_thread)
 
@@ -92,7 +95,9 @@ def lock_in_a_task(c, monkeypatch):
     run = in_a_task(c, monkeypatch)
     aio = raftlock.AsyncClient("/nowhere.sock")
     aio._client = c
-    return lambda name, timeout=None: run(aio._acquire(name, False, None, timeout, 0, None))._lock
+    return lambda name, timeout=None: (
+        run(aio._acquire(name, False, None, timeout, 0, None, Terms(), False))._lock
+    )
 
 
 def release_of(held, kind, c, monkeypatch):
@@ -198,7 +203,7 @@ def test_lock_all_interrupted_at_every_step(monkeypatch, kind):
             return c.lock_all
         run, aio = in_a_task(c, monkeypatch), raftlock.AsyncClient("/nowhere.sock")
         aio._client = c
-        return lambda names: run(aio._acquire_all(names, None, None, 0, None, ORDINARY))
+        return lambda names: run(aio._acquire_all(names, None, None, 0, None, Terms()))
 
     for c, _ in interrupted(prepare, lambda _, lock_all: lock_all(["a", "b"]), at_least=100):
         nothing_stays(c)

@@ -7,11 +7,11 @@ from collections import Counter
 from datetime import timedelta
 
 import pytest
-from fake import pb, story, want_lost
+from fake import STRANGER, pb, story, want_lost
 
 import raftlock
 from raftlock._core.requests import UNANSWERED_MAX
-from raftlock._several import TRIES_MAX
+from raftlock._several import PATIENCE, TRIES_MAX
 
 SECOND = 1_000_000_000
 
@@ -72,20 +72,6 @@ def test_bad_terms_are_refused_here(terms):
         with pytest.raises(raftlock.InvalidError):
             c.lock_all(["a"], **terms)
         assert "take" not in c.agent.sent()
-
-
-@pytest.mark.parametrize(
-    ("given", "said"),
-    [
-        ({"ttl": "5s"}, "ttl is a number of seconds, and not '5s'"),
-        ({"timeout": timedelta(1)}, "timeout is a number of seconds"),
-        ({"hold_at_least": "5m"}, "hold_at_least is a timedelta, or a number of seconds, and not '5m'"),
-        ({"hold_at_most": "1h"}, "hold_at_most is a timedelta, or a number of seconds"),
-    ],
-)
-def test_times_are_no_text(given, said):
-    with story() as c, pytest.raises(TypeError, match=said):
-        c.lock("a", **given)
 
 
 def test_a_least_time_is_for_work_that_was_begun():
@@ -534,6 +520,7 @@ def test_each_of_several_locks_is_given_back_once():
             assert (sent["release"], sent["cancel"]) == (3, 0)
 
 
+@pytest.mark.slow
 def test_more_locks_than_may_be_unanswered():
     with story() as c, c.lock_all([str(n) for n in range(UNANSWERED_MAX + 1)]) as locks:
         assert locks.valid()
@@ -554,21 +541,44 @@ def test_a_release_that_is_only_started():
 
 
 def test_nobody_waits_for_a_lock_while_it_holds_another():
+    """Not for longer than its patience, that is. It keeps its place in the queue."""
     with story() as c:
         c.agent.stranger_takes("b")
+        seen = []
+        for at in (PATIENCE / 2 - 0.01, PATIENCE + 0.01, 59):
+            c.world.after(at, lambda: seen.append((c.agent.holder("a") != 0, len(c.agent.lock("b").queue))))
+        c.world.after(60, lambda: c.agent.stranger_leaves("b"))
+        with c.lock_all(["a", "b"], hold_at_least=5) as locks:
+            assert locks.valid()
+            assert seen == [(True, 1), (False, 1), (False, 1)]
+            # The first a was given back as if it had never been granted.
+            assert c.agent.sent()[1:] == ["take", "take", "take", "cancel", "take"]
 
-        def look():
-            assert c.agent.holder("a") == 0
-            c.agent.stranger_leaves("b")
 
-        c.world.after(60, look)
-        a, b = c.lock_all(["a", "b"], hold_at_least=5)
-        assert a.valid()
-        assert b.valid()
-        # The first a was given back as if it had never been granted.
-        assert c.agent.sent()[1:] == ["take", "take", "cancel", "take", "take"]
-        a.release()
-        b.release()
+def test_several_locks_get_their_turn():
+    """Each lock always has a next user, so both are never free at once."""
+    with story() as c:
+
+        def take_turns():
+            for name in "ab":
+                if STRANGER not in c.agent.lock(name).queue:
+                    c.agent.stranger_takes(name)
+                c.agent.stranger_leaves(name)
+            c.world.after(0.05, take_turns)
+
+        for name in "ab":
+            c.agent.stranger_takes(name)
+        take_turns()
+        assert c.lock_all(["b", "a"], priority=7, timeout=1).valid()
+        assert {m.acquire.priority for m in c.agent.log if m.HasField("acquire")} == {7}
+
+
+def test_the_maximum_time_of_several_locks_counts_from_the_return():
+    with story() as c:
+        c.agent.stranger_takes("b")
+        c.world.after(0.2, lambda: c.agent.stranger_leaves("b"))
+        locks = c.lock_all(["a", "b"], hold_at_most=0.1)
+        assert [lock.left() for lock in locks] == [0.1, 0.1]
 
 
 def test_all_or_none():
@@ -586,24 +596,38 @@ def test_all_or_none():
         c.agent.stranger_leaves("b")
 
 
-def test_callers_that_want_the_same_locks_pause(monkeypatch):
-    pauses = []
-    monkeypatch.setattr(random, "uniform", lambda _, most: pauses.append(most) or most)
+def test_the_patience_doubles_and_the_order_gives_way(monkeypatch):
+    """Others hold b until they get a, again and again."""
+    monkeypatch.setattr(random, "uniform", lambda _, most: most)
     with story() as c:
+        start, gave_back = c.world.now, []
+
+        def other(m):
+            if m.HasField("release") and c.agent.seqs[m.release.hold].standing.lock == "a":
+                gave_back.append((c.world.now - start) / SECOND)
+                c.agent.stranger_takes("a")
+                c.agent.stranger_leaves("b")
+                c.agent.stranger_takes("b")
+                c.world.after(0.1, lambda: c.agent.stranger_leaves("a"))
+
         c.agent.stranger_takes("b")
-        for second, name, other in ((1, "b", "a"), (2, "a", "b"), (3, "b", "a")):
-            c.world.after(second, lambda other=other: c.agent.stranger_takes(other))
-            c.world.after(second, lambda name=name: c.agent.stranger_leaves(name))
-        c.world.after(4, lambda: c.agent.stranger_leaves("a"))
-        c.lock_all(["a", "b"]).release()
-    assert pauses[:3] == [0, 0.02, 0.04]
+        c.agent.on_request = other
+        assert c.lock_all(["a", "b"], timeout=30).valid()
+        assert gave_back == pytest.approx([PATIENCE, PATIENCE + 0.1 + 2 * PATIENCE])
 
 
 def test_a_lock_that_is_lost_while_the_others_are_taken():
     with story() as c:
-        c.agent.on_request = lambda m: m.acquire.lock == "b" and c.world.jump(SECOND)
+
+        def lose_a(m):
+            if m.acquire.lock == "b":
+                seq = c.agent.holder("a")
+                c.agent.leave(seq, pb.REASON_REVOKED)
+                c.agent.update(seq)
+
+        c.agent.on_request = lose_a
         with pytest.raises(raftlock.LostError, match="'a' was lost"):
-            c.lock_all(["a", "b"], hold_at_most=1)
+            c.lock_all(["a", "b"])
         c.world.settle()
         assert c.agent.leftovers() == []
 

@@ -66,8 +66,10 @@ def test_each_of_several_locks_has_its_own_span(spans):
 
 
 def test_the_span_of_a_try_says_why_it_was_not_sent(spans):
-    with story() as c, pytest.raises(raftlock.InvalidError):
-        c.lock_all(["a", "b\n"])
+    with story() as c:
+        c.core.stream.old_agent = True
+        with pytest.raises(raftlock.UnsupportedError):
+            c.lock_all(["a", "b"], shared=True)
     assert by_name(spans)["raftlock.acquire"].attributes["raftlock.outcome"] == "refused"
 
 

@@ -21,7 +21,8 @@ valid(), token and release() compare the clock with V each time they are called.
 
 - If valid() says yes, this process held the lock at that instant: nobody else is
   granted the lock before V has passed on this host's clock.
-- A handle that lost its lock never becomes valid again.
+- A handle that lost its lock never becomes valid again. A with block begins only if its
+  handle holds the lock, and no other block is using that handle.
 - A request is applied at most once, even if its connection breaks and the client
   sends it again.
 - If lock() or try_lock() times out or is interrupted, its request is undone: it leaves
@@ -45,7 +46,10 @@ Signals: a signal handler should raise an exception or set a flag. If it interru
 call of this package and calls the package itself, it gets a RuntimeError (see
 Client.lock).
 
-Errors: all of them are RaftLockErrors. Those marked * are also builtin TimeoutErrors.
+Times: a number of seconds, or a timedelta.
+
+Errors: an argument of the wrong type is a TypeError. The others are RaftLockErrors. Those
+marked * are also builtin TimeoutErrors.
 
     RaftLockError             has reason, applied ("no" or "unknown") and detail
     +-- HeldError             try_lock: somebody else holds the lock
@@ -78,7 +82,8 @@ Errors: all of them are RaftLockErrors. Those marked * are also builtin TimeoutE
     +-- UnnamedError          this version has no class for the agent's reason
 """
 
-from raftlock._aio import AsyncClient, AsyncLock, AsyncLocks
+from raftlock._aio import AsyncClient
+from raftlock._aio_lock import AsyncLock, AsyncLocks
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._election import AsyncElection, Election, Leader
 from raftlock._errors import (

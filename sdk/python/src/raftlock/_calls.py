@@ -9,8 +9,16 @@ from collections.abc import Callable, Generator, Iterator
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from raftlock._clock import SECOND, Clock
-from raftlock._core.checks import check_ask, check_name, check_token
+from raftlock._clock import SECOND, Clock, to_seconds
+from raftlock._core.checks import (
+    check_ask,
+    check_filters,
+    check_flags,
+    check_metadata,
+    check_name,
+    check_priority,
+    check_token,
+)
 from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._core.ttls import NEVER
 from raftlock._errors import ClosedError, InvalidError, RaftLockError, WaitTimeout
@@ -20,7 +28,7 @@ from raftlock._proto import admin_pb2, plain_pb2, read_pb2
 from raftlock._reads import LockInfo, Status, lock_info, status
 from raftlock._rpc import RpcError, call_once
 from raftlock._rpc_errors import call_error, socket_denied, why_unreachable
-from raftlock._socket import check_path, socket_path
+from raftlock._socket import checked_path, socket_path
 from raftlock._terms import make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit
 from raftlock._trace import current_metadata
@@ -33,8 +41,7 @@ class Calls:
     """The part of Client that needs no session. Each call makes a connection of its own."""
 
     def __init__(self, socket: str | os.PathLike[str] | None, clock: Clock) -> None:
-        self._socket = os.fspath(socket) if socket is not None else None
-        check_path(socket_path(self._socket))
+        self._socket = checked_path(socket)
         self._clock = clock
         self._page_limit = 0  # 0: as many locks on a page as the agent allows
 
@@ -48,14 +55,14 @@ class Calls:
         name: str,
         owner: str,
         *,
-        ttl: float = 30.0,
-        wait: float = 0.0,
+        ttl: float | timedelta = 30.0,
+        wait: float | timedelta = 0.0,
         priority: int = 0,
         metadata: dict[str, str] | None = None,
         shared: bool = False,
         permits: int | None = None,
         hold_at_least: float | timedelta = 0.0,
-        timeout: float | None = 10.0,
+        timeout: float | timedelta | None = 10.0,
     ) -> PlainLock:
         """Take a lock without a session, for a program that does not keep running.
 
@@ -73,9 +80,11 @@ class Calls:
         errors of lock. If `applied` is "unknown", the owner may hold the lock.
         """
         terms = make_terms(shared, permits, hold_at_least).message
-        nanos = check_plain(name, owner, ttl, metadata)
+        nanos = check_plain(name, owner, ttl)
+        priority, metadata = check_priority(priority), check_metadata(metadata)
+        wait = to_seconds("wait", wait)
         if not 0 <= wait * SECOND <= NEVER:
-            raise InvalidError(f"a wait of {wait} s")
+            raise InvalidError(f"wait must be finite and not negative, got {wait:g} seconds")
         left, request_id = time_left(wait, self._clock), os.urandom(16).hex() if wait else ""
 
         def request() -> Any:
@@ -100,9 +109,9 @@ class Calls:
         name: str,
         owner: str,
         *,
-        ttl: float | None = None,
+        ttl: float | timedelta | None = None,
         token: int = 0,
-        timeout: float | None = 10.0,
+        timeout: float | timedelta | None = 10.0,
     ) -> PlainLock:
         """Renew a lock that was taken by acquire, and return its new deadline.
 
@@ -114,7 +123,9 @@ class Calls:
         )
         return self._plain("renew", "Renew", name, lambda: request, end_time(timeout))
 
-    def release(self, name: str, owner: str, *, token: int = 0, timeout: float | None = 10.0) -> PlainLock:
+    def release(
+        self, name: str, owner: str, *, token: int = 0, timeout: float | timedelta | None = 10.0
+    ) -> PlainLock:
         """Release a lock that was taken by acquire.
 
         Give the token if you have it. Without it, a lock that was lost and then granted to another
@@ -127,7 +138,12 @@ class Calls:
         return self._plain("release", "Release", name, lambda: request, end_time(timeout), repeat=token != 0)
 
     def get(
-        self, name: str, *, stale: bool = False, people: bool = False, timeout: float | None = 10.0
+        self,
+        name: str,
+        *,
+        stale: bool = False,
+        people: bool = False,
+        timeout: float | timedelta | None = 10.0,
     ) -> LockInfo:
         """Read who holds a lock, and how many wait for it.
 
@@ -144,6 +160,7 @@ class Calls:
         that is not running, or is being restarted.
         """
         check_name(name)
+        check_flags(stale=stale, people=people)
         request = read_pb2.GetRequest(lock=name, stale=stale, people=people)
         return lock_info(
             self._read(f"get {name!r}", "Get", request, read_pb2.GetResponse, end_time(timeout)).lock
@@ -156,12 +173,12 @@ class Calls:
         pattern: str = "",
         owner: str = "",
         contested: bool = False,
-        expiring: float | None = None,
+        expiring: float | timedelta | None = None,
         metadata: dict[str, str] | None = None,
         held: bool = False,
         people: bool = False,
         stale: bool = False,
-        timeout: float | None = 10.0,
+        timeout: float | timedelta | None = 10.0,
     ) -> Iterator[LockInfo]:
         """Read all locks that somebody holds or waits for, sorted by name.
 
@@ -173,11 +190,14 @@ class Calls:
         The locks are read page by page, and the timeout is for each page. people, stale and
         timeout mean the same as for get.
         """
-        expiring_nanos = 0
+        check_filters(prefix=prefix, pattern=pattern, owner=owner)
+        check_flags(contested=contested, held=held, people=people, stale=stale)
+        metadata, expiring_nanos = check_metadata(metadata), 0
         if expiring is not None:
-            if not 0 < expiring * SECOND <= NEVER:
-                raise InvalidError(f"locks that expire within {expiring} s")
-            expiring_nanos = round(expiring * SECOND)
+            nanos = to_seconds("expiring", expiring) * SECOND
+            if not 0 < nanos <= NEVER:
+                raise InvalidError(f"expiring must be positive and finite, got {expiring!r}")
+            expiring_nanos = round(nanos)
         after = ""
         while True:
             request = read_pb2.ListRequest(
@@ -202,7 +222,12 @@ class Calls:
             after = page.next
 
     def watch(
-        self, *, prefix: str = "", pattern: str = "", after: str = "", timeout: float | None = None
+        self,
+        *,
+        prefix: str = "",
+        pattern: str = "",
+        after: str = "",
+        timeout: float | timedelta | None = None,
     ) -> Generator[Change, None, None]:
         """Tell every change of some locks once, in the order in which they happened.
 
@@ -234,7 +259,7 @@ class Calls:
                 else:
                     step.rpc.wait(step.seconds)
 
-    def check_token(self, name: str, token: int, *, timeout: float | None = 10.0) -> bool:
+    def check_token(self, name: str, token: int, *, timeout: float | timedelta | None = 10.0) -> bool:
         """Whether the lock is held with this token now.
 
         A resource that cannot remember the highest token that it has seen can ask before each
@@ -246,7 +271,7 @@ class Calls:
         answer = read_pb2.CheckTokenResponse
         return self._read(f"check token of {name!r}", "CheckToken", request, answer, end_time(timeout)).good
 
-    def ask_release(self, name: str, why: str = "", *, timeout: float | None = 10.0) -> bool:
+    def ask_release(self, name: str, why: str = "", *, timeout: float | timedelta | None = 10.0) -> bool:
         """Tell the holders of a lock that somebody wants it, and why.
 
         They keep the lock until they release it: see Lock.asked. Returns False if nobody holds
@@ -282,7 +307,7 @@ class Calls:
             raise WaitTimeout(f"ask for {name!r}: the agent did not say who holds the lock")
         return False
 
-    def force_release(self, name: str, why: str = "", *, timeout: float | None = 10.0) -> bool:
+    def force_release(self, name: str, why: str = "", *, timeout: float | timedelta | None = 10.0) -> bool:
         """Take a lock away from its holders, if the host's policy allows that to this user.
 
         The holders are told why, and lose the lock when their leases end at the latest. Only
@@ -300,15 +325,16 @@ class Calls:
             doing, "ForceRelease", lambda: request, answer, end, changes=True, repeat=False
         ).held
 
-    def status(self, *, timeout: float | None = 10.0) -> Status:
+    def status(self, *, timeout: float | timedelta | None = 10.0) -> Status:
         """Read what the agent knows about itself and its cluster. The timeout is that of get."""
         request = read_pb2.StatusRequest()
         return status(self._read("status", "Status", request, read_pb2.StatusResponse, end_time(timeout)))
 
     def _follow(
-        self, prefix: str, pattern: str, after: str, timeout: float | None
+        self, prefix: str, pattern: str, after: str, timeout: float | timedelta | None
     ) -> Generator[Change | Wait, None, None]:
         """Begin a watch. See raftlock._watch.follow."""
+        check_filters(prefix=prefix, pattern=pattern, after=after)
         return follow(
             lambda: socket_path(self._socket),
             lambda: self._closed,

@@ -7,22 +7,22 @@ import threading
 import time
 import weakref
 from collections.abc import Iterable
+from dataclasses import replace
 from datetime import timedelta
 
 from google.protobuf.message import DecodeError
 
 from raftlock._calls import Calls
 from raftlock._clock import SECOND, Clock, boottime
+from raftlock._core.checks import check_flags, check_name
 from raftlock._core.ttls import ttl_nanos
 from raftlock._errors import (
     ClosedError,
-    HeldError,
     LimitError,
-    RaftLockError,
     SessionEndedError,
     WaitTimeout,
 )
-from raftlock._lock import GRACE, Lock
+from raftlock._lock import GRACE, Lock, take_steps
 from raftlock._mutex import new_mutex, to_take
 from raftlock._process import this_process
 from raftlock._proto import read_pb2
@@ -30,16 +30,15 @@ from raftlock._proto import session_pb2 as pb
 from raftlock._reads import lock_info
 from raftlock._rpc import Rpc, RpcError, call_once
 from raftlock._session import Session
-from raftlock._several import Locks, PendingTry, Taking
+from raftlock._several import Locks, Taking
 from raftlock._socket import socket_path
-from raftlock._terms import Terms, make_terms
-from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit
-from raftlock._trace import ACQUIRE, Span, current_metadata, finishing, request_span, start_span
+from raftlock._terms import Options, Terms, make_options, make_terms
+from raftlock._timeouts import ONE_TRY, end_time, time_left
+from raftlock._trace import ACQUIRE, Span, current_metadata, request_span
 
 DEFAULT_TTL = 10.0
 # The most sessions that a client can have. It has one for each TTL.
 SESSIONS_MAX = 16
-ORDINARY = Terms()  # the terms of an exclusive lock
 
 
 class _Sessions:
@@ -62,6 +61,17 @@ def _abandon(sessions: _Sessions) -> None:
             session.abandoned = True
 
 
+def _own_holder(session: Session, wanted: Lock) -> str:
+    """Say which thread or task holds, in this session, the lock that a call of the same client wanted."""
+    caller = wanted._hold.owner and wanted._hold.owner()
+    kind = "thread" if isinstance(caller, threading.Thread) else "task"
+    with session.mutex:
+        hold = session.core.locking.held_by(caller, wanted.name)
+    if hold is None:
+        return f"another {kind} of this client"
+    return f"this client itself, in this {kind} (lock takes it again with reentrant=True)"
+
+
 class Client(Calls):
     """Takes locks through the agent on this host. See the package's documentation.
 
@@ -75,6 +85,8 @@ class Client(Calls):
     lease_on_exit: if the process exits, keep its locks until the lease ends. By default
     they are freed at once.
 
+    Every time, here and in all methods, is a number of seconds or a timedelta.
+
     Making a client does not connect to the agent; the first call does. All methods can be
     called from any thread. A client that was made before a fork also works in the child,
     where it gets sessions and locks of its own.
@@ -84,13 +96,14 @@ class Client(Calls):
         self,
         socket: str | os.PathLike[str] | None = None,
         *,
-        ttl: float = DEFAULT_TTL,
+        ttl: float | timedelta = DEFAULT_TTL,
         lease_on_exit: bool = False,
         _clock: Clock = boottime,
     ) -> None:
         super().__init__(socket, _clock)
+        check_flags(lease_on_exit=lease_on_exit)
         self._ttl = ttl_nanos(ttl)
-        self._lease_on_exit = lease_on_exit
+        self._lease_on_exit = bool(lease_on_exit)
         self._by_process: dict[tuple[int, int], _Sessions] = {}
 
     @property
@@ -111,8 +124,8 @@ class Client(Calls):
         self,
         name: str,
         *,
-        ttl: float | None = None,
-        timeout: float | None = None,
+        ttl: float | timedelta | None = None,
+        timeout: float | timedelta | None = None,
         priority: int = 0,
         metadata: dict[str, str] | None = None,
         shared: bool = False,
@@ -153,12 +166,12 @@ class Client(Calls):
         lock can also hand out devices or ports. Tokens rise for each permit, so fence the
         device and not the lock.
 
-        hold_at_least: in seconds, or a timedelta. Keep the lock taken for at least this time after
+        hold_at_least: in seconds. Keep the lock taken for at least this time after
         it was granted, even if it is released earlier, or its holder dies. Suppose that the
         same job starts on many hosts in the same minute, and takes a second. With
         hold_at_least=300 and try_lock, only one host runs it.
 
-        hold_at_most: in seconds, or a timedelta. When this process has held the lock for so long,
+        hold_at_most: in seconds. When this process has held the lock for so long,
         the lock is lost, as after the end of its lease, and the client releases it. So a job
         that hangs does not keep the others waiting for ever. The client cannot stop the job:
         check valid() or token, or wait for `lost`.
@@ -167,7 +180,9 @@ class Client(Calls):
         handle for it at once. The lock is released when all its handles were released. The other
         parameters are ignored then, but InvalidError is raised if the thread shares the lock, or
         has one of its permits, and now wants it exclusively. Without reentrant, two calls for the
-        same name compete with each other, even in the same thread.
+        same name compete with each other, even in the same thread. Only the inner call needs the
+        flag. Do not use it in a thread pool whose jobs return while they hold the lock, as with
+        asyncio.to_thread(client.lock, name): the next job on that thread would count as the holder.
 
         A signal handler should raise an exception (by sys.exit(), for example) or set a
         flag. If it raises, the call that it interrupted is undone. It should use neither
@@ -188,8 +203,8 @@ class Client(Calls):
         self,
         name: str,
         *,
-        ttl: float | None = None,
-        timeout: float | None = None,
+        ttl: float | timedelta | None = None,
+        timeout: float | timedelta | None = None,
         priority: int = 0,
         metadata: dict[str, str] | None = None,
         shared: bool = False,
@@ -198,7 +213,7 @@ class Client(Calls):
         hold_at_most: float | timedelta | None = None,
         reentrant: bool = False,
     ) -> Lock:
-        """Take the lock if it is free, else raise HeldError.
+        """Take the lock if it is free, else raise HeldError, which says who holds it.
 
         timeout limits the wait for the agent's answer; the call never waits for the lock.
         The other parameters are those of lock.
@@ -210,8 +225,8 @@ class Client(Calls):
         self,
         names: Iterable[str],
         *,
-        ttl: float | None = None,
-        timeout: float | None = None,
+        ttl: float | timedelta | None = None,
+        timeout: float | timedelta | None = None,
         priority: int = 0,
         metadata: dict[str, str] | None = None,
         shared: bool = False,
@@ -224,33 +239,25 @@ class Client(Calls):
             with client.lock_all(["account/7", "account/9"], timeout=30) as (seven, nine):
                 ...
 
-        The order of the names does not matter: two callers that want the same locks never wait
-        for each other while they hold some. It waits for one lock and tries the others. If one
-        of those is held, it gives all of them back, and waits for that one. So callers that want
-        only one of the locks can overtake it. The timeout is for all locks together. The other
-        parameters, and the errors, are those of lock.
+        The order of the names does not matter. The call waits in the queue of each lock in turn, with
+        its priority. Meanwhile it keeps the locks that it has got, but only for a short time, so it
+        cannot deadlock with callers that take them in another order. The timeout is for all locks
+        together, and hold_at_most counts from the return. The other parameters, and the errors, are
+        those of lock.
         """
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
-        left, taking = time_left(timeout, self._clock), Taking(names)
+        options = make_options(ttl, timeout, priority, metadata, terms)
+        taking = self._taking(names, options, threading.current_thread())
         try:
-            while (name := taking.next()) is not None:
-                if not taking.locks:
-                    taking.locks[name] = self._acquire(name, False, ttl, left(), priority, metadata, terms)
-                    continue
-                if name not in taking.pending:
-                    self._try_together(taking, threading.current_thread(), ttl, priority, metadata, terms)
-                try:
-                    with taking.finish_try(name) as (lock, span):
-                        self._wait_for_grant(lock, span, left())
-                except HeldError:
-                    session, pause = taking.start_again(name)
-                    session.wait(session.core.ended, pause)
-            return Locks(taking.all())
-        except BaseException:  # also Ctrl-C
+            take_steps(taking.steps(), lambda event, seconds: taking.last._session.wait(event, seconds))
+            return Locks(taking.all(terms.at_most))
+        except BaseException as err:  # also Ctrl-C
             taking.give_back()
+            if isinstance(err, WaitTimeout) and err.queued:
+                self._name_holder(err, taking.last)
             raise
 
-    def close(self, *, timeout: float = GRACE) -> None:
+    def close(self, *, timeout: float | timedelta = GRACE) -> None:
         """End the client's sessions, which releases all its locks and leaves all its queues.
 
         Each session ends in one step. The call returns when that is done, or when the
@@ -258,11 +265,10 @@ class Client(Calls):
         latest when their leases end. From then on all calls of this client raise
         ClosedError. Calling close again does no harm.
         """
-        own = self._sessions
+        end, own = end_time(timeout), self._sessions
         with to_take(own.mutex):
             own.closed = True
             sessions = list(own.sessions)
-        end = end_time(timeout)
         for session in sessions:
             session.start_close()
         for session in sessions:
@@ -279,23 +285,26 @@ class Client(Calls):
         self,
         name: str,
         try_: bool,
-        ttl: float | None,
-        timeout: float | None,
+        ttl: float | timedelta | None,
+        timeout: float | timedelta | None,
         priority: int,
         metadata: dict[str, str] | None,
-        terms: Terms = ORDINARY,
-        reentrant: bool = False,
+        terms: Terms,
+        reentrant: bool,
     ) -> Lock:
-        limit = time_limit(timeout)
+        check_name(name)
+        check_flags(reentrant=reentrant)
+        options = make_options(ttl, timeout, priority, metadata, terms)
         owner = threading.current_thread()
         again = self._enter_again(name, terms, owner) if reentrant else None
         if again is not None:
             return again
-        lock = self._handle(name, ttl, owner)
+        lock = self._handle(name, options, owner)
         try:
             with request_span(ACQUIRE) as span:
-                self._request(lock, span, try_, priority, metadata, terms)
-                self._wait_for_grant(lock, span, limit)
+                self._request(lock, span, try_, options)
+                lock._take_steps(lock._granting(options.limit))
+                lock._obtained(span)
             return lock
         except BaseException as err:
             # This catches everything, also Ctrl-C and errors of a broken span processor.
@@ -303,56 +312,46 @@ class Client(Calls):
             # would be renewed for as long as the client lives.
             lock._undo()
             if isinstance(err, WaitTimeout) and err.queued:
-                err.detail = self._held_by(lock)
+                self._name_holder(err, lock)
             raise
 
-    @staticmethod
-    def _wait_for_grant(lock: Lock, span: Span, limit: float | None) -> None:
-        """Wait for a lock that was requested. Raise why not if it is not held after limit seconds."""
-        wait, hold = lock._session.wait, lock._hold
-        if not wait(hold.decided, limit) and limit is not None and limit < ONE_TRY:
-            wait(hold.tried, ONE_TRY - limit)
-        lock._obtained(span)
+    def _taking(self, names: Iterable[str], options: Options, owner: object) -> Taking:
+        """Prepare a call of lock_all. Taking.all sets the maximum time."""
+        each = replace(options, terms=Terms(options.terms.message))
+        return Taking(
+            names,
+            lambda name: self._handle(name, each, owner),
+            lambda lock, span, try_: self._request(lock, span, try_, each),
+            time_left(options.limit, self._clock),
+        )
 
-    def _try_together(
-        self,
-        taking: Taking,
-        owner: object,
-        ttl: float | None,
-        priority: int,
-        metadata: dict[str, str] | None,
-        terms: Terms,
-    ) -> None:
-        """Request the next locks without waiting for an answer, so that one commit can have them."""
-        for name in taking.together():
-            lock = self._handle(name, ttl, owner)
-            pending = taking.pending[name] = PendingTry(lock, start_span(ACQUIRE))
-            try:
-                self._request(lock, pending.span, True, priority, metadata, terms)
-            except RaftLockError:
-                with finishing(pending.span):
-                    raise
+    def _name_holder(self, err: WaitTimeout, lock: Lock) -> None:
+        """Ask the agent who holds the lock that a call waited for in vain, and put that into its error."""
+        err._set_detail(f"lock {lock.name!r} is held {self._held_by(lock)}")
 
     def _held_by(self, lock: Lock) -> str:
-        """Say who holds the lock, for the error of a call that waited for it until its timeout."""
         request = read_pb2.GetRequest(lock=lock.name)
         try:
             text = call_once(socket_path(self._socket), "Get", request, ONE_TRY, current_metadata())
             found = lock_info(read_pb2.GetResponse.FromString(text).lock)
         except (OSError, RpcError, DecodeError):
-            return f"lock {lock.name!r} is held by somebody else"
+            return "by somebody else"
         if found.holder is None:
-            return f"lock {lock.name!r} was held by somebody else until just now"
-        if found.holder.session == lock._session.core.id.hex():
-            return f"lock {lock.name!r} is held by this client itself; only reentrant=True enters it again"
-        return f"lock {lock.name!r} is held by {found.holder.owner}, with token {found.holder.token}"
+            return "by somebody who has released it since"
+        if found.kept:
+            return f"by {found.holder.owner}, for the rest of its minimum time ({found.kept:.0f} s at most)"
+        others = f", and by {found.holders - 1} more" if found.holders > 1 else ""
+        for session in tuple(self._sessions.sessions):
+            if session.core.id.hex() == found.holder.session:
+                return f"by {_own_holder(session, lock)}{others}"
+        return f"by {found.holder.owner}, with token {found.holder.token}{others}"
 
-    def _handle(self, name: str, ttl: float | None, owner: object) -> Lock:
+    def _handle(self, name: str, options: Options, owner: object) -> Lock:
         """Make a handle. The lock is requested later, by _request.
 
         owner: the thread or task that takes the lock. It may take it again while it holds it.
         """
-        lock = Lock(self._session_for(self._ttl if ttl is None else ttl_nanos(ttl)), name, self)
+        lock = Lock(self._session_for(options.ttl or self._ttl), name, self)
         lock._hold.owner = weakref.ref(owner)
         return lock
 
@@ -375,15 +374,7 @@ class Client(Calls):
                 raise
         return None
 
-    def _request(
-        self,
-        lock: Lock,
-        span: Span,
-        try_: bool,
-        priority: int,
-        metadata: dict[str, str] | None,
-        terms: Terms,
-    ) -> None:
+    def _request(self, lock: Lock, span: Span, try_: bool, options: Options) -> None:
         span.set(lock=lock.name, try_=try_)
         ttl = lock._session.core.wanted_ttl
         while True:
@@ -393,10 +384,10 @@ class Client(Calls):
                     session.core.locking.acquire(
                         lock._hold,
                         try_=try_,
-                        priority=priority,
-                        metadata=metadata,
-                        terms=terms.message,
-                        at_most=terms.at_most,
+                        priority=options.priority,
+                        metadata=options.metadata,
+                        terms=options.terms.message,
+                        at_most=options.terms.at_most,
                         trace=span.trace,
                     )
                 break
@@ -419,7 +410,9 @@ class Client(Calls):
                 if session.core.wanted_ttl == ttl:
                     return session
             if len(own.sessions) >= SESSIONS_MAX:
-                raise LimitError(f"a client has {SESSIONS_MAX} sessions, one for each TTL, at most")
+                raise LimitError(
+                    f"ttl={ttl / SECOND:g} is one too many: a client can use {SESSIONS_MAX} different TTLs"
+                )
             session = self._open(ttl)
             own.sessions.append(session)
             return session

@@ -5,6 +5,7 @@ Unlike time.monotonic, it continues to run while the host is suspended.
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
 from datetime import timedelta
@@ -19,10 +20,13 @@ def boottime() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
-def check_seconds(what: str, given: object) -> None:
-    """Raise TypeError for what people try instead of a number of seconds, such as "5m".
-
-    The command line and the JSON API take that. Here it would be multiplied by a billion.
-    """
-    if isinstance(given, str | bytes | timedelta):
-        raise TypeError(f"{what} a number of seconds, and not {given!r}")
+def to_seconds(parameter: str, given: float | timedelta) -> float:
+    """Return a caller's time in seconds. Raises TypeError for anything else, such as "5m"."""
+    if isinstance(given, timedelta):
+        return given.total_seconds()
+    if not hasattr(given, "__float__"):
+        raise TypeError(f"{parameter} must be a number of seconds or a timedelta, got {given!r:.80}")
+    try:
+        return float(given)
+    except OverflowError:
+        return math.inf if given > 0 else -math.inf

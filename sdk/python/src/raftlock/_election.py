@@ -5,11 +5,15 @@ from __future__ import annotations
 import contextlib
 from collections.abc import AsyncGenerator, Callable, Generator
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import TypeVar
 
-from raftlock._aio import AsyncClient, AsyncLock
+from raftlock._aio import AsyncClient
+from raftlock._aio_lock import Acquiring, AsyncLock
 from raftlock._client import Client
 from raftlock._clock import boottime
+from raftlock._core.checks import check_name, check_text
+from raftlock._core.ttls import ttl_nanos
 from raftlock._errors import (
     LostError,
     NoLeaderError,
@@ -21,7 +25,7 @@ from raftlock._errors import (
 )
 from raftlock._lock import GRACE, Lock
 from raftlock._reads import LockInfo
-from raftlock._timeouts import time_left
+from raftlock._timeouts import ONE_TRY, time_left
 from raftlock._watch import Change
 
 T = TypeVar("T", Lock, AsyncLock)
@@ -55,7 +59,10 @@ class Election:
     can be called from any thread, but only one campaign at a time.
     """
 
-    def __init__(self, client: Client, name: str, *, ttl: float | None = None) -> None:
+    def __init__(self, client: Client, name: str, *, ttl: float | timedelta | None = None) -> None:
+        if isinstance(client, AsyncClient) or not hasattr(client, "lock"):
+            raise TypeError(f"client must be a Client (AsyncElection takes an AsyncClient), got {client!r}")
+        _check(name, ttl)
         self._client = client
         self._name = name
         self._ttl = ttl
@@ -66,38 +73,39 @@ class Election:
         """The lock of the last term that this process won, or None. Its valid() says whether it leads."""
         return self._term
 
-    def campaign(self, value: str = "", *, timeout: float | None = None) -> Lock:
+    def campaign(self, value: str = "", *, timeout: float | timedelta | None = None) -> Lock:
         """Wait until this process leads, and return the lock of its term. Releasing it ends the term.
 
         value is what the others see. If this process leads already, this only proclaims the
-        value. The timeout and the errors are those of Client.lock.
+        value, and returns the same handle, which serves one with block. The timeout and the errors
+        are those of Client.lock.
         """
-        left, metadata, term = time_left(timeout, boottime), {_VALUE: value}, self._term
+        left, metadata, term = time_left(timeout, boottime), _metadata(value), self._term
         if term is not None and term.valid():
             try:
-                term.describe(metadata, timeout=left())
+                term.describe(metadata, timeout=_at_least_one_try(left()))
                 return term
             except RaftLockError:
                 if term.valid():
                     raise
-        self._term = self._client.lock(self._name, ttl=self._ttl, timeout=left(), metadata=metadata)
-        return self._term
+        term = self._term = self._client.lock(self._name, ttl=self._ttl, timeout=left(), metadata=metadata)
+        return term
 
-    def proclaim(self, value: str, *, timeout: float | None = GRACE) -> None:
+    def proclaim(self, value: str, *, timeout: float | timedelta | None = GRACE) -> None:
         """Change the value of the leader. Raises NotHeldError before the first term, and as Lock.describe."""
-        _led(self._term).describe({_VALUE: value}, timeout=timeout)
+        _led(self._term, self._name).describe(_metadata(value), timeout=timeout)
 
-    def resign(self, *, timeout: float | None = GRACE) -> None:
+    def resign(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """End this process's term, so that the next candidate leads. Does nothing if it does not lead."""
         if self._term is not None:
             with contextlib.suppress(*_ENDED):
                 self._term.release(timeout=timeout)
 
-    def leader(self, *, timeout: float | None = 10.0) -> Leader | None:
+    def leader(self, *, timeout: float | timedelta | None = 10.0) -> Leader | None:
         """Return who leads now, or None if nobody does. The timeout is that of Client.get."""
         return _leader(self._client.get(self._name, timeout=timeout))
 
-    def observe(self, *, timeout: float | None = None) -> Generator[Leader, None, None]:
+    def observe(self, *, timeout: float | timedelta | None = None) -> Generator[Leader, None, None]:
         """Tell who leads, and then each new leader and each new value.
 
         While nobody leads, it tells nothing. If the leader changes quickly, it may leave out
@@ -123,13 +131,16 @@ class AsyncElection:
     """One process's part in an election, for asyncio. Its methods do the same as those of Election.
 
         election = raftlock.AsyncElection(client, "scheduler")
-        async with await election.campaign("10.0.0.7:8080") as term:
+        async with election.campaign("10.0.0.7:8080") as term:
             await work(token=term.token)
 
     Like all handles of AsyncClient, the term cancels what is awaited in its block when it is lost.
     """
 
-    def __init__(self, client: AsyncClient, name: str, *, ttl: float | None = None) -> None:
+    def __init__(self, client: AsyncClient, name: str, *, ttl: float | timedelta | None = None) -> None:
+        if isinstance(client, Client) or not hasattr(client, "lock"):
+            raise TypeError(f"client must be an AsyncClient (Election takes a Client), got {client!r}")
+        _check(name, ttl)
         self._client = client
         self._name = name
         self._ttl = ttl
@@ -140,34 +151,39 @@ class AsyncElection:
         """The lock of the last term that this process won, or None. See Election.term."""
         return self._term
 
-    async def campaign(self, value: str = "", *, timeout: float | None = None) -> AsyncLock:
-        """Wait until this process leads, and return the lock of its term. See Election.campaign."""
-        left, metadata, term = time_left(timeout, boottime), {_VALUE: value}, self._term
+    def campaign(self, value: str = "", *, timeout: float | timedelta | None = None) -> Acquiring[AsyncLock]:
+        """Wait until this process leads, as Election.campaign does. Use the result as that of lock."""
+        return Acquiring(self._campaign(value, timeout))
+
+    async def _campaign(self, value: str, timeout: float | timedelta | None) -> AsyncLock:
+        left, metadata, term = time_left(timeout, boottime), _metadata(value), self._term
         if term is not None and term.valid():
             try:
-                await term.describe(metadata, timeout=left())
+                await term.describe(metadata, timeout=_at_least_one_try(left()))
                 return term
             except RaftLockError:
                 if term.valid():
                     raise
-        self._term = await self._client.lock(self._name, ttl=self._ttl, timeout=left(), metadata=metadata)
-        return self._term
+        term = self._term = await self._client.lock(
+            self._name, ttl=self._ttl, timeout=left(), metadata=metadata
+        )
+        return term
 
-    async def proclaim(self, value: str, *, timeout: float | None = GRACE) -> None:
+    async def proclaim(self, value: str, *, timeout: float | timedelta | None = GRACE) -> None:
         """Change the value of the leader. See Election.proclaim."""
-        await _led(self._term).describe({_VALUE: value}, timeout=timeout)
+        await _led(self._term, self._name).describe(_metadata(value), timeout=timeout)
 
-    async def resign(self, *, timeout: float | None = GRACE) -> None:
+    async def resign(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """End this process's term, so that the next candidate leads. See Election.resign."""
         if self._term is not None:
             with contextlib.suppress(*_ENDED):
                 await self._term.release(timeout=timeout)
 
-    async def leader(self, *, timeout: float | None = 10.0) -> Leader | None:
+    async def leader(self, *, timeout: float | timedelta | None = 10.0) -> Leader | None:
         """Return who leads now, or None if nobody does."""
         return _leader(await self._client.get(self._name, timeout=timeout))
 
-    async def observe(self, *, timeout: float | None = None) -> AsyncGenerator[Leader, None]:
+    async def observe(self, *, timeout: float | timedelta | None = None) -> AsyncGenerator[Leader, None]:
         """Tell who leads, and then each new leader and each new value. See Election.observe."""
         told, left = None, time_left(timeout, boottime)
         async with contextlib.aclosing(self._client.watch(prefix=self._name, timeout=timeout)) as changes:
@@ -185,10 +201,25 @@ class AsyncElection:
         return None
 
 
-def _led(term: T | None) -> T:
+def _check(name: str, ttl: float | timedelta | None) -> None:
+    check_name(name)
+    if ttl is not None:
+        ttl_nanos(ttl)
+
+
+def _metadata(value: str) -> dict[str, str]:
+    check_text("value", value)
+    return {_VALUE: value}
+
+
+def _at_least_one_try(left: float | None) -> float | None:
+    return None if left is None else max(left, ONE_TRY)
+
+
+def _led(term: T | None, name: str) -> T:
     """Return the term, or raise the error for a process that has not led yet."""
     if term is None:
-        raise NotHeldError("this process does not lead")
+        raise NotHeldError(f"this process does not lead {name!r}; call campaign first")
     return term
 
 

@@ -35,6 +35,9 @@ class RaftLockError(Exception):
             self.reason = reason
         super().__init__(detail)
 
+    def _set_detail(self, detail: str) -> None:
+        self.detail, self.args = detail, (detail,)
+
     def __reduce__(self) -> tuple[object, ...]:
         # Without this, pickling the error for another process would lose its attributes.
         return type(self), (self.detail,), self.__dict__
@@ -84,7 +87,7 @@ class NotFoundError(RaftLockError):
 
 
 class InvalidError(RaftLockError, ValueError):
-    """A value in the request is out of bounds. Repeating the request does not help."""
+    """A value is out of bounds, or a handle is used in a wrong way. Repeating the call does not help."""
 
     reason, text = "INVALID", "invalid request"
 
@@ -275,6 +278,16 @@ def maybe_applied(err: BaseException) -> BaseException:
     new = copy_of(err)
     if isinstance(new, RaftLockError):
         new.applied = "unknown"
+    return new
+
+
+def about(name: str, err: BaseException) -> BaseException:
+    """Copy an error, as copy_of does, and let the copy name the lock."""
+    new = copy_of(err)
+    if isinstance(new, RaftLockError) and repr(name) not in new.detail:
+        # The agent's detail may repeat the text, as in "lock is held by ...".
+        rest = new.detail.removeprefix(new.text).lstrip(": ")
+        new._set_detail(f"{name!r}, {rest}" if rest else repr(name))
     return new
 
 

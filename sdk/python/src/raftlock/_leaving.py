@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from datetime import timedelta
 
-from raftlock._clock import check_seconds
+from raftlock._clock import to_seconds
 from raftlock._errors import InvalidError
 from raftlock._watch import Change
 
@@ -54,12 +54,10 @@ class Leaving:
 
 def give_up_time(within: float | timedelta) -> float:
     """Return the time in seconds, or raise InvalidError if it is none."""
-    if isinstance(within, timedelta):
-        within = within.total_seconds()
-    check_seconds("within is a timedelta, or", within)
-    if not within > 0:  # also refuses NaN
-        raise InvalidError("within is more than 0 s")
-    return within
+    seconds = to_seconds("within", within)
+    if not seconds > 0:  # also refuses NaN
+        raise InvalidError(f"within must be positive, got {within!r}")
+    return seconds
 
 
 def reason_with_time(why: str, within: float) -> str:

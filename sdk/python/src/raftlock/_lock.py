@@ -3,26 +3,39 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from types import TracebackType
+from typing import TYPE_CHECKING, NoReturn
 
 from raftlock._clock import SECOND
+from raftlock._core.checks import check_metadata
 from raftlock._core.core import BEAT_SHARE
 from raftlock._core.records import Conversion, Hold, Request
 from raftlock._core.ttls import ttl_nanos
-from raftlock._errors import ForkedError, LostError, RaftLockError, SessionEndedError, copy_of
+from raftlock._errors import (
+    ForkedError,
+    InvalidError,
+    LostError,
+    RaftLockError,
+    ReleasedError,
+    SessionEndedError,
+    about,
+)
 from raftlock._event import Event
 from raftlock._log import log
 from raftlock._process import this_process
 from raftlock._proto import session_pb2 as pb
 from raftlock._session import Session
-from raftlock._timeouts import time_left, time_limit
+from raftlock._timeouts import ONE_TRY, is_timeout, time_left, time_limit
 from raftlock._trace import RELEASE, Span, request_span
 
 # How many seconds release waits for the answer by default, and the end of a with block at
 # most.
 GRACE = 5.0
+
+_ONE_BLOCK = "take the lock anew for each block, as in `with client.lock(name):`"
 
 # The steps of a call that waits several times: the events to wait for, each with the most seconds.
 # The answer to each is whether the event was set. Lock and AsyncLock differ only in how they wait.
@@ -40,9 +53,10 @@ class Wanted:
 class Lock:
     """A handle: one grant of a lock. Client.lock and Client.try_lock return it.
 
-    You can use it in a with block: leaving the block releases the lock. A handle that was
+    You can use it in one with block: leaving the block releases the lock. A handle that was
     released or lost never becomes valid again. To take the lock again, call Client.lock,
-    which returns a new handle with a new token.
+    which returns a new handle with a new token. Entering a handle raises ReleasedError or
+    LostError if it does not hold the lock, and InvalidError if another block is using it.
 
     In a forked child the handle is not valid, and nothing that is done to it has an
     effect. All methods can be called from any thread.
@@ -152,7 +166,9 @@ class Lock:
         with self._session.mutex:
             return self._session.core.locking.left(self._hold, self._entry) / SECOND
 
-    def renew(self, *, ttl: float | None = None, timeout: float | None = GRACE) -> None:
+    def renew(
+        self, *, ttl: float | timedelta | None = None, timeout: float | timedelta | None = GRACE
+    ) -> None:
         """Change the TTL, in seconds, and return when the new one is in force.
 
         You need not call this to keep a lock: the client renews its locks by itself.
@@ -169,7 +185,7 @@ class Lock:
         """
         self._take_steps(self._renewing(ttl, timeout))
 
-    def downgrade(self, *, timeout: float | None = GRACE) -> None:
+    def downgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Let others share the lock, which was held exclusively until now.
 
         The lock gets a new token, so read `token` again. If the lock is shared already, this
@@ -178,7 +194,7 @@ class Lock:
         """
         self._take_steps(self._converting(True, timeout))
 
-    def upgrade(self, *, timeout: float | None = GRACE) -> None:
+    def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Make a shared lock exclusive, if nobody else shares it.
 
         If somebody does, this raises HeldError at once. It never waits for the others: two
@@ -187,7 +203,7 @@ class Lock:
         """
         self._take_steps(self._converting(False, timeout))
 
-    def describe(self, metadata: dict[str, str], *, timeout: float | None = GRACE) -> None:
+    def describe(self, metadata: dict[str, str], *, timeout: float | timedelta | None = GRACE) -> None:
         """Replace the metadata of the lock, for example to tell others a new address.
 
         Raises the same errors as renew.
@@ -220,7 +236,7 @@ class Lock:
         if not self._forked():
             self._start_release()
 
-    def release(self, *, timeout: float | None = GRACE) -> None:
+    def release(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Release the lock, and return when the cluster has done so.
 
         The handle is invalid from the moment of the call.
@@ -238,15 +254,17 @@ class Lock:
         if self._forked():
             return
         try:
+            limit = time_limit(timeout)
             with request_span(RELEASE) as span:
-                self._take_steps(self._releasing(span, timeout))
-                self._released(span, timeout)
+                self._take_steps(self._releasing(span, limit))
+                self._released(span, limit)
         except BaseException:
-            self._start_release()  # in case the error came first (Ctrl-C, or a broken span processor)
+            if is_timeout(timeout):
+                self._start_release()  # in case the error came first (Ctrl-C, or a broken span processor)
             raise
 
     def __enter__(self) -> Lock:
-        self._refuse_if_forked()
+        enter([self])
         return self
 
     def __exit__(
@@ -269,40 +287,51 @@ class Lock:
         except RaftLockError as err:
             self._raise_or_log(kind, err)
 
+    if not TYPE_CHECKING:  # so that type checkers still report the call
+
+        def __call__(self, function):
+            refuse_decorating([self])
+
     def __repr__(self) -> str:
         return f"<raftlock.Lock {self.name!r}>"
 
     def _take_steps(self, steps: Steps) -> None:
-        """Take the steps of a call, and block the thread while they wait."""
-        with contextlib.suppress(StopIteration):
-            event, seconds = next(steps)
-            while True:
-                event, seconds = steps.send(self._session.wait(event, seconds))
+        take_steps(steps, self._session.wait)
 
     # Client and AsyncLock use the following methods too. AsyncLock differs only in how it waits.
 
-    def _renewing(self, ttl: float | None, timeout: float | None) -> Steps:
+    def _granting(self, limit: float | None) -> Steps:
+        """Wait until the acquire is decided, or for limit seconds. Call _obtained afterwards."""
+        if not (yield self._hold.decided, limit) and limit is not None and limit < ONE_TRY:
+            yield self._hold.tried, ONE_TRY - limit
+
+    def _renewing(self, ttl: float | timedelta | None, timeout: float | timedelta | None) -> Steps:
         """Change the session's TTL. See renew."""
         _ = self.token  # raises an error if the lock is not held
         core = self._session.core
         nanos = core.wanted_ttl if ttl is None else ttl_nanos(ttl)
-        yield from self._changing("set TTL", lambda: core.change_ttl(nanos), timeout)
+        yield from self._changing(f"set the TTL of {self.name!r}", lambda: core.change_ttl(nanos), timeout)
         _ = self.token
 
-    def _converting(self, shared: bool, timeout: float | None) -> Steps:
+    def _converting(self, shared: bool, timeout: float | timedelta | None) -> Steps:
         """Hold the lock as shared, or as exclusive. See downgrade and upgrade."""
         doing = f"{'downgrade' if shared else 'upgrade'} {self.name!r}"
         convert = self._session.core.converting.convert
         return self._changing(doing, lambda: convert(self._hold, self._entry, shared), timeout)
 
-    def _describing(self, metadata: dict[str, str], timeout: float | None) -> Steps:
+    def _describing(self, metadata: dict[str, str], timeout: float | timedelta | None) -> Steps:
         """Replace the lock's metadata. See describe."""
-        doing, new = f"describe {self.name!r}", dict(metadata)
+        if metadata is None:
+            raise TypeError("metadata must be a dict of str to str, got None")
+        doing, new = f"describe {self.name!r}", check_metadata(metadata)
         describe = self._session.core.converting.describe
         return self._changing(doing, lambda: describe(self._hold, self._entry, new), timeout)
 
     def _changing(
-        self, doing: str, request: Callable[[], tuple[Request | Conversion, bool]], timeout: float | None
+        self,
+        doing: str,
+        request: Callable[[], tuple[Request | Conversion, bool]],
+        timeout: float | timedelta | None,
     ) -> Steps:
         """Request a change. If another one is under way, first wait until it is finished.
 
@@ -318,7 +347,7 @@ class Lock:
                 with session.mutex:
                     raise session.core.stream.timeout_error(doing, "unknown" if is_ours else "no")
         if change.err is not None:
-            raise copy_of(change.err)
+            raise about(self.name, change.err)
 
     def _obtained(self, span: Span) -> None:
         """Return if the lock is held. Otherwise undo the acquire and raise why it is not held."""
@@ -335,10 +364,10 @@ class Lock:
         with self._session.mutex:
             return self._session.core.locking.release(self._hold, trace, self._entry)
 
-    def _releasing(self, span: Span, timeout: float | None) -> Steps:
+    def _releasing(self, span: Span, limit: float | None) -> Steps:
         """Start the release, and wait for its answer. See release."""
         span.set(lock=self.name, session=self._session.core.id.hex())
-        request, limit = self._start_release(span.trace), time_limit(timeout)
+        request = self._start_release(span.trace)
         if request is None:
             return
         if limit is not None:
@@ -354,19 +383,19 @@ class Lock:
         with self._session.mutex:
             return self._session.core.locking.lease_left(self._hold) / SECOND
 
-    def _released(self, span: Span, timeout: float | None) -> None:
+    def _released(self, span: Span, limit: float | None) -> None:
         """Raise the error of the release, if it failed or is not finished."""
         request = self._hold.release
         if request is not None and not request.done.is_set():
             with self._session.mutex:
                 late = self._session.core.stream.timeout_error(f"release {self.name!r}", "unknown")
-            if time_limit(timeout) is None:
-                why = "the lease ended before the release was answered"
+            if limit is None:
+                why = f"{self.name!r}, the lease ended before the release was answered"
                 raise LostError(why, applied="unknown") from late
             raise late
         err = self._hold.err if request is None else request.err
         if err is not None:
-            raise copy_of(err)
+            raise about(self.name, err)
         span.set(outcome="released")
 
     def _grace(self) -> float:
@@ -390,6 +419,50 @@ class Lock:
     def _refuse_if_forked(self) -> None:
         if self._forked():
             raise ForkedError(f"lock {self.name!r} was taken by process {self._process[0]}")
+
+
+def take_steps(steps: Steps, wait: Callable[[Event, float | None], bool]) -> None:
+    """Take the steps of a call, and block the thread while they wait."""
+    with contextlib.suppress(StopIteration):
+        event, seconds = next(steps)
+        while True:
+            event, seconds = steps.send(wait(event, seconds))
+
+
+def enter(locks: Sequence[Lock]) -> None:
+    """Begin a with block on these handles, or raise why it would run without one of their locks.
+
+    A handle serves one block, because the end of any block releases it. If another block is using one
+    of the handles, nothing changes. After other errors no __exit__ follows, so this releases them.
+    """
+    block = object()
+    try:
+        for lock in locks:
+            if lock._hold.blocks.setdefault(lock._entry, block) is not block and lock.valid():
+                raise InvalidError(
+                    f"another with block is using this handle of lock {lock.name!r}; {_ONE_BLOCK},"
+                    " with reentrant=True if the blocks are nested"
+                )
+            try:
+                _ = lock.token
+            except (LostError, ReleasedError) as err:
+                err._set_detail(f"{err.detail}; {_ONE_BLOCK}")
+                raise
+    except BaseException as err:
+        for lock in locks:
+            if lock._hold.blocks.get(lock._entry, block) is block:
+                if not isinstance(err, InvalidError):
+                    lock.start_release()
+                lock._hold.blocks.pop(lock._entry, None)
+        raise
+
+
+def refuse_decorating(locks: Sequence[Lock]) -> NoReturn:
+    """Raise the error for `@client.lock(name)`. That call has taken the lock, so give it back."""
+    for lock in locks:
+        if lock._entry not in lock._hold.blocks:
+            lock.discard()
+    raise TypeError("a lock is not a decorator; write `with client.lock(name):` inside the function")
 
 
 def _set_event() -> Event:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from raftlock._clock import SECOND, boottime
-from raftlock._core.checks import check_acquire
+from raftlock._core.checks import check_name, check_text
 from raftlock._core.ttls import holders_share, ttl_nanos
 from raftlock._errors import InvalidError
 from raftlock._proto import plain_pb2
@@ -60,14 +60,9 @@ def plain_lock(m: plain_pb2.PlainLock, asked: int, now: int) -> PlainLock:
     )
 
 
-def check_plain(
-    name: str, owner: str, ttl: float | None, metadata: dict[str, str] | None = None
-) -> int | None:
-    """Check what a caller gave, and return the TTL in nanoseconds. Raises InvalidError."""
-    check_acquire(name, 0, metadata or {})
-    try:
-        if not owner.encode():
-            raise InvalidError("an owner's name is missing")
-    except UnicodeEncodeError:
-        raise InvalidError("an owner's name is UTF-8") from None
+def check_plain(name: str, owner: str, ttl: float | timedelta | None) -> int | None:
+    """Check what a caller gave, and return the TTL in nanoseconds."""
+    check_name(name)
+    if not check_text("owner", owner):
+        raise InvalidError("owner must not be empty")
     return None if ttl is None else ttl_nanos(ttl)

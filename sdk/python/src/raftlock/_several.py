@@ -4,104 +4,155 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable
+from datetime import timedelta
 from types import TracebackType
-from typing import NamedTuple
+from typing import TYPE_CHECKING
 
-from raftlock._clock import SECOND
-from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
-from raftlock._errors import InvalidError, LostError, RaftLockError
-from raftlock._lock import GRACE, Lock
-from raftlock._session import Session
-from raftlock._trace import Span, finishing
+from raftlock._core.checks import check_name
+from raftlock._errors import HeldError, InvalidError, LostError, RaftLockError
+from raftlock._event import Event
+from raftlock._lock import GRACE, Lock, Steps, enter, refuse_decorating
+from raftlock._timeouts import is_timeout, time_limit
+from raftlock._trace import ACQUIRE, Span, finishing, start_span
 
 # lock_all sends tries together until the session has this many unanswered requests. Above that, it sends
 # one at a time. The value is far below UNANSWERED_MAX, so that many callers do not reach that limit.
 TRIES_MAX = 64
 
-
-class PendingTry(NamedTuple):
-    """A lock for which a try was sent, and the span of that request."""
-
-    lock: Lock
-    span: Span
+# For how many seconds at most lock_all keeps locks the first time that it waits for another one.
+PATIENCE = 0.5
 
 
 class Taking:
-    """The locks that a call of Client.lock_all has taken so far, and which ones it requests next.
+    """One call of lock_all. The Go SDK uses the same method.
 
-    The call waits for a lock only while it has none, and then tries the others, many at a time. If one
-    of those is held, it gives all of them back, and waits for that one. So nobody waits for a lock while
-    it holds another one, and two callers that want the same locks never wait for each other.
+    The call queues for one lock and then tries the others, many at a time. If one of those is held, it
+    keeps the locks that come before it in sorted order, and queues for it. So it gets its turn at each
+    lock, and callers of lock_all do not wait for each other in a circle.
 
-    After any exception, also Ctrl-C, the call must give all back.
+    Others may nest the locks in another order. So the call keeps its locks only for a limited time, which
+    doubles whenever it has passed. Then it gives them back, and stays in the queue.
+
+    After any exception, also Ctrl-C, the caller must call give_back.
     """
 
-    def __init__(self, names: Iterable[str]) -> None:
-        if isinstance(names, str):
-            raise InvalidError("lock_all takes a list of names, and not a text")
-        self.locks: dict[str, Lock] = {}
-        self.pending: dict[str, PendingTry] = {}  # tries that were sent, and whose answer was not read yet
-        self._names = list(dict.fromkeys(names))
+    def __init__(
+        self,
+        names: Iterable[str],
+        new_handle: Callable[[str], Lock],
+        request: Callable[[Lock, Span, bool], None],
+        left: Callable[[], float | None],
+    ) -> None:
+        """request sends the acquire of a handle, as a try or not. left says what is left of the timeout."""
+        self._names = _distinct(names)
         self._order = sorted(self._names)
-        self._rounds = 0
+        self._new_handle = new_handle
+        self._request = request
+        self._left = left
+        self._held: dict[str, Lock] = {}
+        self._pending: dict[str, tuple[Lock, Span]] = {}  # requested, and the answer was not read yet
+        self.last: Lock  # the lock that was requested or awaited last
 
-    def next(self) -> str | None:
-        """Return the name of the lock to get next, or None if all are taken."""
-        return self._order[len(self.locks)] if len(self.locks) < len(self._order) else None
+    def steps(self) -> Steps:
+        """Take all locks."""
+        name, expired = next(iter(self._order), None), 0
+        while name is not None:
+            self._give_back(self._order[self._order.index(name) :])
+            self._send(name, try_=False)
+            patience, left = PATIENCE * 2**expired * random.uniform(0.5, 1), self._left()
+            limited = self._held and (left is None or patience < left)
+            if limited and not (yield self.last._hold.decided, patience):
+                self._give_back(list(self._held))
+                expired += 1
+                if expired > 1:
+                    # Others seem to take this lock first, and would win every round in the old order.
+                    self._order.remove(name)
+                    self._order.insert(0, name)
+            yield from self._receive(name)
+            name = yield from self._try_others()
 
-    def together(self) -> Iterator[str]:
-        """Yield the names of the locks to try now: the next one, and more while their session has room.
+    def _try_others(self) -> Generator[tuple[Event, float | None], bool, str | None]:
+        """Try the locks that are missing. Return the first one that somebody else holds, or None."""
+        missing = [name for name in self._order if name not in self._held]
+        for at, name in enumerate(missing):
+            if name not in self._pending:
+                self._try_together(missing[at : at + TRIES_MAX])
+            try:
+                yield from self._receive(name)
+            except HeldError:
+                return name
+        return None
 
-        The caller must put each one into pending before it takes the next.
-        """
-        for name in self._order[len(self.locks) : len(self.locks) + TRIES_MAX]:
-            yield name
-            requests = self.pending[name].lock._session.core.requests
+    def _try_together(self, names: list[str]) -> None:
+        """Send the first try, and more while the session has room, so that they can share a commit."""
+        for name in names:
+            self._send(name, try_=True)
+            requests = self.last._session.core.requests
             if len(requests.unanswered) + len(requests.give_backs) >= TRIES_MAX:
                 return
 
-    @contextlib.contextmanager
-    def finish_try(self, name: str) -> Iterator[PendingTry]:
-        """Wrap the wait for a try: end its span, and record the lock as taken unless the block raises."""
-        pending = self.pending[name]
-        with finishing(pending.span):
-            yield pending
-        self.locks[name] = pending.lock
-        del self.pending[name]
+    def _send(self, name: str, *, try_: bool) -> None:
+        self.last = self._new_handle(name)
+        lock, span = self._pending[name] = self.last, start_span(ACQUIRE)
+        try:
+            self._request(lock, span, try_)
+        except RaftLockError:
+            with finishing(span):
+                raise
 
-    def start_again(self, held: str) -> tuple[Session, float]:
-        """Give all locks back, because somebody else holds this one. It is requested first from now on.
+    def _receive(self, name: str) -> Steps:
+        """Wait for a lock that was requested, or raise why it was not granted."""
+        lock, span = self._pending[name]
+        self.last = lock
+        yield from lock._granting(self._left())
+        with finishing(span):
+            lock._obtained(span)
+        self._held[name] = lock
+        del self._pending[name]
 
-        Returns how many seconds to pause, and a session whose end ends the pause. Without pauses, two
-        callers that each have the lock that the other one tries could give them back and take them
-        again in step, for ever.
+    def all(self, at_most: int) -> list[Lock]:
+        """Return all locks, in the order of the names. Raises LostError if one was lost meanwhile.
+
+        Their maximum time (at_most, in nanoseconds) begins now, so that the wait has not used it up.
         """
-        session = self.pending[held].lock._session
-        self.give_back()
-        self._order = [held, *(name for name in self._order if name != held)]
-        longest = min(REDIAL_MAX, REDIAL_MIN << min(self._rounds, 5)) if self._rounds else 0
-        self._rounds += 1
-        return session, random.uniform(0, longest / SECOND)
-
-    def all(self) -> list[Lock]:
-        """Return all locks, in the order of the names. Raises LostError if one was lost meanwhile."""
-        for name, lock in self.locks.items():
+        for name, lock in self._held.items():
             try:
                 _ = lock.token
             except RaftLockError as err:
                 raise LostError(f"lock {name!r} was lost while the others were taken") from err
-        return [self.locks[name] for name in self._names]
+            if at_most:
+                with lock._session.mutex:
+                    core = lock._session.core
+                    core.holds.limit(lock._hold, at_most, core.clock())
+        return [self._held[name] for name in self._names]
 
     def give_back(self) -> None:
         """Give all locks back as if they had never been granted. This does not wait for the cluster."""
-        for name, lock in list(self.locks.items()):
-            lock._undo()
-            del self.locks[name]
-        for name, pending in list(self.pending.items()):
-            pending.lock._undo()
-            pending.span.abandon()
-            del self.pending[name]
+        self._give_back(self._names)
+
+    def _give_back(self, names: list[str]) -> None:
+        for name in names:
+            if name in self._held:
+                self._held[name]._undo()
+                del self._held[name]
+            if name in self._pending:
+                lock, span = self._pending[name]
+                lock._undo()
+                span.abandon()
+                del self._pending[name]
+
+
+def _distinct(names: Iterable[str]) -> list[str]:
+    """Check the names, and return each one once."""
+    if isinstance(names, str):
+        raise InvalidError(f"names must be a list of names, got the single name {names!r:.80}")
+    if isinstance(names, bytes) or not (isinstance(names, Iterable) or hasattr(names, "__getitem__")):
+        raise TypeError(f"names must be a list of names, got {names!r:.80}")
+    listed = list(names)
+    for name in listed:
+        check_name(name, "each of names")
+    return list(dict.fromkeys(listed))
 
 
 def start_releases(locks: Iterable[Lock]) -> None:
@@ -113,7 +164,7 @@ def start_releases(locks: Iterable[Lock]) -> None:
 class Locks(tuple[Lock, ...]):
     """Handles of several locks. Client.lock_all returns them, in the order in which it got the names.
 
-    You can use them in a with block: leaving the block releases all locks.
+    You can use them in one with block: leaving the block releases all locks.
     """
 
     __slots__ = ()
@@ -122,21 +173,27 @@ class Locks(tuple[Lock, ...]):
         """Whether all locks are held now. See Lock.valid."""
         return all(lock.valid() for lock in self)
 
-    def release(self, *, timeout: float | None = GRACE) -> None:
+    def release(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Release all locks, each as Lock.release does. If there are errors, raise one of them."""
         try:
+            time_limit(timeout)
             start_releases(self)
             with contextlib.ExitStack() as stack:
                 for lock in self:
                     stack.callback(lock.release, timeout=timeout)
         except BaseException:
-            start_releases(self)  # in case the error came first (Ctrl-C)
+            if is_timeout(timeout):
+                start_releases(self)  # in case the error came first (Ctrl-C)
             raise
 
     def __enter__(self) -> Locks:
-        for lock in self:
-            lock.__enter__()
+        enter(self)
         return self
+
+    if not TYPE_CHECKING:  # as in Lock
+
+        def __call__(self, function):
+            refuse_decorating(self)
 
     def __exit__(
         self,

@@ -36,10 +36,18 @@ def plain_path(address: str) -> str:
     return address.removeprefix("unix:").removeprefix("//")
 
 
-def check_path(path: str) -> None:
-    """Raise InvalidError if the path is too long for the kernel."""
+def checked_path(given: str | os.PathLike[str] | None) -> str | None:
+    """Return a caller's path as a string. Raises an error if the kernel would refuse the path to use."""
+    try:
+        text = None if given is None else os.fsdecode(given)
+    except TypeError:
+        raise TypeError(f"socket must be a str or a path, got {given!r:.80}") from None
+    path = socket_path(text)
+    if "\0" in path:
+        raise InvalidError(f"socket path {path!r} has a NUL character")
     if len(os.fsencode(os.path.abspath(path))) > SOCKET_PATH_MAX:
         raise InvalidError(f"socket path {path!r} is longer than {SOCKET_PATH_MAX} bytes")
+    return text
 
 
 _open: set[socket.socket] = set()

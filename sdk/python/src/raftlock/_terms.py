@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import timedelta
 
-from raftlock._clock import SECOND, check_seconds
-from raftlock._core.ttls import NEVER
+from raftlock._clock import SECOND, to_seconds
+from raftlock._core.checks import check_flags, check_int, check_metadata, check_priority
+from raftlock._core.ttls import NEVER, ttl_nanos
 from raftlock._errors import InvalidError
 from raftlock._proto import session_pb2 as pb
+from raftlock._timeouts import time_limit
 
 # These are limits of the cluster.
 PERMITS_MAX = 4096
@@ -30,20 +32,21 @@ def make_terms(
     hold_at_most: float | timedelta | None = None,
 ) -> Terms:
     """Make the terms from the parameters of Client.lock. Raises InvalidError if they cannot be met."""
-    if shared and permits is not None:
-        raise InvalidError("a lock is shared, or has permits, and not both")
-    if permits is not None and not 1 <= permits <= PERMITS_MAX:
-        raise InvalidError(f"a lock has 1 to {PERMITS_MAX} permits")
-    least = _seconds("hold_at_least", hold_at_least)
+    check_flags(shared=shared)
+    if permits is not None:
+        permits = check_int("permits", permits, 1, PERMITS_MAX)
+        if shared:
+            raise InvalidError(f"permits={permits} cannot be combined with shared=True")
+    least = to_seconds("hold_at_least", hold_at_least)
     if not 0 <= least <= HOLD_AT_LEAST_MAX:  # also refuses NaN
-        raise InvalidError(f"hold_at_least is 0 to {HOLD_AT_LEAST_MAX} s")
+        raise InvalidError(f"hold_at_least must be 0 to {HOLD_AT_LEAST_MAX} seconds, got {hold_at_least!r}")
     if shared and least:
-        raise InvalidError("a shared lock has no minimum time")
+        raise InvalidError(f"hold_at_least={hold_at_least!r} cannot be combined with shared=True")
     at_most = 0
     if hold_at_most is not None:
-        most = _seconds("hold_at_most", hold_at_most) * SECOND
+        most = to_seconds("hold_at_most", hold_at_most) * SECOND
         if not 1 <= most <= NEVER:
-            raise InvalidError("hold_at_most is more than 0 s; leave it out for no limit")
+            raise InvalidError(f"hold_at_most must be positive and finite, or None, got {hold_at_most!r}")
         at_most = round(most)
     if not shared and permits is None and not least:
         return Terms(None, at_most)
@@ -52,8 +55,24 @@ def make_terms(
     return Terms(message, at_most)
 
 
-def _seconds(name: str, time: float | timedelta) -> float:
-    if isinstance(time, timedelta):
-        return time.total_seconds()
-    check_seconds(f"{name} is a timedelta, or", time)
-    return time
+@dataclass(frozen=True)
+class Options:
+    """What a call of lock, try_lock or lock_all asks for, after it was checked."""
+
+    ttl: int | None  # in nanoseconds; None: the client's
+    limit: float | None  # the timeout in seconds; None: no limit
+    priority: int
+    metadata: dict[str, str]
+    terms: Terms
+
+
+def make_options(
+    ttl: float | timedelta | None,
+    timeout: float | timedelta | None,
+    priority: int,
+    metadata: dict[str, str] | None,
+    terms: Terms,
+) -> Options:
+    """Check the parameters of Client.lock, before anything is opened or sent."""
+    nanos = None if ttl is None else ttl_nanos(ttl)
+    return Options(nanos, time_limit(timeout), check_priority(priority), check_metadata(metadata), terms)

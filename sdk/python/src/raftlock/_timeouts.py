@@ -1,12 +1,13 @@
-"""The meaning of the timeout parameter of all calls. It is in seconds, as in threading."""
+"""The meaning of the timeout parameter of all calls. It is in seconds, as in threading, or a timedelta."""
 
 from __future__ import annotations
 
 import threading
 import time
 from collections.abc import Callable
+from datetime import timedelta
 
-from raftlock._clock import SECOND, Clock, check_seconds
+from raftlock._clock import SECOND, Clock, to_seconds
 from raftlock._errors import InvalidError
 
 # Every call tries at least once, even with timeout=0: if an agent is there, the call waits
@@ -14,21 +15,32 @@ from raftlock._errors import InvalidError
 ONE_TRY = 1.0
 
 
-def time_limit(timeout: float | None) -> float | None:
+def time_limit(timeout: float | timedelta | None) -> float | None:
     """Interpret a timeout as threading's locks do: None and -1 mean no limit.
 
     Other negative numbers count as 0, because callers get them when they compute the time
     left until a deadline that has passed.
     """
-    if timeout is None or timeout == -1:
+    if timeout is None:
         return None
-    check_seconds("timeout is", timeout)
-    if timeout != timeout:
-        raise InvalidError("the timeout is not a number (NaN)")
-    return None if timeout > threading.TIMEOUT_MAX else max(timeout, 0.0)
+    limit = to_seconds("timeout", timeout)
+    if limit == -1 and not isinstance(timeout, timedelta):
+        return None
+    if limit != limit:
+        raise InvalidError("timeout must be a number of seconds, got NaN")
+    return None if limit > threading.TIMEOUT_MAX else max(limit, 0.0)
 
 
-def time_left(timeout: float | None, clock: Clock) -> Callable[[], float | None]:
+def is_timeout(timeout: float | timedelta | None) -> bool:
+    """Whether time_limit accepts this value."""
+    try:
+        time_limit(timeout)
+    except (TypeError, InvalidError):
+        return False
+    return True
+
+
+def time_left(timeout: float | timedelta | None, clock: Clock) -> Callable[[], float | None]:
     """Return a function that says how much of a timeout is left, for a call with several steps."""
     limit = time_limit(timeout)
     if limit is None:
@@ -37,7 +49,7 @@ def time_left(timeout: float | None, clock: Clock) -> Callable[[], float | None]
     return lambda: max(0.0, (end - clock()) / SECOND)
 
 
-def end_time(timeout: float | None) -> float:
+def end_time(timeout: float | timedelta | None) -> float:
     """Return what time.monotonic() reads when the timeout has passed. No limit: 30 years."""
     limit = time_limit(timeout)
     return time.monotonic() + (1e9 if limit is None else limit)

@@ -168,4 +168,6 @@ def _parse(text: str) -> read_pb2.Position | None:
     try:
         return read_pb2.Position(index=int(index), number=int(number))
     except ValueError:
-        raise InvalidError(f'{text!r} is no position: give that of a change, such as "1042-3"') from None
+        raise InvalidError(
+            f'after must be the position of a change, such as "1042-3", got {text!r}'
+        ) from None

@@ -1,10 +1,11 @@
-"""The cluster's bounds of what callers send.
+"""The types and the cluster's bounds of what callers pass.
 
-They are checked here too, because a name that is not valid UTF-8 cannot be put into a request
-at all.
+A wrong type is a TypeError, and a wrong value an InvalidError. Both name the parameter and the value.
 """
 
 from __future__ import annotations
+
+import operator
 
 from raftlock._errors import InvalidError
 
@@ -12,47 +13,75 @@ NAME_BYTES_MAX = 512
 METADATA_BYTES_MAX = 4 << 10
 
 
-def check_name(name: str) -> None:
-    """Raise InvalidError if no lock can have this name."""
+def check_text(parameter: str, text: str) -> int:
+    """Return the size of a string in bytes, or raise an error if it cannot be sent."""
+    if not isinstance(text, str):
+        raise TypeError(f"{parameter} must be a str, got {text!r:.80}")
     try:
-        size = len(name.encode())
+        return len(text.encode())
     except UnicodeEncodeError:
-        raise InvalidError("a lock's name is UTF-8") from None
+        raise InvalidError(f"{parameter} must be valid UTF-8, got {text!r:.80}") from None
+
+
+def check_filters(**filters: str | None) -> None:
+    """Check strings that may be left out."""
+    for parameter, text in filters.items():
+        if text is not None:
+            check_text(parameter, text)
+
+
+def check_flags(**flags: object) -> None:
+    """Raise TypeError for values such as "no", which would count as true."""
+    for parameter, flag in flags.items():
+        if flag not in (True, False, None):
+            raise TypeError(f"{parameter} must be True or False, got {flag!r:.80}")
+
+
+def check_int(parameter: str, given: int, low: int, high: int) -> int:
+    """Return an integer from low to high, or raise an error."""
+    try:
+        number = operator.index(given)
+    except TypeError:
+        raise TypeError(f"{parameter} must be an int, got {given!r:.80}") from None
+    if not low <= number <= high:
+        raise InvalidError(f"{parameter} must be {low} to {high}, got {number}")
+    return number
+
+
+def check_name(name: str, parameter: str = "name") -> None:
+    """Raise an error if no lock can have this name."""
+    size = check_text(parameter, name)
     if not 1 <= size <= NAME_BYTES_MAX:
-        raise InvalidError(f"a lock's name has 1 to {NAME_BYTES_MAX} bytes")
+        raise InvalidError(f"{parameter} must have 1 to {NAME_BYTES_MAX} bytes, got {size}: {name!r:.80}")
     if any(ord(c) < 32 or 127 <= ord(c) < 160 for c in name):
-        raise InvalidError("a lock's name has no control characters")
+        raise InvalidError(f"{parameter} must not have control characters, got {name!r:.80}")
 
 
-def check_acquire(name: str, priority: int, metadata: dict[str, str]) -> None:
-    """Raise InvalidError if the cluster would refuse an acquire with these values."""
-    check_name(name)
-    if not -(1 << 31) <= priority < 1 << 31:
-        raise InvalidError("a priority has 32 bits")
-    check_metadata(metadata)
+def check_priority(priority: int) -> int:
+    """Return the priority, or raise an error if it does not fit into 32 bits."""
+    return check_int("priority", priority, -(1 << 31), (1 << 31) - 1)
 
 
 def check_ask(name: str, why: str) -> None:
-    """Raise InvalidError if a request for the lock could not be sent with this reason."""
+    """Raise an error if a request for the lock could not be sent with this reason."""
     check_name(name)
-    try:
-        why.encode()
-    except UnicodeEncodeError:
-        raise InvalidError("a reason is UTF-8") from None
+    check_text("why", why)
 
 
 def check_token(token: int) -> int:
-    """Return the token, or raise InvalidError if no lock can have it."""
-    if not 0 <= token < 1 << 64:
-        raise InvalidError(f"no lock has the token {token}")
-    return token
+    """Return the token, or raise an error if no lock can have it."""
+    return check_int("token", token, 0, (1 << 64) - 1)
 
 
-def check_metadata(metadata: dict[str, str]) -> None:
-    """Raise InvalidError if the cluster would refuse this metadata."""
+def check_metadata(metadata: dict[str, str] | None) -> dict[str, str]:
+    """Return a copy of the metadata, or raise an error if the cluster would refuse it."""
     try:
-        size = sum(len(k.encode()) + len(v.encode()) for k, v in metadata.items())
-    except UnicodeEncodeError:
-        raise InvalidError("metadata is UTF-8") from None
+        copy = {} if metadata is None else dict(metadata)
+    except (TypeError, ValueError):
+        raise TypeError(f"metadata must be a dict of str to str, got {metadata!r:.80}") from None
+    size = 0
+    for key, value in copy.items():
+        size += check_text("a key of metadata", key) + check_text(f"metadata[{key!r:.80}]", value)
     if size > METADATA_BYTES_MAX:
-        raise InvalidError(f"metadata has at most {METADATA_BYTES_MAX} bytes")
+        raise InvalidError(f"metadata must have at most {METADATA_BYTES_MAX} bytes, got {size}")
+    return copy

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from raftlock._core.checks import check_metadata
 from raftlock._core.holds import Holds
 from raftlock._core.locking import Locking
 from raftlock._core.records import Conversion, Hold, State
@@ -36,7 +35,6 @@ class Converting:
 
     def describe(self, hold: Hold, entry: object, metadata: dict[str, str]) -> tuple[Conversion, bool]:
         """Request to replace the lock's metadata. Return as convert does."""
-        check_metadata(metadata)
         token = self._locking.token(hold, entry)
         describe = pb.Describe(hold=hold.seq, token=token, metadata=metadata)
         return self._change(hold, pb.SessionRequest(describe=describe))

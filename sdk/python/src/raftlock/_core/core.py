@@ -166,7 +166,11 @@ class Core:
         the locks of this session.
         """
         if self._stream_bound and self.requests.refusal is None:
-            self.finish(SessionEndedError(f"its stream is over, and it was bound to that: {why}"))
+            self.finish(
+                SessionEndedError(
+                    f"the connection to the agent closed, and this session cannot be resumed: {why}"
+                )
+            )
 
     def stream_closed(self, why: str, jitter: float) -> int:
         """Note why the stream ended, and return the nanoseconds to wait before the next one.
@@ -262,6 +266,7 @@ class Core:
         self.holds.lose_expired(now)
         lost, self.holds.newly_lost = self.holds.newly_lost, []
         pause = min(self._beat_pause(), self.holds.soonest - now)
+        self.holds.recent_stall(now)  # it notes a stall, which only the old next_look shows
         self.holds.next_look = now + pause
         return pause, lost
 
@@ -276,7 +281,7 @@ class Core:
         # not bring them back.
         self.holds.lose_expired(now)
         if any(st.state == pb.Standing.STATE_HELD and not st.token for st in _standings(response)):
-            raise StreamOver("the agent sent a hold without a token")
+            raise StreamOver("the agent reported a held lock without a fencing token")
         kind = response.WhichOneof("response")
         if kind == "attached":
             self._attached(response.attached, now)
@@ -301,7 +306,8 @@ class Core:
             reason = response.ended.reason
             if reason in (pb.REASON_OK, pb.REASON_UNSPECIFIED):
                 reason = pb.REASON_SESSION_ENDED
-            self.finish(error_for(reason))
+            stall = self.holds.recent_stall(now) if reason == pb.REASON_EXPIRED else ""
+            self.finish(error_for(reason, stall))
             raise StreamOver(reason_name(reason))
 
     def _attached(self, attached: pb.Attached, now: int) -> None:

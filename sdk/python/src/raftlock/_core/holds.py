@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from raftlock._clock import SECOND
 from raftlock._core.records import Hold, Renewals, State
 from raftlock._core.requests import Requests
 from raftlock._core.stream import Stream
@@ -22,6 +23,7 @@ class Holds:
         self.soonest = NEVER  # no held lock has an earlier deadline than this
         self.next_look = 0  # when the watcher looks for lost locks again
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
+        self._stall = self._stall_end = 0  # for how long the process last stood still, and until when
         self._renewals = Renewals(0)
         self._requests = requests
         self._ttls = ttls
@@ -44,15 +46,39 @@ class Holds:
             deadline = hold.own_deadline
             if hold.renewals is not None and hold.renewals.deadline > deadline:
                 deadline = hold.renewals.deadline
-            why = "its deadline passed"
             if hold.stop_at < deadline:
-                deadline, why = hold.stop_at, "it was held for as long as hold_at_most allows"
+                deadline = hold.stop_at
             if now >= deadline:
-                self.lose_and_give_back(hold, lost_error(pb.REASON_LOST, why))
+                self.lose_and_give_back(hold, self._why_expired(hold, now))
             elif deadline < soonest:
                 soonest = deadline
         # Do this last. If Ctrl-C interrupts the loop, the next call does the rest.
         self.soonest = soonest
+
+    def _why_expired(self, hold: Hold, now: int) -> LostError:
+        if hold.stop_at < hold.lease_end:
+            return LostError("it was held for as long as hold_at_most allows")
+        if hold.revoked.is_set():
+            return lost_error(pb.REASON_REVOKED, hold.revocation())
+        stall = self.recent_stall(now)
+        if stall:
+            return LostError(f"its deadline passed: {stall}")
+        return LostError(self._stream.obstacle("its deadline passed"))
+
+    def recent_stall(self, now: int) -> str:
+        """Say for how long this process stood still, if it did so within the last TTL. Else return "".
+
+        It stood still if the watcher is late by a third of the TTL. That is when the agent stops renewing.
+        """
+        ttl, late = self._ttls.low(), now - self.next_look
+        if self.next_look and late > ttl // 3:
+            self._stall, self._stall_end = late, now
+        if not self._stall or now - self._stall_end > ttl:
+            return ""
+        return (
+            f"this process stood still for at least {self._stall / SECOND:.1f} s, with a TTL of"
+            f" {ttl / SECOND:g} s (a call kept the GIL, or the process or its host was paused)"
+        )
 
     def shorten(self, v: int) -> None:
         """Shorten every deadline that is later than v to v."""
@@ -84,6 +110,11 @@ class Holds:
 
     def _held(self) -> list[Hold]:
         return [hold for hold in self._requests.holds.values() if hold.state is State.HELD]
+
+    def limit(self, hold: Hold, at_most: int, now: int) -> None:
+        """Let a held lock be lost at_most nanoseconds from now."""
+        hold.stop_at = now + at_most
+        self._expect(hold.deadline)
 
     def _expect(self, v: int) -> None:
         """Note that a lock has the deadline v, which is new or earlier than before.
@@ -143,7 +174,7 @@ class Holds:
         """
         for hold in list(self._requests.holds.values()):
             if hold.state is State.HELD:
-                lost = LostError("its session is over")
+                lost = LostError(f"its session is over ({err})")
                 lost.__cause__ = err
                 self.lose(hold, lost)
             else:
@@ -225,13 +256,16 @@ class Holds:
     def _is_gone(self, hold: Hold, standing: pb.Standing) -> None:
         """Handle the news that the cluster has neither a lock nor a wait of this acquire."""
         hold.gone = standing.reason or pb.REASON_LOST
+        if standing.by:
+            hold.wanted = (standing.by, standing.why)
         if hold.state in (State.ASKED, State.WAITING):
             # It may have been granted before it was gone.
             err = error_for(hold.gone, applied="unknown")
             self._acquire_answered(hold, err)
             self.end(hold, err)
         elif hold.state is State.HELD:
-            self.lose(hold, lost_error(hold.gone))
+            revoked = hold.revoked.is_set() or hold.gone == pb.REASON_REVOKED
+            self.lose(hold, lost_error(hold.gone, hold.revocation() if revoked else ""))
 
     def missing(self, seq: int) -> None:
         """End a hold that Reconcile named and the cluster does not know, and give it back."""

@@ -7,7 +7,6 @@ caller's time is up; then release. Instead of the last two, undo ends an acquire
 from __future__ import annotations
 
 from raftlock._clock import Clock
-from raftlock._core.checks import check_acquire
 from raftlock._core.holds import Holds
 from raftlock._core.records import Hold, Request, State
 from raftlock._core.requests import Requests
@@ -19,6 +18,7 @@ from raftlock._errors import (
     ReleasedError,
     UnsupportedError,
     WaitTimeout,
+    about,
     copy_of,
     error_for,
     lost_error,
@@ -62,8 +62,6 @@ class Locking:
 
         at_most: see Hold.at_most.
         """
-        metadata = dict(metadata or {})
-        check_acquire(hold.name, priority, metadata)
         self._holds.lose_expired(self._clock())
         self._requests.check_open()
         if terms is not None:
@@ -91,7 +89,9 @@ class Locking:
             hold.handed_over = True
             return
         if hold.state is State.OVER:
-            raise copy_of(hold.err) if hold.err is not None else ReleasedError()
+            if hold.err is not None and isinstance(hold.err.__cause__, OSError):
+                raise copy_of(hold.err)  # it is about the socket, and not about this lock
+            raise about(hold.name, hold.err or ReleasedError())
         request = self._requests.unanswered.get(hold.seq)
         doing = f"lock {hold.name!r}"
         err: RaftLockError
@@ -148,6 +148,7 @@ class Locking:
     def _is_last(self, hold: Hold, entry: object) -> bool:
         """Remove an entry, and return whether none is left. Only then the lock is given up."""
         hold.entries = tuple(other for other in hold.entries if other is not entry)
+        hold.blocks.pop(entry, None)
         return not hold.entries
 
     def held_by(self, owner: object, name: str) -> Hold | None:
@@ -180,8 +181,8 @@ class Locking:
         if hold.state is State.HELD and entry in hold.entries:
             return hold.token
         if hold.state is State.OVER and hold.err is not None:
-            raise copy_of(hold.err)
-        raise ReleasedError()
+            raise about(hold.name, hold.err)
+        raise ReleasedError(f"this handle no longer holds lock {hold.name!r}")
 
     def deadline(self, hold: Hold) -> int:
         """Return the deadline V of the hold, in nanoseconds of the clock."""
@@ -273,7 +274,9 @@ class Locking:
             # The lock is gone. If it went by a release, that was this release, sent
             # before on another stream, so it succeeded. Otherwise the lock was lost
             # before.
-            if hold.gone != pb.REASON_RELEASED:
+            if hold.revoked.is_set() and hold.gone != pb.REASON_RELEASED:
+                err = lost_error(hold.gone, hold.revocation())
+            elif hold.gone != pb.REASON_RELEASED:
                 err = lost_error(hold.gone, "before it was released")
         elif answer.reason not in (pb.REASON_OK, pb.REASON_RELEASED):
             err = error_for(answer.reason, answer.detail, applied="unknown")

@@ -61,6 +61,7 @@ class Hold:
         # The handles that have not released the lock yet. None stands for the first one, and each
         # re-entry adds an object.
         self.entries: tuple[object, ...] = (None,)
+        self.blocks: dict[object, object] = {}  # the with block that uses each entry now, if one does
         # A weak reference to the thread or task that took the lock, and may enter it again.
         self.owner: Callable[[], object] | None = None
 
@@ -76,6 +77,11 @@ class Hold:
     def deadline(self) -> int:
         """The deadline V. It is the end of the lease, or of the maximum time if that is earlier."""
         return min(self.lease_end, self.stop_at)
+
+    def revocation(self) -> str:
+        """Say who took the lock away, and why, as far as the agent has told."""
+        by, why = self.wanted or ("", "")
+        return f"revoked by {by or 'an administrator'}" + (f": {why}" if why else "")
 
     def stop_renewals(self) -> None:
         """Keep the end of the lease as it is now. Renewals do not move it any more."""

@@ -6,7 +6,9 @@ is in force. It then believes only what is safe with either.
 
 from __future__ import annotations
 
-from raftlock._clock import SECOND, check_seconds
+from datetime import timedelta
+
+from raftlock._clock import SECOND, to_seconds
 from raftlock._errors import InvalidError
 
 # The cluster's bounds, in nanoseconds. They are checked here too, for two reasons. A
@@ -17,12 +19,12 @@ TTL_MAX = 24 * 3600 * SECOND
 NEVER = (1 << 63) - 1  # the latest time that fits into the int64 of an agent
 
 
-def ttl_nanos(ttl: float) -> int:
-    """Convert a caller's TTL from seconds to nanoseconds. Raises InvalidError if out of bounds."""
-    check_seconds("ttl is", ttl)
-    if not TTL_MIN <= ttl * SECOND <= TTL_MAX:  # also refuses NaN, which is not within any bounds
-        raise InvalidError(f"a TTL of {ttl} s: it is {TTL_MIN / SECOND} s to {TTL_MAX // SECOND} s")
-    return round(ttl * SECOND)
+def ttl_nanos(ttl: float | timedelta) -> int:
+    """Convert a caller's TTL to nanoseconds. Raises InvalidError if it is out of bounds."""
+    nanos = to_seconds("ttl", ttl) * SECOND
+    if not TTL_MIN <= nanos <= TTL_MAX:  # also refuses NaN, which is not within any bounds
+        raise InvalidError(f"ttl must be {TTL_MIN / SECOND} to {TTL_MAX // SECOND} seconds, got {ttl!r}")
+    return round(nanos)
 
 
 def holders_share(ttl: int) -> int:

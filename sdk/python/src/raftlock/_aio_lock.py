@@ -1,0 +1,336 @@
+"""The handles for asyncio, and how their tasks wait."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Coroutine, Generator
+from datetime import timedelta
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from raftlock._errors import RaftLockError
+from raftlock._event import Event
+from raftlock._lock import GRACE, Lock, Steps, Wanted, enter
+from raftlock._several import start_releases
+from raftlock._timeouts import is_timeout, time_limit
+from raftlock._trace import RELEASE, request_span
+
+H = TypeVar("H", "AsyncLock", "AsyncLocks")
+
+
+class Acquiring(Coroutine[Any, Any, H]):
+    """The result of AsyncClient.lock, try_lock and lock_all, and of AsyncElection.campaign.
+
+    It is a coroutine that takes the lock once: await it, make a task of it, or use it in an async
+    with block.
+    """
+
+    def __init__(self, acquire: Coroutine[Any, Any, H]) -> None:
+        self._acquire: Coroutine[Any, Any, H] = acquire
+        self._user: object = None  # the task or the await that runs it
+        self._held: H | None = None
+
+    def _claim(self, user: object) -> None:
+        if self._user is not None and self._user is not user:
+            raise RuntimeError(
+                "this call was awaited before; take the lock anew for each use,"
+                " as in `async with client.lock(name):`"
+            )
+        self._user = user
+
+    def __await__(self) -> Generator[Any, None, H]:
+        """Take the lock and return its handle."""
+        self._claim(object())
+        return self._acquire.__await__()
+
+    def send(self, value: Any) -> Any:
+        self._claim(asyncio.current_task())
+        return self._acquire.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._acquire.throw(*error)
+
+    def close(self) -> None:
+        self._acquire.close()
+
+    if not TYPE_CHECKING:  # as in Lock
+
+        def __call__(self, function):
+            self.close()
+            raise TypeError(
+                "a lock is not a decorator; write `async with client.lock(name):` inside the function"
+            )
+
+    async def __aenter__(self) -> H:
+        self._held = await self
+        await self._held.__aenter__()
+        return self._held
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        exc: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        assert self._held is not None
+        await self._held.__aexit__(kind, exc, trace)
+
+
+class AsyncLock:
+    """A handle like Lock, for asyncio. AsyncClient.lock and try_lock return it.
+
+    If the lock is lost while a task is in the handle's async with block, whatever the task
+    awaits is cancelled, and the block raises LostError.
+    """
+
+    def __init__(self, lock: Lock) -> None:
+        self._lock = lock
+        self._block: _Block | None = None
+
+    @property
+    def name(self) -> str:
+        """The lock's name."""
+        return self._lock.name
+
+    @property
+    def token(self) -> int:
+        """The fencing token, if the lock is held now. See Lock.token."""
+        return self._lock.token
+
+    def valid(self) -> bool:
+        """Whether the lock is held now. Each call compares the clock with the deadline V."""
+        return self._lock.valid()
+
+    @property
+    def lost(self) -> AsyncEvent:
+        """An event that is set when the lock is lost, also if its session ended. See Lock.lost."""
+        return AsyncEvent(self._lock.lost)
+
+    @property
+    def revoked(self) -> AsyncEvent:
+        """An event that is set when an administrator takes the lock away. See Lock.revoked."""
+        return AsyncEvent(self._lock.revoked)
+
+    @property
+    def asked(self) -> AsyncEvent:
+        """An event that is set when somebody asks for the lock. See Lock.asked."""
+        return AsyncEvent(self._lock.asked)
+
+    @property
+    def wanted(self) -> Wanted | None:
+        """Who asked for the lock last, or took it away, and why. None if nobody did."""
+        return self._lock.wanted
+
+    @property
+    def shared(self) -> bool:
+        """Whether others can share the lock now."""
+        return self._lock.shared
+
+    @property
+    def permit(self) -> int | None:
+        """The number of the permit, from 0. None if the lock was taken without `permits`."""
+        return self._lock.permit
+
+    @property
+    def deadline(self) -> float:
+        """The deadline V, in seconds of CLOCK_BOOTTIME. See Lock.deadline."""
+        return self._lock.deadline
+
+    def left(self) -> float:
+        """How many seconds the lock stays held if it is not renewed again. 0.0: it is not held."""
+        return self._lock.left()
+
+    async def renew(
+        self, *, ttl: float | timedelta | None = None, timeout: float | timedelta | None = GRACE
+    ) -> None:
+        """Change the TTL. See Lock.renew."""
+        await take_steps(self._lock._renewing(ttl, timeout))
+
+    async def downgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
+        """Let others share the lock. See Lock.downgrade."""
+        await take_steps(self._lock._converting(True, timeout))
+
+    async def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
+        """Make a shared lock exclusive, or raise HeldError at once. See Lock.upgrade."""
+        await take_steps(self._lock._converting(False, timeout))
+
+    async def describe(self, metadata: dict[str, str], *, timeout: float | timedelta | None = GRACE) -> None:
+        """Replace the metadata of the lock. See Lock.describe."""
+        await take_steps(self._lock._describing(metadata, timeout))
+
+    def discard(self) -> None:
+        """Give the lock back as if it had never been granted. See Lock.discard."""
+        self._lock.discard()
+
+    def start_release(self) -> None:
+        """Release the lock without waiting for the cluster. See Lock.start_release."""
+        self._lock.start_release()
+
+    async def release(self, *, timeout: float | timedelta | None = GRACE) -> None:
+        """Release the lock, as Lock.release does.
+
+        If the task is cancelled while it waits for the answer, the release continues.
+        """
+        lock = self._lock
+        if lock._forked():
+            return
+        try:
+            limit = time_limit(timeout)
+            with request_span(RELEASE) as span:
+                await take_steps(lock._releasing(span, limit))
+                lock._released(span, limit)
+        except BaseException:
+            if is_timeout(timeout):
+                lock._start_release()  # in case the error came first, as in Lock.release
+            raise
+
+    async def __aenter__(self) -> AsyncLock:
+        self._lock.__enter__()
+        self._block = _Block(self._lock.lost)
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        exc: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        """Release the lock, as Lock.__exit__ does."""
+        lock = self._lock
+        if lock._forked():
+            return
+        if self._block is not None and self._block.leave(kind):
+            kind = None  # only the loss cancelled the block, so LostError replaces the cancellation
+        try:
+            await self.release(timeout=lock._grace())
+        except RaftLockError as err:
+            lock._raise_or_log(kind, err)
+
+    def __repr__(self) -> str:
+        return f"<raftlock.AsyncLock {self.name!r}>"
+
+
+class AsyncLocks(tuple[AsyncLock, ...]):
+    """Handles of several locks, like Locks, for asyncio. AsyncClient.lock_all returns them."""
+
+    __slots__ = ()
+
+    def valid(self) -> bool:
+        """Whether all locks are held now. See Lock.valid."""
+        return all(lock.valid() for lock in self)
+
+    async def release(self, *, timeout: float | timedelta | None = GRACE) -> None:
+        """Release all locks, each as AsyncLock.release does. If there are errors, raise one of them."""
+        try:
+            time_limit(timeout)
+            start_releases(lock._lock for lock in self)
+            async with contextlib.AsyncExitStack() as stack:
+                for lock in self:
+                    stack.push_async_callback(lock.release, timeout=timeout)
+        except BaseException:
+            if is_timeout(timeout):
+                start_releases(lock._lock for lock in self)  # in case the error came first (Ctrl-C)
+            raise
+
+    async def __aenter__(self) -> AsyncLocks:
+        enter([lock._lock for lock in self])
+        for lock in self:
+            lock._block = _Block(lock._lock.lost)
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        exc: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        """Release all locks, each as AsyncLock.__aexit__ does."""
+        try:
+            start_releases(lock._lock for lock in self)
+            stack = contextlib.AsyncExitStack()
+            for lock in self:
+                stack.push_async_exit(lock)
+            await stack.__aexit__(kind, exc, trace)
+        except BaseException:
+            start_releases(lock._lock for lock in self)  # in case the error came first (Ctrl-C)
+            raise
+
+
+class _Block:
+    """The time that the current task spends in an async with block.
+
+    If the lock is lost in that time, the task is cancelled, in the same way as
+    asyncio.timeout cancels a task.
+    """
+
+    def __init__(self, lost: Event) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        self._task = task
+        self._cancelling = task.cancelling()
+        self._cancelled = self._left = False
+        self._lost = lost
+        self._callback = _for_any_thread(self._cancel)
+        lost.tell(self._callback)
+
+    def _cancel(self) -> None:
+        if not self._left and not self._cancelled:
+            self._cancelled = True
+            self._task.cancel()
+
+    def leave(self, kind: type[BaseException] | None) -> bool:
+        """Note that the block has ended. Return whether only the loss of the lock cancelled it."""
+        self._left = True
+        self._lost.forget(self._callback)
+        only_loss = self._cancelled and self._task.uncancel() <= self._cancelling
+        return only_loss and kind is asyncio.CancelledError
+
+
+class AsyncEvent:
+    """An event that tasks can wait for, like an asyncio.Event. Only this package sets it."""
+
+    def __init__(self, event: Event) -> None:
+        self._event = event
+
+    def is_set(self) -> bool:
+        """Whether the event is set."""
+        return self._event.is_set()
+
+    async def wait(self) -> bool:
+        """Wait until the event is set, and return True."""
+        is_set = asyncio.Event()
+        callback = _for_any_thread(is_set.set)
+        self._event.tell(callback)
+        try:
+            await is_set.wait()
+        finally:
+            self._event.forget(callback)
+        return True
+
+
+def _for_any_thread(call: Callable[[], object]) -> Callable[[], None]:
+    """Return a function that any thread can use to run call in the loop that is running now."""
+    loop = asyncio.get_running_loop()
+
+    def callback() -> None:
+        with contextlib.suppress(RuntimeError):  # the loop is closed, so no task waits
+            loop.call_soon_threadsafe(call)
+
+    return callback
+
+
+async def _wait(event: Event, timeout: float | None) -> bool:
+    """Wait until the event is set or the timeout has passed. Return whether the event is set."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(timeout):
+            await AsyncEvent(event).wait()
+    return event.is_set()
+
+
+async def take_steps(steps: Steps) -> None:
+    """Take the steps of a call, and wait without blocking the thread."""
+    with contextlib.suppress(StopIteration):
+        event, seconds = next(steps)
+        while True:
+            event, seconds = steps.send(await _wait(event, seconds))

@@ -1,0 +1,79 @@
+"""Errors say which lock, who has it, and why it was lost."""
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from fake import SECOND, pb, story
+
+import raftlock
+
+
+def test_a_refused_try_names_the_lock_and_its_holder():
+    with story() as c:
+        c.agent.refuse["acquire"] = pb.Answer(reason=pb.REASON_HELD, detail='lock is held by "uid:0@b"')
+        with pytest.raises(raftlock.HeldError, match=r"""^lock is held: 'a', by "uid:0@b"$"""):
+            c.try_lock("a")
+
+
+def test_an_agent_that_names_no_holder():
+    with story() as c, c.lock("a"), pytest.raises(raftlock.HeldError, match=r"^lock is held: 'a'$"):
+        c.try_lock("a")
+
+
+def test_a_timeout_says_which_thread_holds_the_lock(client):
+    with client.lock("said/own", timeout=30), ThreadPoolExecutor(1) as pool:
+        said = str(pool.submit(client.lock, "said/own", timeout=0, reentrant=True).exception())
+        assert said == "timed out: lock 'said/own' is held by another thread of this client"
+        with pytest.raises(raftlock.WaitTimeout, match=r"in this thread .*reentrant=True"):
+            client.lock("said/own", timeout=0)
+        with pytest.raises(raftlock.WaitTimeout, match="'said/own' is held by this client"):
+            client.lock_all(["said/free", "said/own"], timeout=0)
+
+
+def test_a_timeout_says_that_another_task_holds_the_lock(agent):
+    async def main():
+        async with raftlock.AsyncClient(agent.socket) as aio, aio.lock("said/task", timeout=30):
+            with pytest.raises(raftlock.WaitTimeout, match=r"another task of this client$"):
+                await asyncio.create_task(aio.lock("said/task", timeout=0, reentrant=True))
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("end", ["deadline", "gone", "release"])
+def test_a_loss_says_who_revoked_the_lock(end):
+    with story() as c:
+        held, seq = c.lock("a"), c.agent.holder("a")
+        standing = c.agent.seqs[seq].standing
+        standing.revoked, standing.by, standing.why = True, "uid:0@b", "it hangs"
+        c.agent.update(seq)
+        if end != "deadline":
+            c.agent.leave(seq, pb.REASON_REVOKED)
+        if end == "gone":
+            c.agent.update(seq)
+        c.world.run(20 if end == "deadline" else 0)
+        with pytest.raises(raftlock.LostError, match=r"^lock lost: 'a', revoked by uid:0@b: it hangs$"):
+            held.release()
+
+
+@pytest.mark.parametrize("stall", [60, 6])
+def test_a_loss_says_that_the_process_stood_still(stall):
+    """After the short stall the lock is still held, and it is lost a little later."""
+    with story() as c:
+        held, c.agent.silent = c.lock("a"), True
+        c.world.jump(stall * SECOND)
+        c.world.run(4)
+        with pytest.raises(raftlock.LostError, match=rf"stood still for at least {stall - 1.1:.1f} s.*GIL"):
+            held.release()
+
+
+def test_a_loss_does_not_blame_a_stall_that_was_long_ago():
+    with story() as c:
+        held = c.lock("a")
+        c.world.jump(6 * SECOND)
+        c.world.run(30)
+        c.agent.away = True
+        c.agent.break_stream()
+        c.world.run(10)
+        with pytest.raises(raftlock.LostError, match="'a', its deadline passed: no connection to the agent"):
+            held.release()
