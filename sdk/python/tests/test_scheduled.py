@@ -1,12 +1,20 @@
 """Jobs that start on many hosts, and run on one of them."""
 
 import asyncio
+import contextlib
+import functools
+import gc
+import inspect
+import pickle
 import threading
+from concurrent.futures import Future, ThreadPoolExecutor
+from datetime import timedelta
 
 import pytest
-from conftest import outputs, script
+from conftest import eventually, outputs, script
 
 import raftlock
+from raftlock import _scheduled
 
 
 def test_one_of_many_runs_the_job(agent, client):
@@ -63,20 +71,9 @@ def test_errors_of_the_job(agent):
         assert job() == raftlock.SKIPPED, "it does not run again, although it failed"
 
 
-def test_the_lock_is_lost_while_the_job_runs(agent, monkeypatch):
-    held = []
-    try_lock = raftlock.Client.try_lock
-    monkeypatch.setattr(
-        raftlock.Client, "try_lock", lambda *args, **more: held.append(try_lock(*args, **more)) or held[0]
-    )
-
-    @raftlock.scheduled("job/lost", at_least=0, socket=agent.socket)
-    def job():
-        held[0]._session.start_close()
-        assert held[0].lost.wait(30)
-
+def test_the_lock_is_lost_while_the_job_runs(agent, lose):
     with pytest.raises(raftlock.LostError):
-        job()
+        raftlock.scheduled("job/lost", at_least=0, socket=agent.socket)(lose)()
 
 
 def test_a_job_without_an_agent(tmp_path):
@@ -86,6 +83,15 @@ def test_a_job_without_an_agent(tmp_path):
 
     with pytest.raises(TimeoutError):
         job()
+
+
+def test_errors_name_the_parameter():
+    with pytest.raises(TypeError, match=r"^at_least.*'5m'"):
+        raftlock.scheduled("a", at_least="5m")
+    with pytest.raises(TypeError, match=r"^timeout.*'5m'"):
+        raftlock.scheduled("a", at_least=1, timeout="5m")
+    with pytest.raises(TypeError, match=r"job.*None"):
+        raftlock.scheduled("a", at_least=timedelta(minutes=1), timeout=timedelta(seconds=1))(None)
 
 
 @pytest.mark.parametrize(("name", "at_least"), [("", 1), ("a", -1), ("a", 86401)])
@@ -110,3 +116,225 @@ def test_cron(agent, monkeypatch):
     """The lock stays taken although the process that ran the job has ended."""
     monkeypatch.setenv("RAFTLOCK_SOCKET", agent.socket)
     assert [outputs(script(CRON)) for _ in range(2)] == [("ran\n", ""), ("skipped\n", "")]
+
+
+# Work that runs after the call has returned. Each job calls step() twice, and each way of using a job
+# returns the results of those steps.
+
+
+def plain(step):
+    return [step(), step()]
+
+
+async def coroutine(step):
+    first = step()
+    await asyncio.sleep(0)
+    return [first, step()]
+
+
+def generator(step):
+    yield step()
+    yield step()
+
+
+async def async_generator(step):
+    yield step()
+    await asyncio.sleep(0)
+    yield step()
+
+
+class Awaitable:
+    def __init__(self, step):
+        self.step = step
+
+    def __await__(self):
+        return coroutine(self.step).__await__()
+
+
+def task(step):
+    return asyncio.ensure_future(coroutine(step))
+
+
+def future(step):
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(plain, step)
+
+
+async def coroutine_of_generator(step):
+    return generator(step)
+
+
+async def coroutine_of_coroutine(step):
+    return coroutine(step)
+
+
+WORK = [
+    plain, coroutine, generator, async_generator, Awaitable, task, future,
+    coroutine_of_generator, coroutine_of_coroutine,
+]  # fmt: skip
+
+
+def decorated(job):
+    return functools.wraps(job)(lambda step: job(step))
+
+
+def method(job):
+    return type("Jobs", (), {"run": functools.wraps(job, updated=())(lambda _, step: job(step))})().run
+
+
+def callable_object(job):
+    return type("Job", (), {"__call__": staticmethod(job)})()
+
+
+def anonymous(job):
+    return lambda step: job(step)
+
+
+def bare(job):
+    return job
+
+
+def use(job, step):
+    async def main():
+        result = job(step)
+        while inspect.isawaitable(result):
+            result = await result
+        if isinstance(result, Future):
+            return result.result()
+        return [item async for item in result] if hasattr(result, "__aiter__") else list(result)
+
+    return asyncio.run(main())
+
+
+@pytest.fixture
+def name(request):
+    return f"job/{request.node.name}"
+
+
+@pytest.mark.parametrize("wrap", [bare, decorated, functools.partial, method, callable_object, anonymous])
+@pytest.mark.parametrize("work", WORK)
+def test_the_lock_is_held_while_the_work_runs(agent, client, name, wrap, work):
+    job = raftlock.scheduled(name, at_least=0, socket=agent.socket)(wrap(work))
+    assert use(job, lambda: client.get(name).held) == [True, True]
+    assert not client.get(name).held
+
+
+def test_a_future_keeps_the_lock_until_it_is_done(agent, client, name):
+    pending = Future()
+    assert raftlock.scheduled(name, at_least=0, socket=agent.socket)(lambda: pending)() is pending
+    gc.collect()
+    assert client.get(name).held
+    pending.set_result(1)
+    assert not client.get(name).held
+
+
+@pytest.mark.parametrize("wrap", [bare, decorated, functools.partial, method, callable_object])
+def test_a_skipped_job_can_be_awaited_or_iterated(agent, client, name, wrap):
+    def call(work):
+        return raftlock.scheduled(name, at_least=0, socket=agent.socket)(wrap(work))(pytest.fail)
+
+    async def main():
+        return await call(coroutine), [item async for item in call(async_generator)]
+
+    with client.lock(name, timeout=30):
+        assert call(plain) is raftlock.SKIPPED
+        assert asyncio.run(call(coroutine)) is raftlock.SKIPPED
+        assert asyncio.run(main()) == (raftlock.SKIPPED, [])
+        skipped = call(generator)
+    assert (skipped, list(skipped)) == (raftlock.SKIPPED, [])
+    assert type(pickle.loads(pickle.dumps(skipped))) is str
+
+
+def test_a_decorator_may_run_the_coroutine_itself(agent, client, name):
+    blocking = functools.wraps(coroutine)(lambda step: asyncio.run(coroutine(step)))
+    job = raftlock.scheduled(name, at_least=300, socket=agent.socket)(blocking)
+    assert job(lambda: client.get(name).held) == [True, True]
+    assert job(pytest.fail) == raftlock.SKIPPED
+
+
+@pytest.mark.parametrize("release_on_error", [False, True])
+@pytest.mark.parametrize("work", WORK)
+def test_a_retry_after_an_error(agent, client, name, work, release_on_error):
+    job = raftlock.scheduled(name, at_least=300, socket=agent.socket, release_on_error=release_on_error)(work)
+    with pytest.raises(ZeroDivisionError):
+        use(job, lambda: 1 / 0)
+    if release_on_error:
+        assert use(job, lambda: 1) == [1, 1]
+    assert client.get(name).kept > 0
+
+
+@pytest.fixture
+def lose(monkeypatch):
+    """A function that makes the job lose its lock."""
+    locks, init = [], _scheduled._Run.__init__
+
+    def note(run, client, held, *more):
+        locks.append(held)
+        init(run, client, held, *more)
+
+    def lose():
+        locks[-1]._session.start_close()
+        assert locks[-1].lost.wait(30)
+
+    monkeypatch.setattr(_scheduled._Run, "__init__", note)
+    return lose
+
+
+@pytest.mark.parametrize("work", [generator, async_generator])
+def test_a_generator_stops_when_its_lock_is_lost(agent, name, lose, work):
+    steps = []
+    with pytest.raises(raftlock.LostError):
+        use(raftlock.scheduled(name, at_least=0, socket=agent.socket)(work), lambda: steps.append(lose()))
+    assert len(steps) == 1
+
+
+@pytest.mark.parametrize("wrap", [bare, decorated])
+def test_a_coroutine_is_cancelled_when_its_lock_is_lost(agent, name, lose, wrap):
+    async def work(step):
+        step()
+        await asyncio.sleep(30)
+        pytest.fail("it went on")
+
+    with pytest.raises(raftlock.LostError):
+        use(raftlock.scheduled(name, at_least=0, socket=agent.socket)(wrap(work)), lose)
+
+
+def test_a_coroutine_does_not_begin_after_its_lock_is_lost(agent, name, lose):
+    work = raftlock.scheduled(name, at_least=0, socket=agent.socket)(decorated(coroutine))(pytest.fail)
+    lose()
+    with pytest.raises(raftlock.LostError):
+        asyncio.run(work)
+
+
+def test_send_throw_and_return_pass_through_a_generator(agent, name):
+    @raftlock.scheduled(name, at_least=0, socket=agent.socket)
+    def job():
+        try:
+            yield (yield)
+        except KeyError:
+            return "caught"
+
+    steps = job()
+    next(steps)
+    assert steps.send(7) == 7
+    with pytest.raises(StopIteration, match="caught"):
+        steps.throw(KeyError())
+
+
+@pytest.mark.parametrize("begun", [False, True])
+def test_a_generator_that_is_dropped_releases_the_lock(agent, client, name, begun):
+    steps = raftlock.scheduled(name, at_least=0, socket=agent.socket)(generator)(int)
+    if begun:
+        next(steps)
+    assert client.get(name).held
+    del steps
+    eventually(lambda: not client.get(name).held)
+
+
+@pytest.mark.parametrize(
+    "work", [contextlib.contextmanager(generator), contextlib.asynccontextmanager(async_generator)]
+)
+def test_a_context_manager_is_refused(agent, client, name, work):
+    with pytest.raises(TypeError, match="context manager"):
+        raftlock.scheduled(name, at_least=300, socket=agent.socket)(work)(pytest.fail)
+    assert not client.get(name).held

@@ -2,19 +2,29 @@
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
+import contextlib
 import functools
 import inspect
 import os
-from collections.abc import Callable, Coroutine
+import threading
+import weakref
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterator
 from datetime import timedelta
-from typing import Any, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from raftlock._aio import AsyncClient
+from raftlock._aio_lock import _Block
 from raftlock._client import Client
-from raftlock._core.checks import check_name
-from raftlock._errors import HeldError
+from raftlock._clock import to_seconds
+from raftlock._core.checks import check_flags, check_name
+from raftlock._deferred import is_async, is_deferred, may_defer
+from raftlock._errors import HeldError, InvalidError, RaftLockError
+from raftlock._lock import Lock
 from raftlock._log import log
-from raftlock._terms import make_terms
+from raftlock._terms import HOLD_AT_LEAST_MAX
+from raftlock._timeouts import time_limit
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -39,8 +49,9 @@ def scheduled(
     name: str,
     *,
     at_least: float | timedelta,
-    timeout: float | None = 10.0,
+    timeout: float | timedelta | None = 10.0,
     socket: str | os.PathLike[str] | None = None,
+    release_on_error: bool = False,
 ) -> _Decorator:
     """Decorate a job that a scheduler starts on many hosts, so that one of them runs it.
 
@@ -52,8 +63,14 @@ def scheduled(
             print("another host has it")
 
     It works with everything that calls a function at a certain time, such as APScheduler, Celery beat
-    or cron, and with async functions too. If another host has the job, the call returns SKIPPED at
-    once. Otherwise it returns what the job returns, or raises what the job raises.
+    or cron. If another host has the job, the call returns SKIPPED at once. Otherwise it returns what
+    the job returns, or raises what the job raises.
+
+    The job can be async, or a generator, also behind other decorators. If it returns an awaitable, a
+    future, a generator or an async generator, the lock is held until that has finished, or is closed
+    or garbage-collected. If such a job is skipped, you can still await its result, or iterate over it,
+    provided that the other decorators use functools.wraps. Only an async function takes the lock
+    without blocking the event loop. A job cannot be a contextlib.contextmanager: that raises TypeError.
 
     name: the name of a lock. The job holds it while it runs.
 
@@ -61,46 +78,224 @@ def scheduled(
     job has begun, even if the job takes only a second. Choose a time that is longer than the
     difference between the hosts' clocks, and shorter than the pause between two runs.
 
-    timeout: how many seconds to wait for an agent and a leader. After that, the call raises a
+    timeout: how long to wait for an agent and a leader. After that, the call raises a
     TimeoutError, and the job does not run. Other errors are those of Client.try_lock.
 
     socket: as for Client.
 
-    This is not "exactly once". If the host dies in the middle of the job, or the job fails, nobody
-    runs it again until its next time. If the host loses the lock while the job runs, for example
-    because it was suspended, another host can run the job too; then the call raises LostError at its
-    end. If such a second run would do harm, take the lock in the job itself, by Client.try_lock with
-    hold_at_least, and send its token with each write.
+    release_on_error: if the job raises an Exception, free the lock at once, without the rest of
+    at_least. Then a retry can run the job, on any host. By default the retry is skipped.
+
+    This is not "exactly once". If the host dies in the middle of the job, nobody runs it again until
+    its next time. If the host loses the lock while the job runs, for example because it was suspended,
+    another host can run the job too. Then the call raises LostError: an async job is cancelled, a
+    generator stops at its next yield, and a plain function runs to its end. If such a second run would
+    do harm, take the lock in the job itself, by Client.try_lock with hold_at_least, and send its token
+    with each write.
     """
     check_name(name)
-    make_terms(False, None, at_least)
+    check_flags(release_on_error=release_on_error)
+    if not 0 <= to_seconds("at_least", at_least) <= HOLD_AT_LEAST_MAX:
+        raise InvalidError(f"at_least must be 0 to {HOLD_AT_LEAST_MAX} seconds, got {at_least!r}")
+    time_limit(timeout)
 
     def decorate(job: Callable[..., Any]) -> Callable[..., Any]:
+        if not callable(job):
+            raise TypeError(f"scheduled: the job must be callable, got {job!r}")
+        skipped = _NoWork(SKIPPED) if may_defer(job) else SKIPPED
+
         @functools.wraps(job)
-        def run(*args: Any, **kwargs: Any) -> Any:
-            with Client(socket) as client:
+        def call(*args: Any, **kwargs: Any) -> Any:
+            with contextlib.ExitStack() as unless_granted:
+                client = unless_granted.enter_context(Client(socket))
                 try:
                     held = client.try_lock(name, hold_at_least=at_least, timeout=timeout)
                 except HeldError as err:
-                    return _skip(name, err)
-                with held:
-                    return job(*args, **kwargs)
+                    log.info("job %r is skipped: %s", name, err)
+                    return skipped
+                run = _Run(client, held, release_on_error)
+                unless_granted.pop_all()
+            with run.ending_on_error():
+                result = job(*args, **kwargs)
+                if is_deferred(result) or isinstance(result, concurrent.futures.Future):
+                    return run.follow(result)
+            run.end()
+            return result
 
         @functools.wraps(job)
-        async def run_async(*args: Any, **kwargs: Any) -> Any:
-            async with AsyncClient(socket) as client:
+        async def call_async(*args: Any, **kwargs: Any) -> Any:
+            async with contextlib.AsyncExitStack() as unless_granted:
+                client = await unless_granted.enter_async_context(AsyncClient(socket))
                 try:
                     held = await client.try_lock(name, hold_at_least=at_least, timeout=timeout)
                 except HeldError as err:
-                    return _skip(name, err)
-                async with held:
-                    return await job(*args, **kwargs)
+                    log.info("job %r is skipped: %s", name, err)
+                    return SKIPPED
+                run = _Run(client._client, held._lock, release_on_error)
+                unless_granted.pop_all()
+            with run.ending_on_error():
+                work = job(*args, **kwargs)
+            return await run.awaiting(work)
 
-        return run_async if inspect.iscoroutinefunction(job) else run
+        return call_async if is_async(job) else call
 
     return decorate
 
 
-def _skip(name: str, err: HeldError) -> str:
-    log.info("job %r is skipped: %s", name, err)
-    return SKIPPED
+class _Run:
+    """One run of a job. It owns the lock and its client until the job's work is over."""
+
+    def __init__(self, client: Client, held: Lock, release_on_error: bool) -> None:
+        self._client = client
+        self._held = held
+        self._release_on_error = release_on_error
+        # A coroutine or generator that is dropped before its first step runs no clean-up. The client is
+        # closed in a new thread, because a garbage collection can start while its mutex is taken.
+        self._finalizer = weakref.finalize(self, lambda: threading.Thread(target=client.close).start())
+        self._finalizer.atexit = False
+
+    def end(self, error: BaseException | None = None) -> None:
+        """Release the lock. Raises LostError if it was lost, unless the job ended with an error."""
+        self._finalizer.detach()
+        with self._client:
+            if self._release_on_error and isinstance(error, Exception):
+                self._held.discard()
+            self._held.__exit__(None if error is None else type(error), error, None)
+
+    @contextlib.contextmanager
+    def ending_on_error(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as err:
+            self.end(err)
+            raise
+
+    def follow(self, work: Any) -> Any:
+        """Return what the caller gets instead of the work that the job has returned."""
+        if isinstance(work, asyncio.Future | concurrent.futures.Future):
+            work.add_done_callback(lambda _: self._future_done(work))
+            return work
+        if inspect.isawaitable(work):
+            return self.awaiting(work)
+        if isinstance(work, Generator):
+            return self._iterating(work)
+        if isinstance(work, AsyncGenerator):
+            return self._iterating_async(work)
+        self._held.discard()
+        raise TypeError(
+            f"scheduled: job {self._held.name!r} returned a context manager, which would run without the"
+            f" lock: {work!r}; use it in a with block inside the job"
+        )
+
+    async def awaiting(self, work: Awaitable[Any]) -> Any:
+        async with self._ending_on_error_async():
+            try:
+                result = await self._step(lambda: work)
+            finally:
+                if inspect.iscoroutine(work):
+                    work.close()  # it has not begun if the lock was lost before
+            # Values such as database clients can be awaitable too. They are results, and not work.
+            if isinstance(result, _WORK):
+                return self.follow(result)
+        await asyncio.to_thread(self.end)
+        return result
+
+    def _future_done(self, future: asyncio.Future[Any] | concurrent.futures.Future[Any]) -> None:
+        # Reading the exception keeps asyncio from logging it, so read it only if it matters.
+        error = future.exception() if self._release_on_error and not future.cancelled() else None
+        try:
+            self.end(error)
+        except RaftLockError as err:
+            log.warning("job %r lost its lock while it ran: %s", self._held.name, err)
+
+    def _iterating(self, work: Generator[Any, Any, Any]) -> Generator[Any, Any, Any]:
+        """Do what `yield from` does, but check the lock before each step."""
+        resume: Callable[[], Any] = functools.partial(work.send, None)
+        with self.ending_on_error(), contextlib.closing(work):
+            while True:
+                _ = self._held.token
+                try:
+                    item = resume()
+                except StopIteration as stop:
+                    result = stop.value
+                    break
+                try:
+                    resume = functools.partial(work.send, (yield item))
+                except GeneratorExit:
+                    raise
+                except BaseException as err:
+                    resume = functools.partial(work.throw, err)
+        self.end()
+        return result
+
+    async def _iterating_async(self, work: AsyncGenerator[Any, Any]) -> AsyncGenerator[Any, Any]:
+        resume: Callable[[], Awaitable[Any]] = functools.partial(work.asend, None)
+        async with self._ending_on_error_async(), contextlib.aclosing(work):
+            while True:
+                try:
+                    item = await self._step(resume)
+                except StopAsyncIteration:
+                    break
+                try:
+                    resume = functools.partial(work.asend, (yield item))
+                except GeneratorExit:
+                    raise
+                except BaseException as err:
+                    resume = functools.partial(work.athrow, err)
+        await asyncio.to_thread(self.end)
+
+    async def _step(self, start: Callable[[], Awaitable[Any]]) -> Any:
+        """Await a part of the work. If the lock is lost meanwhile, cancel it and raise LostError."""
+        _ = self._held.token
+        block = _Block(self._held.lost)
+        try:
+            result = await start()
+        except BaseException as err:
+            if block.leave(type(err)):
+                _ = self._held.token
+            raise
+        block.leave(None)
+        return result
+
+    @contextlib.asynccontextmanager
+    async def _ending_on_error_async(self) -> AsyncIterator[None]:
+        try:
+            yield
+        except GeneratorExit as err:
+            self.end(err)  # a coroutine that is being closed cannot await
+            raise
+        except BaseException as err:
+            await asyncio.shield(asyncio.to_thread(self.end, err))
+            raise
+
+
+_WORK = (Coroutine, Generator, AsyncGenerator, asyncio.Future, concurrent.futures.Future)
+
+
+class _NoWork(str):
+    """SKIPPED, for a caller that may await it or iterate over it: a coroutine or generator that is empty."""
+
+    def send(self, _: object = None) -> NoReturn:
+        raise StopIteration(SKIPPED)
+
+    __next__ = send
+
+    def throw(self, error: BaseException, *_: object) -> NoReturn:
+        raise error
+
+    def close(self) -> None:
+        pass
+
+    async def aclose(self) -> None:
+        pass
+
+    async def __anext__(self) -> NoReturn:
+        raise StopAsyncIteration
+
+    def __iter__(self) -> _NoWork:
+        return self
+
+    __await__ = __aiter__ = __iter__
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return str, (SKIPPED,)

@@ -1,0 +1,46 @@
+"""Deferred work: a call of a coroutine function or a generator function returns before its body runs.
+
+A decorator that protects only the call would leave that body unprotected.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import AsyncGenerator, Generator, Iterator
+from contextlib import AsyncContextDecorator, ContextDecorator
+from typing import Any
+
+
+def is_async(function: object) -> bool:
+    """Whether a call certainly returns a coroutine. This sees through partials and callable objects."""
+    return any(inspect.iscoroutinefunction(layer) for layer in _layers(function, unwrap=False))
+
+
+def may_defer(function: object) -> bool:
+    """Whether this is a coroutine function or a generator function, or a decorator around one.
+
+    Only the result of a call tells for sure: a decorator may run the body itself, as with asyncio.run.
+    """
+    tests = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+    return any(test(layer) for layer in _layers(function, unwrap=True) for test in tests)
+
+
+def is_deferred(result: object) -> bool:
+    """Whether the result of a call is work that has yet to run."""
+    kinds = (Generator, AsyncGenerator, ContextDecorator, AsyncContextDecorator)
+    return inspect.isawaitable(result) or isinstance(result, kinds)
+
+
+def _layers(function: Any, *, unwrap: bool) -> Iterator[object]:
+    """Yield the function, and then each one that it passes its calls on to."""
+    for _ in range(100):  # __wrapped__ can form a cycle
+        yield function
+        if isinstance(function, functools.partial):
+            function = function.func
+        elif unwrap and hasattr(function, "__wrapped__"):
+            function = function.__wrapped__
+        elif callable(function) and not inspect.isroutine(function):
+            function = type(function).__call__
+        else:
+            return
