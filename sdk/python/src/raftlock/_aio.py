@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
 from datetime import timedelta
 
+from raftlock._abort import Abort, in_own_thread
 from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, take_steps
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._core.checks import check_ask, check_flags, check_name
@@ -120,22 +121,26 @@ class AsyncClient:
     ) -> PlainLock:
         """Take a lock without a session, as Client.acquire does.
 
-        It waits in a worker thread. If the task is cancelled, the thread goes on, so the owner may
-        get the lock all the same.
+        It waits in a thread of its own. If the task is cancelled, it leaves the queue. But the grant
+        may have come first, so the owner may hold the lock all the same.
         """
-        return await asyncio.to_thread(
-            self._client.acquire,
-            name,
-            owner,
-            ttl=ttl,
-            wait=wait,
-            priority=priority,
-            metadata=metadata,
-            shared=shared,
-            permits=permits,
-            hold_at_least=hold_at_least,
-            timeout=timeout,
-        )
+
+        def call(abort: Abort) -> PlainLock:
+            with abort.applying():
+                return self._client.acquire(
+                    name,
+                    owner,
+                    ttl=ttl,
+                    wait=wait,
+                    priority=priority,
+                    metadata=metadata,
+                    shared=shared,
+                    permits=permits,
+                    hold_at_least=hold_at_least,
+                    timeout=timeout,
+                )
+
+        return await in_own_thread(call)
 
     async def renew(
         self,

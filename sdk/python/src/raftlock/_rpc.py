@@ -21,6 +21,7 @@ from h2.connection import H2Connection
 from h2.events import DataReceived, ResponseReceived, StreamEnded, StreamReset, TrailersReceived
 from h2.exceptions import H2Error
 
+from raftlock._abort import Abort
 from raftlock._socket import connect, disconnect
 
 SERVICE = "/raftlock.v1.RaftLock/"
@@ -240,7 +241,12 @@ def call_once(
     """Make a call with one request and one answer. Raises the same errors as Rpc."""
     end = time.monotonic() + seconds
     milliseconds = min(max(round(seconds * 1000), 1), 99_999_999)  # gRPC allows eight digits
+    abort = Abort.current.get()
+    if abort is not None:
+        abort.check()
     with Rpc(path, method, [("grpc-timeout", f"{milliseconds}m"), *metadata]) as rpc:
+        if abort is not None:
+            rpc.also_wait_for(abort.wake.fd)
         rpc.send(request, last=True)
         answers: list[bytes] = []
         while True:
@@ -254,3 +260,5 @@ def call_once(
             if left <= 0:
                 raise RpcError(DEADLINE_EXCEEDED, "no answer in time")
             rpc.wait(left)
+            if abort is not None:
+                abort.check()
