@@ -3,15 +3,20 @@
 Without a timeout the lock has a session, and with one it has none. So most tests run both ways.
 """
 
+import asyncio
 import inspect
+import pickle
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 import pytest
 import redis
+import redis.asyncio
 from conftest import eventually, outputs, script
 
 import raftlock
-from raftlock import _calls, redis_lock
+from raftlock import _calls, _redis_base, redis_lock_asyncio
 from raftlock._rpc import UNAVAILABLE, RpcError
 from raftlock.redis_lock import Lock, LockError, LockNotOwnedError
 
@@ -23,21 +28,23 @@ def timeout(request):
 
 def take_away(lock):
     """Let the lock end behind the back of its holder."""
-    held = lock._held
+    held = lock.local.token.grant
     if lock.timeout:
         lock.client.release(lock.name, held.owner)
     else:
         lock.client.close()
 
 
-def test_parameters_are_those_of_redis_py():
+@pytest.mark.parametrize(
+    ("ours", "theirs"), [(Lock, redis.lock.Lock), (redis_lock_asyncio.Lock, redis.asyncio.lock.Lock)]
+)
+def test_parameters_are_those_of_redis_py(ours, theirs):
     def parameters(function):
         return [(p.name, p.default) for p in list(inspect.signature(function).parameters.values())[1:]]
 
-    theirs = redis.lock.Lock
-    assert parameters(Lock) == parameters(theirs)
-    for name in ("acquire", "release", "extend", "reacquire", "locked", "owned"):
-        assert parameters(getattr(Lock, name)) == parameters(getattr(theirs, name)), name
+    assert parameters(ours) == parameters(theirs)
+    for name in ("acquire", "release", "do_release", "extend", "reacquire", "locked", "owned"):
+        assert parameters(getattr(ours, name)) == parameters(getattr(theirs, name)), name
     assert LockError is redis.exceptions.LockError
     assert LockNotOwnedError is redis.exceptions.LockNotOwnedError
 
@@ -62,7 +69,70 @@ def test_people_see_the_token(client, timeout, token):
     lock = Lock(client, "redis/token", timeout=timeout)
     assert lock.acquire(token=token)
     assert client.get("redis/token").metadata == {"token": "me"}
+    assert lock.local.token == pickle.loads(pickle.dumps(lock.local.token)) == b"me"
     lock.release()
+    assert lock.local.token is None
+
+
+def test_a_token_gives_no_power_to_another_object(client, timeout):
+    with Lock(client, "redis/copied", timeout=timeout) as lock:
+        other = Lock(client, "redis/copied", timeout=timeout)
+        for other.local.token in (lock.local.token, bytes(lock.local.token)):
+            assert not other.owned()
+            for call in (other.release, lambda: other.do_release(lock.local.token)):
+                with pytest.raises(LockError):
+                    call()
+        assert lock.owned()
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [("redis/é".encode(), "redis/é"), (memoryview(b"redis/m"), "redis/m"), (b"r/\xff\0", r"r/\xff\x00")],
+)
+def test_names_in_bytes(client, timeout, name, text):
+    with Lock(client, name, timeout=timeout) as lock:
+        assert (lock.name, lock.locked(), lock.owned(), client.get(text).held) == (name, True, True, True)
+
+
+@pytest.mark.parametrize(
+    ("parameter", "value", "error"),
+    [
+        ("name", 7, TypeError),
+        ("timeout", "5s", TypeError),
+        ("timeout", 0.1, raftlock.InvalidError),
+        ("timeout", -1, raftlock.InvalidError),
+        ("blocking_timeout", "5s", TypeError),
+        ("blocking_timeout", float("nan"), raftlock.InvalidError),
+        ("client", raftlock.AsyncClient("/none.sock"), TypeError),
+    ],
+)
+def test_errors_name_the_parameter_and_the_value(client, parameter, value, error):
+    with pytest.raises(error, match=rf"\b{parameter} ") as err:
+        Lock(**{"client": client, "name": "redis/bad", parameter: value}).acquire()
+    assert repr(value) in str(err.value)
+    assert not client.get("redis/bad").held
+
+
+def test_timedeltas(client):
+    minute = timedelta(minutes=1)
+    with Lock(client, "redis/delta", timeout=minute, blocking_timeout=minute) as lock:
+        assert lock.reacquire()
+        assert client.get(lock.name).ttl == 60
+        assert lock.extend(2 * minute, replace_ttl=True)
+        assert client.get(lock.name).ttl == 120
+
+
+def test_a_short_wait(client, timeout):
+    with Lock(client, "redis/1ms", timeout=timeout, blocking_timeout=0.001) as lock:
+        assert not lock.acquire()
+
+
+def test_nesting_does_not_wait_for_ever(client):
+    with Lock(client, "redis/nested") as lock:
+        for call in (lock.__enter__, lock.acquire):
+            with pytest.raises(LockError, match="not reentrant"):
+                call()
+        assert lock.owned()
 
 
 def test_block(client, timeout):
@@ -136,7 +206,7 @@ def test_an_answer_that_is_lost(client, monkeypatch):
 @pytest.mark.parametrize("blocking", [True, False])
 def test_no_agent(tmp_path, timeout, blocking, monkeypatch):
     """False would mean that somebody else holds the lock, so this is an error."""
-    monkeypatch.setattr(redis_lock, "_ANSWER", 0.1)
+    monkeypatch.setattr(_redis_base, "_ANSWER", 0.1)
     with raftlock.Client(str(tmp_path / "none.sock")) as client, pytest.raises(raftlock.WaitTimeout):
         Lock(client, "redis/a", timeout=timeout).acquire(blocking=blocking, blocking_timeout=0.1)
 
@@ -187,6 +257,8 @@ def test_a_release_that_fails_can_be_repeated(client, monkeypatch):
         with pytest.raises(raftlock.WaitTimeout):
             lock.release()
     assert lock.owned()
+    with pytest.raises(LockNotOwnedError):
+        _ = lock.fencing_token  # the release may still be applied
     lock.release()
     assert not lock.locked()
 
@@ -256,7 +328,8 @@ def test_a_release_does_not_forget_the_lock_of_the_next(client, monkeypatch):
 
 def test_a_lock_ends_after_its_timeout(client):
     lock = Lock(client, "redis/short", timeout=0.2)
-    assert lock.acquire(blocking=False)
+    assert lock.acquire()
+    assert lock.local.token.grant.ttl == 0.2
     eventually(lambda: not lock.locked())
     assert not lock.owned()
     with pytest.raises(LockNotOwnedError):
@@ -300,17 +373,89 @@ def test_extend_a_lock_that_has_ended(client):
 @pytest.mark.parametrize("timeout", [None, 0])
 def test_a_lock_without_a_timeout_has_none_to_extend(client, timeout):
     with Lock(client, "redis/none", timeout=timeout) as lock:
-        for call in (lambda: lock.extend(10), lambda: lock.extend(10, replace_ttl=True), lock.reacquire):
-            with pytest.raises(LockError):
+        for call in (lambda: lock.extend(10), lambda: lock.extend(10, replace_ttl=True)):
+            with pytest.raises(LockError) as err:
                 call()
+            assert isinstance(err.value, LockNotOwnedError) == (timeout == 0)
+        if timeout is None:
+            with pytest.raises(LockError):
+                lock.reacquire()
+        else:
+            assert lock.reacquire()
         assert lock.owned()
+
+
+# asyncio. test_adapter_model.py has the rest.
+
+
+def run_async(agent, name, timeout, main):
+    async def with_lock():
+        async with asyncio.timeout(60), raftlock.AsyncClient(agent.socket) as client:
+            await main(redis_lock_asyncio.Lock(client, name, timeout=timeout))
+
+    asyncio.run(with_lock())
+
+
+def test_more_tasks_wait_than_asyncio_has_threads(agent, timeout):
+    tokens = []
+
+    async def work(lock):
+        async with lock:
+            token = lock.fencing_token
+            assert await lock.owned()
+            tokens.extend([token, lock.fencing_token])
+
+    async def main(lock):
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        await asyncio.gather(*(work(lock) for _ in range(5)))
+        assert not await lock.locked()
+
+    run_async(agent, "redis/tasks", timeout, main)
+    assert tokens == sorted(2 * list(set(tokens)))
+    assert len(tokens) == 10
+
+
+def test_a_cancelled_task_leaves_the_queue(agent, client, timeout):
+    async def main(lock):
+        with client.lock(lock.name, timeout=30):
+            waiter = asyncio.create_task(lock.acquire())
+            await asyncio.to_thread(eventually, lambda: client.get(lock.name).waiters == 1)
+            waiter.cancel()
+            await asyncio.to_thread(eventually, lambda: client.get(lock.name).waiters == 0)
+        assert not await lock.locked()
+
+    run_async(agent, "redis/cancelled", timeout, main)
+
+
+def test_a_grant_for_a_cancelled_task_is_released(agent, client):
+    async def main(lock):
+        waiter = asyncio.create_task(lock.acquire(blocking=False))
+        await asyncio.sleep(0)
+        eventually(lambda: client.get(lock.name).held)  # this blocks the loop, so the task does not hear it
+        waiter.cancel()
+        await asyncio.to_thread(eventually, lambda: not client.get(lock.name).held)
+
+    run_async(agent, "redis/unseen", 3600, main)
+
+
+def test_a_cancelled_release_goes_on_and_can_be_repeated(agent, client, timeout):
+    async def main(lock):
+        await lock.acquire()
+        release = asyncio.create_task(lock.release())
+        await asyncio.sleep(0)
+        release.cancel()
+        await asyncio.to_thread(eventually, lambda: not client.get(lock.name).held)
+        assert not await lock.owned()
+        await lock.release()
+
+    run_async(agent, "redis/interrupted", timeout, main)
 
 
 WITHOUT_REDIS = """
 import sys
 sys.modules["redis"] = None  # as if it were not installed
 import raftlock
-from raftlock import redis_lock
+from raftlock import redis_lock_asyncio
 from raftlock.redis_lock import Lock, LockError, LockNotOwnedError
 client = raftlock.Client(sys.argv[1])
 with Lock(client, "redis/without", timeout=60) as lock:

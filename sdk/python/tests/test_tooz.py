@@ -1,6 +1,7 @@
 """The driver for tooz. It does what tooz's own tests expect of the locks of every driver."""
 
 import threading
+from datetime import timedelta
 
 import pytest
 import tooz
@@ -122,6 +123,71 @@ def test_errors_are_those_of_tooz(agent, coordinator):
         coordination.get_coordinator(f"raftlock://{agent.socket}?ttl=0.1", b"one")
 
 
+@pytest.mark.parametrize("wait", ["0.01", "10ms", "0", 0, timedelta(milliseconds=10)])
+def test_ways_to_give_a_wait(coordinator, wait):
+    with coordinator.get_lock(b"tooz/wait")(blocking=wait):
+        other = coordinator.get_lock("tooz/wait")
+        assert not other.acquire(blocking=wait)
+        assert not other.acquire(timeout=wait)
+
+
+@pytest.mark.parametrize(("ttl", "seconds"), [("30", 30), ("30s", 30), ("1m30s", 90), ("7500ms", 7.5)])
+def test_ways_to_give_a_ttl(agent, client, ttl, seconds):
+    it = coordination.get_coordinator(f"raftlock://{agent.socket}?ttl={ttl}", b"one")
+    it.start()
+    with it.get_lock(b"tooz/ttl"):
+        assert client.get("tooz/ttl").ttl == seconds
+    it.stop()
+
+
+def test_errors_name_the_parameter_and_the_value(agent, coordinator):
+    with pytest.raises(tooz.ToozError, match=r"ttl .*'30 days'"):
+        coordination.get_coordinator(f"raftlock://{agent.socket}?ttl=30+days", b"one")
+    with pytest.raises(tooz.ToozError, match=r"blocking .*'yes'"):
+        coordinator.get_lock(b"tooz/bad").acquire(blocking="yes")
+    with pytest.raises(TypeError, match=r"name .*7"):
+        coordinator.get_lock(7)
+
+
+def test_nesting_does_not_wait_for_ever(coordinator):
+    with coordinator.get_lock(b"tooz/nested") as lock:
+        with pytest.raises(coordination.LockAcquireFailed, match="not reentrant"), lock:
+            pass
+        assert lock.acquired
+    with lock(shared=True), lock(shared=True):
+        assert lock.acquired
+
+
+def test_break_needs_a_policy(coordinator):
+    with coordinator.get_lock(b"tooz/denied") as lock:
+        with pytest.raises(tooz.ToozError, match="policy"):
+            lock.break_()
+        assert lock.acquired
+
+
+@pytest.mark.slow
+def test_break(tmp_path, monkeypatch, request):
+    policy = tmp_path / "policy.yaml"
+    policy.write_text("rules:\n- who: anyone\n  may: [take, read, force-release]\n")
+    policy.chmod(0o644)
+    monkeypatch.setenv("RAFTLOCK_POLICY_FILE", str(policy))
+    agent = request.getfixturevalue("own_agent")
+    agent.wait_for_upgrade()
+    it = coordination.get_coordinator(f"raftlock://{agent.socket}?ttl=4", b"one")
+    it.start()
+    one, two = it.get_lock(b"tooz/break"), it.get_lock(b"tooz/break")
+    assert not two.break_()
+    with pytest.raises(tooz.ToozError, match="was lost"), one:  # noqa: PT012
+        assert two.break_()
+        assert not one.acquired
+        assert two.acquire(blocking=False)
+    assert two.acquired
+    assert two.break_()
+    assert not two.release()
+    assert one.acquire(blocking=False)
+    it.stop()
+
+
 def test_what_it_does_not_offer(coordinator):
     for call in (
         lambda: coordinator.create_group(b"g"),
@@ -132,7 +198,6 @@ def test_what_it_does_not_offer(coordinator):
         lambda: coordinator.watch_elected_as_leader(b"g", print),
         coordinator.run_watchers,
         coordinator.run_elect_coordinator,
-        coordinator.get_lock(b"tooz/a").break_,
     ):
         with pytest.raises(tooz.NotImplemented):
             call()

@@ -7,80 +7,156 @@
 
 tooz finds the driver by itself when this package is installed. The URL is one of these:
 
-    raftlock://                           the agent's socket is where raftlock.Client looks for it
-    raftlock:///run/raftlock.sock?ttl=30  another socket, and another TTL; see raftlock.Client
+    raftlock://                            the agent's socket is where raftlock.Client looks for it
+    raftlock:///run/raftlock.sock?ttl=30s  another socket, and another TTL; see raftlock.Client
+
+A time is a number of seconds, a timedelta, or text such as "30", "500ms" or "1m30s".
 
 What it offers: locks, exclusive and shared. They are renewed for as long as the process lives, so
-nobody need call heartbeat. A lock's fencing_token protects what the lock is for.
+nobody need call heartbeat. A lock's fencing_token protects what the lock is for. If the lock was
+lost during a with block, the end of the block raises ToozError.
 
-What it does not offer: groups, their members and leaders, and Lock.break_. These methods raise
-tooz.NotImplemented. For elections use raftlock.Election, and to take a lock away from its holder
-use `raftlock admin force-release`.
+What it does not offer: groups, their members and leaders. These methods raise tooz.NotImplemented.
+For elections use raftlock.Election.
 """
 
 from __future__ import annotations
 
 import contextlib
+import re
+import time
 from collections.abc import Iterator
-from typing import Any, NoReturn
+from datetime import timedelta
+from types import TracebackType
+from typing import Any, NoReturn, Self
 
 import tooz
 from oslo_utils import netutils
 from tooz import coordination, locking, utils
 
+from raftlock._adapting import Holds, as_text, current_caller
 from raftlock._client import DEFAULT_TTL, Client
-from raftlock._errors import DeniedError, HeldError, LostError, RaftLockError, SessionEndedError
+from raftlock._clock import to_seconds
+from raftlock._errors import (
+    DeniedError,
+    HeldError,
+    InvalidError,
+    LostError,
+    RaftLockError,
+    SessionEndedError,
+)
 from raftlock._lock import Lock as Handle
+
+Time = float | timedelta | str
 
 # How many seconds to wait for an agent and a leader, if not for the lock.
 _ANSWER = 10.0
+# How many seconds break_ pauses between two looks at the lock.
+_POLL = 0.1
+_UNITS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+_PART = r"(\d+(?:\.\d*)?|\.\d+)(ns|us|ms|s|m|h)"
 
 
 class Lock(locking.Lock):
-    """One lock of a coordinator. Coordinator.get_lock returns it. Any thread can use it."""
+    """One lock of a coordinator. Coordinator.get_lock returns it.
+
+    Threads can share it, and one can release what another has taken. But a thread that has lost
+    the lock never releases the lock that another one has taken since, and never gets its token.
+    """
 
     def __init__(self, coordinator: Driver, name: bytes) -> None:
+        self._text = as_text("name", name)
         super().__init__(name)
         self._coordinator = coordinator
-        self._held: list[Handle] = []  # several, if it is shared and was taken several times
+        self._holds: Holds[Handle] = Holds()
+
+    def __enter__(
+        self, blocking: bool | Time = True, shared: bool = False, timeout: Time | None = None
+    ) -> Self:
+        caller = current_caller()
+        held = self._holds.of(caller) if self._holds.in_block(caller) else None
+        nested = held is not None and held.valid() and not (shared and held.shared)
+        if nested and blocking is True and timeout is None:
+            raise coordination.LockAcquireFailed(
+                f"lock {self._text!r} is not reentrant, and the caller holds it"
+            )
+        super().__enter__(blocking, shared, timeout)  # type: ignore[arg-type]
+        self._holds.enter(caller)
+        return self
+
+    def __exit__(
+        self,
+        exc_type: type[BaseException] | None,
+        exc_val: BaseException | None,
+        exc_tb: TracebackType | None,
+    ) -> None:
+        caller = current_caller()
+        try:
+            unreleased = self._holds.of(caller) is not None
+            if not self.release() and unreleased and exc_type is None:
+                raise tooz.ToozError(f"lock {self._text!r} was lost before the end of its with block")
+        finally:
+            self._holds.leave(caller)
 
     def acquire(
-        self, blocking: bool | float = True, shared: bool = False, timeout: float | None = None
+        self, blocking: bool | Time = True, shared: bool = False, timeout: Time | None = None
     ) -> bool:
         """Take the lock. Return False if somebody else holds it until the time is up.
 
-        As with other drivers, `blocking` can also be the number of seconds to wait.
+        As with other drivers, `blocking` can also be the time to wait.
         """
-        if timeout is None and not isinstance(blocking, bool):
-            timeout = blocking
-        client, name = self._coordinator.client, self.name.decode()
+        client = self._coordinator.client
         with _errors_of_tooz():
+            limit = None if timeout is None else _seconds("timeout", timeout)
+            if blocking is not None and not isinstance(blocking, bool):
+                wait = _seconds("blocking", blocking)
+                blocking, limit = wait != 0, wait if limit is None else limit
             try:
                 if blocking:
-                    held = client.lock(name, shared=shared, timeout=timeout)
+                    held = client.lock(self._text, shared=shared, timeout=limit)
                 else:
-                    held = client.try_lock(name, shared=shared, timeout=_ANSWER)
+                    held = client.try_lock(self._text, shared=shared, timeout=_ANSWER)
             except RaftLockError as err:
                 if isinstance(err, HeldError) or err.queued:
                     return False
                 raise
-        self._held.append(held)
+        self._holds.add(current_caller(), held)
         return True
 
     def release(self) -> bool:
         """Release the lock. Return False if it was not held, or had been lost."""
-        if not self._held:
+        held = self._holds.of(current_caller())
+        if held is None:
             return False
+        self._holds.remove(held)
         with _errors_of_tooz():
             try:
-                self._held.pop().release()
+                held.release()
             except (LostError, SessionEndedError):
                 return False
         return True
 
+    def break_(self) -> bool:
+        """Take the lock away from whoever holds it. Return False if nobody does.
+
+        The host's policy must allow force-release to this user. The call returns when the holder
+        can no longer believe that it has the lock: when it releases it, or after its TTL at most.
+        """
+        client = self._coordinator.client
+        with _errors_of_tooz():
+            if not client.force_release(self._text, "tooz: break_", timeout=_ANSWER):
+                return False
+            own = self._holds.of(current_caller())
+            if own is not None and own.valid():
+                self.release()  # the caller itself is told at once
+            while client.get(self._text, timeout=_ANSWER).revoked:
+                time.sleep(_POLL)
+        return True
+
     def is_still_owner(self) -> bool:
         """Whether the lock is held now. Each call compares the clock with the lock's deadline."""
-        return bool(self._held) and self._held[-1].valid()
+        held = self._holds.of(current_caller())
+        return held is not None and held.valid()
 
     @property
     def acquired(self) -> bool:
@@ -90,10 +166,11 @@ class Lock(locking.Lock):
     @property
     def fencing_token(self) -> int:
         """The fencing token. Raises ToozError if the lock is not held."""
-        if not self._held:
-            raise tooz.ToozError("the lock is not held")
+        held = self._holds.of(current_caller())
+        if held is None:
+            raise tooz.ToozError(f"lock {self._text!r} is not held")
         with _errors_of_tooz():
-            return self._held[-1].token
+            return held.token
 
 
 class Driver(coordination.CoordinationDriver):
@@ -109,7 +186,8 @@ class Driver(coordination.CoordinationDriver):
     def __init__(self, member_id: bytes, url: netutils.SplitResult, options: dict[str, Any]) -> None:
         super().__init__(member_id, url, options)
         self._url = url
-        self._ttl = float(utils.collapse(options).get("ttl", DEFAULT_TTL))
+        with _errors_of_tooz():
+            self._ttl = _seconds("ttl", utils.collapse(options).get("ttl", DEFAULT_TTL))
         self.client = self._new_client()
 
     def get_lock(self, name: bytes) -> Lock:
@@ -137,6 +215,17 @@ class Driver(coordination.CoordinationDriver):
     def _stop(self) -> None:
         self.client.close()
         self.client = self._new_client()  # tooz lets a coordinator start again
+
+
+def _seconds(parameter: str, given: Time) -> float:
+    if not isinstance(given, str):
+        return to_seconds(parameter, given)
+    if re.fullmatch(f"(?:{_PART})+", given):
+        return sum(float(number) * _UNITS[unit] for number, unit in re.findall(_PART, given))
+    try:
+        return float(given)
+    except ValueError:
+        raise InvalidError(f"{parameter} must be a time such as 30, 30s or 1m30s, got {given!r}") from None
 
 
 @contextlib.contextmanager

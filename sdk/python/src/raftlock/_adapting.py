@@ -1,0 +1,105 @@
+"""What the adapters for the locks of other libraries share."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import threading
+import weakref
+from collections.abc import Iterator
+from typing import Any, Generic, Protocol, TypeVar
+
+from raftlock._mutex import new_mutex, to_take
+
+Caller = threading.Thread | asyncio.Task[Any]
+
+
+def current_caller() -> Caller:
+    """Return the task that runs now, or else the thread."""
+    try:
+        return asyncio.current_task() or threading.current_thread()
+    except RuntimeError:  # this thread runs no event loop
+        return threading.current_thread()
+
+
+def _running(caller: Caller) -> bool:
+    return caller.is_alive() if isinstance(caller, threading.Thread) else not caller.done()
+
+
+def as_text(parameter: str, value: object) -> str:
+    """Convert a name that may be binary. Bytes that are not printable UTF-8 become escapes, as in \\xff."""
+    if isinstance(value, str):
+        return value
+    if not isinstance(value, bytes | bytearray | memoryview):
+        raise TypeError(f"{parameter} must be a str or bytes, got {value!r}")
+    text = bytes(value).decode(errors="backslashreplace")
+    return re.sub(r"[\x00-\x1f\x7f-\x9f]", lambda found: f"\\x{ord(found[0]):02x}", text)
+
+
+class _Hold(Protocol):
+    def valid(self) -> bool: ...
+
+
+H = TypeVar("H", bound=_Hold)
+
+
+class Holds(Generic[H]):
+    """The holds that threads and tasks have taken through one lock object, and have not released.
+
+    There can be several: a caller whose lock has expired may still be at work when the next one gets
+    the lock. It must neither release the lock of that one, nor read its fencing token.
+    """
+
+    def __init__(self) -> None:
+        self._mutex = new_mutex()
+        self._taken: list[tuple[Caller, H]] = []  # oldest first
+        self._blocks: list[Caller] = []  # who is in a with block, oldest first
+        self._takers: weakref.WeakSet[Caller] = weakref.WeakSet()  # who has ever taken a hold
+
+    def __iter__(self) -> Iterator[H]:
+        return (hold for _, hold in self._taken)
+
+    def add(self, caller: Caller, hold: H) -> None:
+        """Note a new hold, and forget the expired ones that nobody will ask about."""
+
+        def matters(taker: Caller, old: H) -> bool:
+            return old.valid() or taker in self._blocks or (_running(taker) and taker is not caller)
+
+        with to_take(self._mutex):
+            self._taken = [*(taken for taken in self._taken if matters(*taken)), (caller, hold)]
+            self._takers.add(caller)
+
+    def remove(self, hold: H) -> None:
+        with to_take(self._mutex):
+            self._taken = [taken for taken in self._taken if taken[1] is not hold]
+
+    def of(self, caller: Caller) -> H | None:
+        """Return the hold that a call of this caller is about.
+
+        That is the last one that it took itself. A caller without one works for another caller: for
+        the oldest with block, if there is one, or else for whoever took the lock last. But a task that
+        takes the lock itself does not work for one that is still running. A thread can, because pools
+        reuse threads.
+        """
+        with to_take(self._mutex):
+            last = dict(self._taken)
+            if caller in last or caller in self._blocks or not last:
+                return last.get(caller)
+            other = self._blocks[0] if self._blocks else self._taken[-1][0]
+            if isinstance(caller, asyncio.Task) and caller in self._takers and _running(other):
+                return None
+            return last.get(other)
+
+    def in_block(self, caller: Caller) -> bool:
+        return caller in self._blocks
+
+    def enter(self, caller: Caller) -> None:
+        """Note that the caller has begun a with block."""
+        with to_take(self._mutex):
+            self._blocks.append(caller)
+
+    def leave(self, caller: Caller) -> None:
+        """Note the end of a with block. Another caller than the one that began it can end it."""
+        with to_take(self._mutex):
+            if self._blocks:
+                self._blocks.remove(caller if caller in self._blocks else self._blocks[0])

@@ -1,0 +1,365 @@
+"""What the two locks with the interface of redis-py share: everything but how they wait."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import uuid
+from collections.abc import Iterator
+from datetime import timedelta
+from types import SimpleNamespace
+from typing import Any, Generic, Literal, TypeVar
+
+from raftlock._abort import Abort
+from raftlock._adapting import Caller, Holds, as_text, current_caller
+from raftlock._aio import AsyncClient
+from raftlock._client import Client
+from raftlock._clock import SECOND, boottime, to_seconds
+from raftlock._core.ttls import TTL_MAX, TTL_MIN
+from raftlock._errors import (
+    HeldError,
+    InvalidError,
+    LostError,
+    NotHeldError,
+    NotOwnerError,
+    RaftLockError,
+    ReleasedError,
+    RevokedError,
+    SessionEndedError,
+    StaleTokenError,
+)
+from raftlock._lock import Lock as Handle
+from raftlock._log import log
+from raftlock._plain import PlainLock
+
+try:
+    from redis.exceptions import LockError, LockNotOwnedError
+except ImportError:
+
+    class LockError(ValueError):  # type: ignore[no-redef]
+        """The lock could not be taken, or this object does not hold it."""
+
+        def __init__(self, message: str | None = None, lock_name: str | None = None) -> None:
+            super().__init__(message)
+            self.message = message
+            self.lock_name = lock_name
+
+    class LockNotOwnedError(LockError):  # type: ignore[no-redef]
+        """The lock was held, and is not held any more."""
+
+
+__all__ = ["Attempt", "BaseLock", "LockError", "LockNotOwnedError", "Time"]
+
+Time = float | timedelta
+C = TypeVar("C", Client, AsyncClient)
+
+# How many seconds an agent lets a request wait that has no session.
+_WAIT_MAX = 24 * 3600.0
+# An agent raises the TTL of such a request to so many seconds, if it may wait.
+_WAIT_TTL_MIN = 1.0
+# How many seconds to wait for an agent and a leader, if not for the lock.
+_ANSWER = 10.0
+# How many seconds to wait for an agent and a leader, to release a lock that the caller does not get.
+_UNDO = 1.0
+# Errors that mean that somebody else may hold the lock now.
+_NOT_OWNED = (
+    LostError,
+    NotHeldError,
+    NotOwnerError,
+    ReleasedError,
+    RevokedError,
+    SessionEndedError,
+    StaleTokenError,
+)
+
+
+class Hold(bytes):
+    """One grant of the lock. Its bytes are what redis-py calls the token; two grants can have the same."""
+
+    grant: PlainLock | Handle
+    fencing_token: int
+    ended = False  # its release has begun, or it is known to be lost
+    released = False  # the cluster has confirmed its release
+
+    def valid(self) -> bool:
+        return not self.ended and self.grant.valid()
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return bytes, (bytes(self),)
+
+
+class Attempt:
+    """One call of acquire. With a timeout, nobody renews the lock, so it needs no session."""
+
+    def __init__(
+        self,
+        lock: BaseLock[Any],
+        blocking: bool | None = None,
+        blocking_timeout: Time | None = None,
+        token: str | bytes | None = None,
+    ) -> None:
+        self._name = as_text("name", lock.name)
+        self.ttl = _ttl(lock.timeout)
+        self._blocking = lock.blocking if blocking is None else blocking
+        given = lock.blocking_timeout if blocking_timeout is None else blocking_timeout
+        self._limit = None if given is None else max(0.0, _seconds("blocking_timeout", given))
+        if token is None:
+            token = uuid.uuid4().hex
+        self._metadata = {"token": as_text("token", token)}
+        self.token = token.encode() if isinstance(token, str) else bytes(token)
+        self._owner = uuid.uuid4().hex
+
+    @property
+    def endless(self) -> bool:
+        """Whether it would wait for ever for a holder that has no timeout either."""
+        return bool(self._blocking) and self._limit is None and not self.ttl
+
+    @contextlib.contextmanager
+    def unless_held(self) -> Iterator[None]:
+        """Suppress the errors that only say that somebody else holds the lock."""
+        try:
+            yield
+        except RaftLockError as err:
+            if not isinstance(err, HeldError) and not err.queued:
+                raise
+
+    def take_renewed(self, client: Client | AsyncClient) -> Any:
+        """Return what the client's method lock returns."""
+        if self._blocking:
+            return client.lock(self._name, timeout=self._limit, metadata=self._metadata)
+        return client.try_lock(self._name, timeout=_ANSWER, metadata=self._metadata)
+
+    def take_plain(self, client: Client, abort: Abort | None = None) -> PlainLock:
+        for request in self._requests():
+            # The agent undoes only a request that waits. For the others, we need the answer.
+            aborting = abort.applying() if abort and "wait" in request else contextlib.nullcontext()
+            try:
+                with contextlib.suppress(HeldError), aborting:
+                    return client.acquire(**request)
+            except BaseException as err:  # also Ctrl-C
+                if getattr(err, "applied", "unknown") != "no":
+                    self.undo(client)
+                raise
+        raise HeldError
+
+    def _requests(self) -> Iterator[dict[str, Any]]:
+        """Yield the arguments of one request after another, until the caller's time is up."""
+        request = {"name": self._name, "owner": self._owner, "ttl": self.ttl, "metadata": self._metadata}
+        request["timeout"] = _ANSWER
+        limit = self._limit if self._blocking else 0.0
+        if limit == 0 or self.ttl < _WAIT_TTL_MIN:
+            yield request
+        while limit is None or limit > 0:
+            yield {**request, "wait": _WAIT_MAX if limit is None else min(limit, _WAIT_MAX)}
+            limit = None if limit is None else limit - _WAIT_MAX
+
+    def undo(self, client: Client) -> None:
+        """Release the lock in case it was granted: only this call knows the owner's name."""
+        with contextlib.suppress(RaftLockError):
+            client.release(self._name, self._owner, timeout=_UNDO)
+
+
+class BaseLock(Generic[C]):
+    """The state of a lock. The methods that talk to the agent block, and any thread can run them."""
+
+    _client_class: type[C]
+
+    def __init__(
+        self,
+        client: C,
+        name: str | bytes | memoryview,
+        timeout: Time | None = None,
+        sleep: Time = 0.1,
+        blocking: bool = True,
+        blocking_timeout: Time | None = None,
+        thread_local: bool = True,
+        raise_on_release_error: bool = True,
+    ) -> None:
+        if not isinstance(client, self._client_class):
+            raise TypeError(f"client must be a raftlock.{self._client_class.__name__}, got {client!r}")
+        self.client: C = client
+        self.name: Any = name
+        self.timeout = timeout
+        self.sleep = sleep
+        self.blocking = blocking
+        self.blocking_timeout = blocking_timeout
+        self.thread_local = bool(thread_local)
+        self.raise_on_release_error = raise_on_release_error
+        self.local = threading.local() if thread_local else SimpleNamespace()
+        self.local.token = None
+
+    @property
+    def fencing_token(self) -> int:
+        """The fencing token. Send it with each write to whatever the lock protects.
+
+        Raises LockError if the lock is not held. This compares the clock with the lock's deadline,
+        and asks nobody.
+        """
+        hold = self._hold("use")
+        if not hold.valid():
+            raise LockNotOwnedError("Cannot use a lock that is no longer held", self.name)
+        return hold.fencing_token
+
+    @property
+    def _client(self) -> Client:
+        return self.client._client if isinstance(self.client, AsyncClient) else self.client
+
+    @property
+    def _holds(self) -> Holds[Hold]:
+        """What acquire took, in this thread if thread_local."""
+        state = vars(self.local)
+        holds: Holds[Hold] = state.get("holds") or state.setdefault("holds", Holds())
+        return holds
+
+    def _hold(self, verb: str) -> Hold:
+        hold = self._holds.of(current_caller())
+        if hold is None:
+            raise LockError(f"Cannot {verb} a lock that is not held", self.name)
+        return hold
+
+    def _hold_with(self, token: bytes) -> Hold:
+        for hold in self._holds:
+            if hold is token:
+                return hold
+        raise LockNotOwnedError(f"Cannot release a lock that this object did not take: {token!r}", self.name)
+
+    def _took(self, caller: Caller, attempt: Attempt, grant: PlainLock | Handle) -> bool:
+        hold = Hold(attempt.token)
+        hold.grant, hold.fencing_token = grant, 0
+        with contextlib.suppress(*_NOT_OWNED):  # then the hold is not valid
+            hold.fencing_token = grant.token
+        for other in self._holds:
+            other.ended |= other.fencing_token < hold.fencing_token
+        self._holds.add(caller, hold)
+        self.local.token = hold
+        return True
+
+    def _refuse_nesting(self, caller: Caller) -> None:
+        if self._holds.in_block(caller):
+            self._refuse_endless_wait(caller, Attempt(self))
+
+    def _refuse_endless_wait(self, caller: Caller, attempt: Attempt) -> None:
+        hold = self._holds.of(caller)
+        if attempt.endless and hold is not None and hold.valid():
+            raise LockError("Cannot wait for a lock that the caller holds: it is not reentrant", self.name)
+
+    def _enter(self, caller: Caller, acquired: bool) -> None:
+        if not acquired:
+            raise LockError("Unable to acquire lock within the time specified", self.name)
+        self._holds.enter(caller)
+
+    @contextlib.contextmanager
+    def _leaving(self, caller: Caller) -> Iterator[None]:
+        """Surround the release at the end of a with block."""
+        try:
+            yield
+        except LockError as err:
+            if self.raise_on_release_error:
+                raise
+            log.warning("lock %r was not held any more at the end of its block: %s", self.name, err)
+        finally:
+            self._holds.leave(caller)
+
+    @contextlib.contextmanager
+    def _releasing(self, caller: Caller) -> Iterator[bytes]:
+        """Give the block the token to release. Forget the hold, unless the release can be tried again."""
+        token: Any = self._holds.of(caller)
+        if token is None:
+            token = getattr(self.local, "token", None)  # the program may have assigned one
+            if token is None or isinstance(token, Hold):
+                raise LockError("Cannot release a lock that is not held", self.name)
+        try:
+            yield token
+        except LockNotOwnedError:
+            self._forget(token)
+            raise
+        self._forget(token)
+
+    def _forget(self, hold: Hold) -> None:
+        self._holds.remove(hold)
+        if self.local.token is hold:
+            self.local.token = None
+
+    def _locked(self) -> bool:
+        return self._client.get(as_text("name", self.name)).held
+
+    def _owned(self, hold: Hold | None) -> bool:
+        if hold is None:
+            return False
+        grant = hold.grant
+        if isinstance(grant, Handle):
+            return hold.valid()
+        if self._client.check_token(grant.name, grant.token):
+            return _left(grant) > 0
+        hold.ended = True
+        return False
+
+    def _release(self, hold: Hold) -> None:
+        grant, hold.ended = hold.grant, True
+        if hold.released:  # by a call that was cancelled
+            return
+        with self._errors_of_redis("release", hold):
+            if isinstance(grant, Handle):
+                return grant.release()
+            try:
+                self._client.release(grant.name, grant.owner, token=grant.token)
+            except _NOT_OWNED as err:
+                # If a connection broke, the request was sent again. Then the first one has released the lock.
+                if err.applied != "unknown" or not _left(grant):
+                    raise
+            hold.released = True
+
+    def _extend(self, hold: Hold, additional_time: Time, replace_ttl: bool) -> Literal[True]:
+        more = _seconds("additional_time", additional_time)
+        if isinstance(hold.grant, Handle):
+            # redis-py has these two errors for a timeout of None and of 0.
+            error = LockError if self.timeout is None else LockNotOwnedError
+            raise error("Cannot extend a lock that has no timeout", self.name)
+        left = 0.0 if replace_ttl else _left(hold.grant)
+        if (left + more) * SECOND > TTL_MAX:
+            raise InvalidError(
+                f"additional_time must leave a timeout of 24 h at most, got {additional_time!r}"
+            )
+        return self._renew("extend", hold, left + more)
+
+    def _reacquire(self, hold: Hold) -> Literal[True]:
+        if self.timeout is None:
+            raise LockError("Cannot reacquire a lock that has no timeout", self.name)
+        return self._renew("reacquire", hold, _ttl(self.timeout))
+
+    def _renew(self, verb: str, hold: Hold, ttl: float) -> Literal[True]:
+        grant = hold.grant
+        with self._errors_of_redis(verb, hold):
+            if ttl > 0 and isinstance(grant, PlainLock):
+                ttl = max(ttl, TTL_MIN / SECOND)
+                hold.grant = self._client.renew(grant.name, grant.owner, ttl=ttl, token=grant.token)
+            elif not self._owned(hold):
+                raise LostError
+        return True
+
+    @contextlib.contextmanager
+    def _errors_of_redis(self, verb: str, hold: Hold) -> Iterator[None]:
+        try:
+            yield
+        except _NOT_OWNED as err:
+            hold.ended = True
+            raise LockNotOwnedError(f"Cannot {verb} a lock that is no longer held: {err}", self.name) from err
+
+
+def _left(grant: PlainLock) -> float:
+    return max(0.0, grant.deadline - boottime() / SECOND)
+
+
+def _seconds(parameter: str, time: Time) -> float:
+    given = to_seconds(parameter, time)
+    if given != given:
+        raise InvalidError(f"{parameter} must be a number of seconds, got {time!r}")
+    return given
+
+
+def _ttl(timeout: Time | None) -> float:
+    """Convert the timeout of a lock to seconds. 0 means that it has none."""
+    ttl = 0.0 if timeout is None else to_seconds("timeout", timeout)
+    if ttl and not TTL_MIN <= ttl * SECOND <= TTL_MAX:
+        raise InvalidError(f"timeout must be 0.2 s to 24 h, or None for no timeout, got {timeout!r}")
+    return ttl

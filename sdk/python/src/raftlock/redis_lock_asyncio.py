@@ -1,0 +1,103 @@
+"""A lock for code that was written for redis-py's redis.asyncio.lock.Lock.
+
+    from raftlock.redis_lock_asyncio import Lock
+
+    async with Lock(raftlock.AsyncClient(), "nightly-report", timeout=60) as lock:
+        await store.write(report, token=lock.fencing_token)
+
+It is raftlock.redis_lock.Lock for asyncio: see that module for what is different from redis-py.
+
+As in redis-py, a block is not cancelled when its lock expires; leaving it raises LockNotOwnedError.
+If a task is cancelled while it waits for the lock, its request is undone.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from functools import partial
+from types import TracebackType
+from typing import Any, Literal
+
+from raftlock._abort import in_own_thread
+from raftlock._adapting import Caller, current_caller
+from raftlock._aio import AsyncClient
+from raftlock._redis_base import Attempt, BaseLock, LockError, LockNotOwnedError, Time
+
+__all__ = ["Lock", "LockError", "LockNotOwnedError"]
+
+
+class Lock(BaseLock[AsyncClient]):
+    """A lock with the interface of redis.asyncio.lock.Lock. Await its methods.
+
+    The parameters and methods are described at raftlock.redis_lock.Lock.
+    """
+
+    # The methods are plain functions that return coroutines, so that they see which task calls them.
+    # wait_for, shield and gather run the coroutine in another task.
+
+    _client_class = AsyncClient
+
+    async def __aenter__(self) -> Lock:
+        caller = current_caller()
+        self._refuse_nesting(caller)
+        self._enter(caller, await self.acquire())
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        exc: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        with self._leaving(current_caller()):
+            await self.release()
+
+    def acquire(
+        self,
+        blocking: bool | None = None,
+        blocking_timeout: Time | None = None,
+        token: str | bytes | None = None,
+        *,
+        sleep: Time | None = None,
+    ) -> Coroutine[Any, Any, bool]:
+        """Take the lock. Return False if somebody else holds it until the time is up."""
+        return self._acquire(current_caller(), Attempt(self, blocking, blocking_timeout, token))
+
+    def locked(self) -> Coroutine[Any, Any, bool]:
+        """Whether anybody holds the lock."""
+        return asyncio.to_thread(self._locked)
+
+    def owned(self) -> Coroutine[Any, Any, bool]:
+        """Whether this object holds the lock."""
+        return asyncio.to_thread(self._owned, self._holds.of(current_caller()))
+
+    def release(self) -> Coroutine[Any, Any, None]:
+        """Release the lock. If the task is cancelled while it waits for the answer, the release continues."""
+        return self._release_for(current_caller())
+
+    async def do_release(self, expected_token: bytes) -> None:
+        """The part of release that talks to the agent. Subclasses can override it, as in redis-py."""
+        hold = self._hold_with(expected_token)
+        hold.ended = True  # now, because the thread may begin only after a cancellation
+        await asyncio.shield(asyncio.to_thread(self._release, hold))
+
+    def extend(self, additional_time: Time, replace_ttl: bool = False) -> Coroutine[Any, Any, Literal[True]]:
+        """Let the lock last for so many seconds more, or with replace_ttl for so many from now."""
+        return asyncio.to_thread(self._extend, self._hold("extend"), additional_time, replace_ttl)
+
+    def reacquire(self) -> Coroutine[Any, Any, Literal[True]]:
+        """Let the lock last for its whole timeout again, from now."""
+        return asyncio.to_thread(self._reacquire, self._hold("reacquire"))
+
+    async def _acquire(self, caller: Caller, attempt: Attempt) -> bool:
+        with attempt.unless_held():
+            if attempt.ttl:
+                take, undo = partial(attempt.take_plain, self._client), partial(attempt.undo, self._client)
+                return self._took(caller, attempt, await in_own_thread(take, undo))
+            return self._took(caller, attempt, (await attempt.take_renewed(self.client))._lock)
+        return False
+
+    async def _release_for(self, caller: Caller) -> None:
+        with self._releasing(caller) as token:
+            await self.do_release(token)
