@@ -1,5 +1,7 @@
 """The guard: it remembers the highest token of a resource and refuses lower ones."""
 
+import asyncio
+import contextvars
 import sqlite3
 import threading
 
@@ -32,6 +34,74 @@ def test_lower_tokens_are_refused(guard):
 def test_what_is_no_token_is_refused(guard, token):
     with pytest.raises(raftlock.InvalidError):
         guard.check("a", token)
+
+
+def test_errors_name_the_parameter_and_the_value(guard):
+    with pytest.raises(TypeError, match=r"token .*'7'"):
+        guard.check("a", "7")
+    with pytest.raises(TypeError, match=r"resource .*None"):
+        guard.check(None, 7)
+    with pytest.raises(TypeError, match=r"path .*None"):
+        raftlock.Guard(None)
+
+
+def test_each_use_of_a_block_checks_the_token(guard):
+    block = guard.writing("a", 1)
+    write = block(lambda: "written")
+    with block:
+        pass
+    assert write() == "written"
+    guard.check("a", 2)
+    for use in (write, block.__enter__):
+        with pytest.raises(raftlock.StaleTokenError):
+            use()
+
+
+def test_a_write_that_would_run_after_its_block_is_refused(guard):
+    async def coroutine():
+        pytest.fail("it ran")
+
+    def generator():
+        yield pytest.fail("it ran")
+
+    for write in (coroutine, generator):
+        with pytest.raises(TypeError, match="runs later"):
+            guard.writing("a", 1)(write)()
+
+
+def test_a_nested_block_does_not_wait_for_ever(guard):
+    with guard.writing("a", 1), pytest.raises(RuntimeError, match="'a'"), guard.writing("a", 2):
+        pass
+    assert guard.highest("a") == 1
+
+
+@pytest.mark.parametrize("twin", [False, True])
+def test_tasks_of_one_loop_do_not_write_together(tmp_path, twin):
+    async def write(guard, token):
+        with guard.writing("a", token):
+            await asyncio.sleep(0)
+
+    async def main(one, two):
+        return await asyncio.gather(write(one, 1), write(two, 2), return_exceptions=True)
+
+    with raftlock.Guard(tmp_path / "tokens") as one, raftlock.Guard(tmp_path / "tokens") as two:
+        first, second = asyncio.run(main(one, two if twin else one))
+    assert (first, type(second)) == (None, RuntimeError)
+
+
+def test_a_thread_of_a_pool_waits_for_a_block_that_it_has_begun_for_other_work(guard):
+    block = guard.writing("a", 1)
+    contextvars.copy_context().run(block.__enter__)
+
+    def end():
+        eventually(lambda: guard._state.turns._waiters)
+        block.__exit__(None, None, None)
+
+    thread = threading.Thread(target=end)
+    thread.start()
+    with guard.writing("a", 2):
+        thread.join(30)
+        assert not thread.is_alive()
 
 
 def test_the_file_remembers(tmp_path):

@@ -105,6 +105,14 @@ def test_only_valid_tokens_reach_the_application(served):
     assert send("PUT", "/a", ["11"]) == 503
 
 
+def test_errors_name_the_parameter_and_the_value(served):
+    with pytest.raises(TypeError, match=r"guard .*'/tokens'"):
+        served("/tokens", "report")
+    for resource in (b"report", None, asyncio.sleep):
+        with raftlock.Guard() as guard, pytest.raises(TypeError, match=r"^resource "):
+            served(guard, resource)
+
+
 def test_reads_need_no_token(served):
     send, _ = served(raftlock.Guard(), "report")
     assert send("PUT", "/", ["8"]) == 201

@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import contextvars
 import ctypes
+import functools
 import os
 import sqlite3
 import threading
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Coroutine, Iterator
+from dataclasses import dataclass
+from typing import Any, TypeVar, cast
 
+from raftlock._adapting import Caller, current_caller
+from raftlock._deferred import is_deferred
 from raftlock._errors import ForkedError, InvalidError, StaleTokenError
 from raftlock._mutex import new_mutex, to_take
+
+F = TypeVar("F", bound=Callable[..., Any])
 
 _TABLE = (
     "CREATE TABLE IF NOT EXISTS raftlock_tokens"
@@ -23,6 +32,21 @@ _RAISE = (
 )
 
 
+@dataclass(eq=False)
+class _Write:
+    """A writing block that is under way."""
+
+    guard: Guard
+    thread: int
+    caller: Caller
+
+
+# The blocks around the code that runs now. Its thread alone does not tell: a pool can run other work
+# on a thread that has begun a block, as FastAPI does with dependencies.
+_around: contextvars.ContextVar[tuple[weakref.ref[_Write], ...]]
+_around = contextvars.ContextVar("raftlock writes", default=())
+
+
 class _State:
     """The part of a guard that belongs to one process. A forked child gets a new one.
 
@@ -32,8 +56,7 @@ class _State:
     def __init__(self, db: sqlite3.Connection | None, twin: _State | None) -> None:
         self.mu: threading.RLock = twin.mu if twin else new_mutex()
         self.turns: threading.Condition = twin.turns if twin else threading.Condition(self.mu)
-        # The guard and the thread of the write under way, by resource.
-        self.writing: dict[str, tuple[Guard, int]] = twin.writing if twin else {}
+        self.writing: dict[str, _Write] = twin.writing if twin else {}  # by resource
         self.db = db  # None: it is opened at its first use
 
 
@@ -65,8 +88,10 @@ class Guard:
     set uWSGI's option lazy-apps: then each worker opens the file itself.
     """
 
-    def __init__(self, path: str = ":memory:") -> None:
-        self._path = path if path == ":memory:" else os.path.abspath(path)
+    def __init__(self, path: str | os.PathLike[str] = ":memory:") -> None:
+        if not isinstance(path, str | bytes | os.PathLike):
+            raise TypeError(f"path must be a str or a path, got {path!r}")
+        self._path = ":memory:" if path == ":memory:" else os.path.realpath(os.fsdecode(path))
         self._closed = False
         with to_take(_guards_mu):
             twins = (guard._state for guard in _guards if guard._path == self._path != ":memory:")
@@ -79,8 +104,7 @@ class Guard:
         with to_take(state.mu):
             _check(self._db(state), resource, token)
 
-    @contextlib.contextmanager
-    def writing(self, resource: str, token: int) -> Iterator[None]:
+    def writing(self, resource: str, token: int) -> _Writing:
         """Check the token, and let only this block write to the resource, in this process.
 
             with guard.writing("reports", held.token):
@@ -88,19 +112,36 @@ class Guard:
 
         If another thread is in such a block for the same resource, this waits for its end, also if
         that thread uses another Guard with the same file.
+
+        Raises RuntimeError if it would wait for ever: in a block of this guard for the same resource,
+        or if another task of this event loop is in one. Let tasks take turns by an asyncio.Lock.
         """
-        state, thread = self._state, threading.get_ident()
+        return _Writing(functools.partial(self._writing, resource, token))
+
+    @contextlib.contextmanager
+    def _writing(self, resource: str, token: int) -> Iterator[None]:
+        state, write = self._state, _Write(self, threading.get_ident(), current_caller())
+        around = tuple(ref for ref in _around.get() if ref() is not None)
 
         def may_write() -> bool:
-            guard, writer = state.writing.get(resource, (None, thread))
-            return guard is not self and writer == thread  # a block of another guard may be around this one
+            other = state.writing.get(resource)
+            if other is None or other.thread != write.thread:
+                return other is None
+            nested = any(ref() is other for ref in around)
+            beside = isinstance(other.caller, asyncio.Task) and other.caller is not write.caller
+            if nested and not beside and other.guard is not self:
+                return True  # in a block of another guard with the same file
+            if nested or isinstance(write.caller, asyncio.Task):
+                raise RuntimeError(
+                    f"cannot wait to write to {resource!r}: this thread is writing to it already"
+                )
+            return False
 
         with to_take(state.mu):
             state.turns.wait_for(may_write)
             _check(self._db(state), resource, token)
-            is_outer = resource not in state.writing
-            if is_outer:
-                state.writing[resource] = (self, thread)
+            is_outer = state.writing.setdefault(resource, write) is write
+        _around.set((*around, weakref.ref(write)))
         try:
             yield
         finally:
@@ -157,6 +198,37 @@ class Guard:
         _check(connection, resource, token)
 
 
+class _Writing:
+    """What Guard.writing returns. Each use checks the token again."""
+
+    def __init__(self, begin: Callable[[], contextlib.AbstractContextManager[None]]) -> None:
+        self._begin = begin
+        self._blocks: list[contextlib.AbstractContextManager[None]] = []  # one at most: blocks take turns
+
+    def __enter__(self) -> None:
+        block = self._begin()
+        block.__enter__()
+        self._blocks.append(block)
+
+    def __exit__(self, *error: Any) -> None:
+        self._blocks.pop().__exit__(*error)
+
+    def __call__(self, function: F) -> F:
+        """Decorate a function that writes. It must be done when it returns, or the call raises TypeError."""
+
+        @functools.wraps(function)
+        def call(*args: Any, **kwargs: Any) -> Any:
+            with self._begin():
+                result = function(*args, **kwargs)
+            if is_deferred(result):
+                if isinstance(result, Coroutine):
+                    result.close()
+                raise TypeError(f"writing cannot guard {result!r}, which runs later; use a with block in it")
+            return result
+
+        return cast(F, call)
+
+
 def _open(path: str) -> sqlite3.Connection:
     db = sqlite3.connect(path, check_same_thread=False, isolation_level=None, timeout=10)
     if path != ":memory:":
@@ -168,9 +240,13 @@ def _open(path: str) -> sqlite3.Connection:
 
 
 def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
+    if not isinstance(sqlite3.adapt(resource, sqlite3.PrepareProtocol, resource), str | bytes | int | float):
+        raise TypeError(f"resource must be a str, got {resource!r}")
+    if not isinstance(token, int | float):
+        raise TypeError(f"token must be an int, got {token!r}")
     # Tokens are positive, and SQLite's integers have 63 bits besides the sign.
     if not 0 < token < 1 << 63:
-        raise InvalidError(f"token {token}")
+        raise InvalidError(f"token must be 1 to {(1 << 63) - 1}, got {token}")
     with contextlib.closing(db.execute(_RAISE, (resource, token))) as done:
         if done.rowcount != 1:
             raise StaleTokenError(f"token {token} of {resource!r}: a higher one was seen")

@@ -44,6 +44,7 @@ from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
+from raftlock._deferred import is_async
 from raftlock._errors import InvalidError, RaftLockError, StaleTokenError
 from raftlock._guard import Guard
 
@@ -71,6 +72,7 @@ class WSGIGuard:
         guard: Guard,
         resource: str | Callable[[WSGIEnvironment], str | None],
     ) -> None:
+        _check_arguments(guard, resource)
         self._app = app
         self._guard = guard
         self._resource = resource
@@ -108,6 +110,7 @@ class ASGIGuard:
     def __init__(
         self, app: ASGIApplication, guard: Guard, resource: str | Callable[[Scope], str | None]
     ) -> None:
+        _check_arguments(guard, resource)
         self._app = app
         self._guard = guard
         self._resource = resource
@@ -140,6 +143,13 @@ class ASGIGuard:
 
 class _NoTokenError(InvalidError):
     """The request has no token."""
+
+
+def _check_arguments(guard: object, resource: object) -> None:
+    if not isinstance(guard, Guard):
+        raise TypeError(f"guard must be a raftlock.Guard, got {guard!r}")
+    if not isinstance(resource, str) and (not callable(resource) or is_async(resource)):
+        raise TypeError(f"resource must be a str, or a function that is not async, got {resource!r}")
 
 
 def _resource(resource: str | Callable[[Any], str | None], request: Any, method: str) -> str | None:
