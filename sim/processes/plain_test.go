@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // replied is the answer that curl got. It has only the documented fields.
@@ -254,6 +256,20 @@ func TestCurlKeepsItsPlace(t *testing.T) {
 	c.whole(formTime, 5)
 }
 
+// hasOtherUsers reports whether a test can start a process as another user. If an ordinary user runs
+// the tests, they are root of a user namespace that has no other user.
+func hasOtherUsers(t *testing.T) bool {
+	t.Helper()
+	text, err := os.ReadFile("/proc/self/uid_map")
+	must(t, err)
+	if ranges := strings.Fields(string(text)); len(ranges) > 3 || ranges[2] != "1" {
+		return true
+	}
+	t.Log("this needs root: the requests of another user")
+	needs.Record("root")
+	return false
+}
+
 // A user has ten thousand connections on which nothing happens. Other requests of the
 // same user must still be answered: an application can leak connections, and a liveness
 // probe beside it must not fail because of that. Other users must be served too. And the
@@ -263,7 +279,7 @@ func TestCrowdOfConnections(t *testing.T) {
 	c := usual(t)
 	a := c.roles().others[0]
 	var other *syscall.Credential // nil without root: only root can become another user
-	if os.Geteuid() == 0 {
+	if hasOtherUsers(t) {
 		other = &syscall.Credential{Uid: 65534, Gid: uint32(os.Getegid())}
 		for _, dir := range []string{runPath(), c.dir, a.dir} {
 			must(t, os.Chmod(dir, 0o710))
