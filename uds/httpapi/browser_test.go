@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/browser"
 )
@@ -167,6 +169,34 @@ func TestPageForgetsAnUnfinishedList(t *testing.T) {
 	p := openPage(t, interrupted{begun: new(atomic.Bool)})
 	p.Sees("#locks", "held")
 	p.Sees("#locks-title", "Locks that are held: 1")
+}
+
+// outage is an API whose first watch is ended by an outage, which lasts for two more tries.
+type outage struct {
+	busy
+	tries *atomic.Int32
+}
+
+func (o outage) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
+	switch o.tries.Add(1) {
+	case 1:
+		return to.Send(&api.WatchResponse{Changes: []*api.Change{taken("before", 1, 0)}, Position: &api.Position{Index: 7}})
+	case 2, 3:
+		return local(codes.Unavailable, api.Reason_REASON_NO_QUORUM, "no quorum")
+	}
+	if err := to.Send(&api.WatchResponse{Changes: []*api.Change{taken(fmt.Sprint("after ", q.GetAfter().GetIndex()), 2, 8)}}); err != nil {
+		return err
+	}
+	<-to.Context().Done()
+	return nil
+}
+
+// The browser itself connects again during an outage, and then goes on after its last event.
+func TestPageGoesOnAfterAnOutage(t *testing.T) {
+	browser.Needed(t)
+	p := openPage(t, outage{tries: new(atomic.Int32)})
+	p.Sees("#locks", "after 7")
+	p.Sees("#locks-title", "Locks that are held: 2")
 }
 
 // freezing is an API that answers nothing after some time, as if its process had been stopped.

@@ -80,13 +80,21 @@ func local(code codes.Code, why api.Reason, message string) error {
 // refuse answers a request with an error, which comes from the API or from this
 // package.
 func refuse(w http.ResponseWriter, err error) {
-	code := 0
+	code, p, later := explain(err)
+	if code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", strconv.Itoa(max(1, int(math.Ceil(later.Seconds())))))
+	}
+	answer(w, code, errorBody{Error: p})
+}
+
+// explain returns the HTTP status of an error, its body, and when the caller should try again.
+func explain(err error) (code int, p problem, later time.Duration) {
 	var f failure
 	if errors.As(err, &f) {
 		code, err = f.status, f.error
 	}
 	st := status.Convert(err)
-	p := problem{Reason: reasons.Name(api.Reason_REASON_UNSPECIFIED), Message: st.Message(), Applied: "unknown"}
+	p = problem{Reason: reasons.Name(api.Reason_REASON_UNSPECIFIED), Message: st.Message(), Applied: "unknown"}
 	why, later := api.Reason_REASON_UNSPECIFIED, retryAfter
 	for _, d := range st.Details() {
 		switch d := d.(type) {
@@ -102,10 +110,7 @@ func refuse(w http.ResponseWriter, err error) {
 	if code == 0 {
 		code = statusOf(st.Code(), why, p.Applied)
 	}
-	if code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable {
-		w.Header().Set("Retry-After", strconv.Itoa(max(1, int(math.Ceil(later.Seconds())))))
-	}
-	answer(w, code, errorBody{Error: p})
+	return code, p, later
 }
 
 // statusOf returns the HTTP status of a refusal. It is 504 (Gateway Timeout) if the

@@ -64,9 +64,26 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 		s.begin() // nobody would see the events, and the answer would never end
 		return
 	}
-	if err := h.c.API.Watch(q, s); err != nil && !s.begun {
-		refuse(w, err)
+	if err = h.c.API.Watch(q, s); err == nil || s.begun {
+		return
 	}
+	if code, p, later := explain(err); temporary(code) && acceptsEvents(r) {
+		s.retry(p, later, q.After)
+		return
+	}
+	refuse(w, err)
+}
+
+// temporary reports whether a request that was answered with this status can succeed later.
+func temporary(code int) bool {
+	return code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable || code == http.StatusGatewayTimeout
+}
+
+// acceptsEvents reports whether the caller asks for server-sent events by name, as an EventSource
+// does. An EventSource never connects again after a status other than 200. Other callers, such as
+// curl --fail, need the status.
+func acceptsEvents(r *http.Request) bool {
+	return strings.Contains(strings.ToLower(strings.Join(r.Header.Values("Accept"), ",")), "text/event-stream")
 }
 
 // positionOf reads the id of an event, such as "1042-3".
@@ -100,6 +117,18 @@ func (s *eventStream) begin() {
 	s.w.WriteHeader(http.StatusOK)
 }
 
+// retry answers with one event that has the refusal, and tells an EventSource when to connect again.
+// The event has a type of its own, so that onmessage gets only changes. It repeats the caller's
+// position, because an event without an id may reset it.
+func (s *eventStream) retry(p problem, later time.Duration, at *api.Position) {
+	s.begin()
+	_, _ = fmt.Fprintf(s.w, "retry: %d\nevent: refused\n", max(later, retryAfter).Milliseconds())
+	_ = s.event(struct {
+		What string `json:"what"`
+		errorBody
+	}{"refused", errorBody{Error: p}}, at) // it fails only if the caller hung up
+}
+
 // Send implements grpc.ServerStreamingServer.
 func (s *eventStream) Send(answer *api.WatchResponse) error {
 	control := http.NewResponseController(s.w)
@@ -125,8 +154,8 @@ func (s *eventStream) Send(answer *api.WatchResponse) error {
 	return control.Flush()
 }
 
-func (s *eventStream) event(c change, at *api.Position) error {
-	data, err := json.Marshal(c)
+func (s *eventStream) event(body any, at *api.Position) error {
+	data, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/api/reasons"
 )
 
 func taken(lock string, token, index uint64) *api.Change {
@@ -101,6 +104,50 @@ func TestEventsRefused(t *testing.T) {
 	f = &fake{}
 	if w := ask(config(f), http.MethodHead, "/events", "", nil); w.Code != http.StatusOK || w.Header().Get("Content-Type") != "text/event-stream" || f.asked != nil {
 		t.Errorf("%d %v, asked %v", w.Code, w.Header(), f.asked)
+	}
+}
+
+// An EventSource gives up at any status but 200. So it gets an error that passes as an event, with
+// a time to connect again. Other callers get the status, and so does everybody if the error is final.
+func TestEventSourceIsToldToRetry(t *testing.T) {
+	eventSource := func(r *http.Request) {
+		r.Header.Set("Accept", "text/event-stream")
+		r.Header.Set("Last-Event-ID", "7-1")
+	}
+	for _, c := range []struct {
+		code   codes.Code
+		why    api.Reason
+		status int
+		passes bool
+	}{
+		{codes.Unavailable, api.Reason_REASON_NO_QUORUM, 503, true},
+		{codes.Unavailable, api.Reason_REASON_NO_LEADER, 503, true},
+		{codes.ResourceExhausted, api.Reason_REASON_RATE_LIMITED, 429, true},
+		{codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, 429, true},
+		{codes.DeadlineExceeded, api.Reason_REASON_CANCELLED, 504, true},
+		{codes.PermissionDenied, api.Reason_REASON_DENIED, 403, false},
+		{codes.InvalidArgument, api.Reason_REASON_INVALID, 400, false},
+		{codes.Unimplemented, api.Reason_REASON_UNSUPPORTED, 501, false},
+	} {
+		name := reasons.Name(c.why)
+		t.Run(name, func(t *testing.T) {
+			f := &fake{err: local(c.code, c.why, "not now")}
+			if w := ask(config(f), http.MethodGet, "/events", "", nil); w.Code != c.status || told(t, w).Reason != name {
+				t.Errorf("curl gets %d %s", w.Code, w.Body)
+			}
+			w := ask(config(f), http.MethodGet, "/events", "", eventSource)
+			if !c.passes {
+				if w.Code != c.status || told(t, w).Reason != name {
+					t.Errorf("an EventSource gets %d %s", w.Code, w.Body)
+				}
+				return
+			}
+			want := "retry: 1000\nevent: refused\nid: 7-1\n" +
+				`data: {"what":"refused","success":false,"error":{"reason":"` + name + `","message":"not now","applied":"no"}}` + "\n\n"
+			if w.Code != http.StatusOK || w.Header().Get("Content-Type") != "text/event-stream" || w.Body.String() != want {
+				t.Errorf("an EventSource gets %d %v\n%s", w.Code, w.Header(), w.Body)
+			}
+		})
 	}
 }
 
