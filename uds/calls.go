@@ -3,47 +3,164 @@ package uds
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
+
+	"github.com/raftlock/raftlock/uds/limit"
 )
 
 // userCallsMax is how many gRPC calls of one user may be unfinished, on all connections
-// together. That is more than all sessions and requests that a user may have. Each call needs
-// some 12 KB, even if the client never finishes its request.
+// together. That is more than all sessions and requests that a user may have. The goroutines of
+// these calls do not count as the user's memory.
 const userCallsMax = 20 << 10
 
-// calls counts the unfinished gRPC calls of each user.
+const (
+	// headerFieldBytes is what a field of a call's header needs in addition to its text.
+	headerFieldBytes = 64
+	// endedCallBytes is what a call needs whose handler has returned, until its status is written.
+	endedCallBytes = 4 << 10
+)
+
+// calls counts the unfinished gRPC calls of each user, and decides which new ones are refused.
 type calls struct {
-	most  int
-	mu    sync.Mutex // guards users
-	users map[uint32]int
+	most         int
+	neverRefused []string
+	mu           sync.Mutex // guards users
+	users        map[uint32]int
 }
 
-func newCalls() *calls { return &calls{most: userCallsMax, users: make(map[uint32]int)} }
+func newCalls(neverRefused []string) *calls {
+	return &calls{most: userCallsMax, neverRefused: neverRefused, users: make(map[uint32]int)}
+}
 
-// begin counts a call until ctx ends. If its user has too many, it refuses the call. gRPC asks
-// before it needs a goroutine and buffers for the call.
-func (l *calls) begin(ctx context.Context, _ *tap.Info) (context.Context, error) {
-	c, ok := connFrom(ctx)
-	if !ok {
-		return ctx, nil
+// callKey is the key of the meteredCall in the context of a gRPC call.
+type callKey struct{}
+
+// begin is called when the header of a call has arrived. It leaves a refusal to admit: if it returned
+// one itself, grpc-go would keep the call's timer until the deadline that the client chose.
+func (l *calls) begin(ctx context.Context, info *tap.Info) (context.Context, error) {
+	m := meterFrom(ctx)
+	c := m.newest // only this goroutine writes it
+	ctx = m.account.Context(context.WithValue(ctx, callKey{}, c))
+	header := len(info.FullMethodName)
+	for name, values := range info.Header {
+		for _, value := range values {
+			header += len(name) + len(value) + headerFieldBytes
+		}
 	}
-	uid := c.peer.UID
+	err := l.enter(m.peer.UID)
+	if err == nil {
+		c.add(header - callBytes)
+		context.AfterFunc(ctx, func() {
+			l.leave(m.peer.UID)
+			c.add(endedCallBytes)
+		})
+		err = limit.Full(ctx)
+	} else {
+		c.add(header)
+	}
+	m.refused = err != nil
+	if err != nil && !slices.Contains(l.neverRefused, info.FullMethodName) {
+		c.refusal = tooMuch(err)
+	}
+	return ctx, nil
+}
+
+func (l *calls) enter(uid uint32) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.users[uid] >= l.most {
-		return ctx, status.Error(codes.ResourceExhausted, fmt.Sprintf("this user has %d unfinished calls, which is the limit: end some", l.most))
+		return fmt.Errorf("this user has %d unfinished calls, which is the limit: end some", l.most)
 	}
 	l.users[uid]++
-	context.AfterFunc(ctx, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.users[uid]--; l.users[uid] == 0 {
-			delete(l.users, uid)
+	return nil
+}
+
+func (l *calls) leave(uid uint32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.users[uid]--; l.users[uid] == 0 {
+		delete(l.users, uid)
+	}
+}
+
+// tooMuch makes a refusal in the form that the API's refusals have. So an SDK knows that the request
+// was not applied.
+func tooMuch(why error) error {
+	st := status.New(codes.ResourceExhausted, why.Error())
+	if detailed, err := st.WithDetails(&errdetails.ErrorInfo{Reason: "RATE_LIMITED", Domain: "raftlock", Metadata: map[string]string{"applied": "no"}}); err == nil {
+		st = detailed
+	}
+	return st.Err()
+}
+
+// admit returns the call that ctx belongs to, or its refusal. Nothing of its request is decoded yet.
+func admit(ctx context.Context) (*meteredCall, error) {
+	c := ctx.Value(callKey{}).(*meteredCall)
+	if c.refusal != nil {
+		return nil, c.refusal
+	}
+	stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ RecvCompress() string })
+	if !ok || stream.RecvCompress() == "" || stream.RecvCompress() == encoding.Identity {
+		return c, nil
+	}
+	// grpc-go decompresses a request before the codec can count it. So count the largest one.
+	c.compressed = true
+	if !c.add(MessageBytesMax) {
+		return nil, errHungUp
+	}
+	return c, grpc.SetSendCompressor(ctx, encoding.Identity)
+}
+
+// meteredServices registers services whose unary calls are admitted and counted. An interceptor
+// cannot do that, because it is called after the request was decoded.
+type meteredServices struct{ *grpc.Server }
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (s meteredServices) RegisterService(desc *grpc.ServiceDesc, impl any) {
+	metered := *desc
+	metered.Methods = slices.Clone(desc.Methods)
+	for i, method := range desc.Methods {
+		metered.Methods[i].Handler = func(srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+			c, err := admit(ctx)
+			if err != nil {
+				return nil, err
+			}
+			answer, err := method.Handler(srv, ctx, func(request any) error { return decode(&message{c, request}) }, intercept)
+			return &message{c, answer}, err
 		}
-	})
-	return ctx, nil
+	}
+	s.Server.RegisterService(&metered, impl)
+}
+
+// meterStream admits and counts a streaming call.
+func meterStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	c, err := admit(stream.Context())
+	if err != nil {
+		return err
+	}
+	return handle(srv, &meteredStream{stream, c})
+}
+
+type meteredStream struct {
+	grpc.ServerStream
+	call *meteredCall
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (s *meteredStream) RecvMsg(request any) error {
+	s.call.forgetRequest()
+	return s.ServerStream.RecvMsg(&message{s.call, request})
+}
+
+// SendMsg implements grpc.ServerStream.
+func (s *meteredStream) SendMsg(answer any) error {
+	return s.ServerStream.SendMsg(&message{s.call, answer})
 }

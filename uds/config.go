@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
+
+	"github.com/raftlock/raftlock/uds/limit"
 )
 
 // Defaults of Config.
@@ -61,6 +63,12 @@ type Config struct {
 	// have three quarters of them. Root and this process's own user may open 16 more
 	// when all are in use.
 	Connections int
+	// Memory limits what each user's requests and answers may need. If it is nil, Listen
+	// makes one with limit.MemoryDefault.
+	Memory *limit.Memory
+	// NeverRefused are the full names of gRPC methods that are served even if their user has
+	// reached the limit on memory or on calls. Health checks always are.
+	NeverRefused []string
 	// FirstBytesTimeout is how long a client may take to send something, default 5 s.
 	FirstBytesTimeout time.Duration
 	// StopTimeout is how long calls may go on after Run's ctx has ended, default 2 s.
@@ -90,6 +98,9 @@ func (c Config) withDefaults() Config {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
+	if c.Memory == nil {
+		c.Memory = limit.NewMemory(limit.MemoryDefault, c.Log)
+	}
 	if c.HTTP == nil {
 		c.HTTP = http.HandlerFunc(notImplemented)
 	}
@@ -104,9 +115,9 @@ func (c Config) withDefaults() Config {
 // descriptorsMax is how many files this process may have open. A connection
 // takes up to two.
 func descriptorsMax() int {
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+	var files unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
 		return 1024
 	}
-	return int(min(limit.Cur, 1<<30))
+	return int(min(files.Cur, 1<<30))
 }

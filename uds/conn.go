@@ -6,11 +6,14 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"github.com/raftlock/raftlock/uds/limit"
 )
 
 // conn is an accepted connection with its peer, and the bytes that were read to
@@ -45,6 +48,17 @@ func (c *conn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.answered()
 	return n, err
+}
+
+// tryWrite writes as much of p as the socket takes at once. No other write may be under way.
+func (c *conn) tryWrite(p []byte) {
+	u, err := asUnixConn(c.Conn)
+	if err != nil {
+		return
+	}
+	if raw, err := u.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.Send(int(fd), p, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) })
+	}
 }
 
 // Close implements net.Conn. The process is still watched if a session watches it.
@@ -116,7 +130,7 @@ func (l *connListener) Addr() net.Addr { return l.addr }
 // is: on a Unix socket, no other process can read or change the data.
 type authInfo struct {
 	credentials.CommonAuthInfo
-	conn *conn
+	meter *meter
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -124,16 +138,17 @@ func (authInfo) AuthType() string { return "unix-peer" }
 
 // handshake gives gRPC the peer that the kernel reported when the connection was
 // accepted. Nothing is sent for it.
-type handshake struct{}
+type handshake struct{ memory *limit.Memory }
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (handshake) ServerHandshake(n net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (h handshake) ServerHandshake(n net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c, ok := n.(*conn)
 	if !ok {
 		return nil, nil, errNotUnix
 	}
 	level := credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}
-	return c, authInfo{level, c}, nil
+	m := newMeter(c, h.memory)
+	return m, authInfo{level, m}, nil
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -147,7 +162,7 @@ func (handshake) Info() credentials.ProtocolInfo {
 }
 
 // Clone implements credentials.TransportCredentials.
-func (handshake) Clone() credentials.TransportCredentials { return handshake{} }
+func (h handshake) Clone() credentials.TransportCredentials { return h }
 
 // OverrideServerName implements credentials.TransportCredentials.
 func (handshake) OverrideServerName(string) error { return nil }
@@ -189,10 +204,18 @@ func connFrom(ctx context.Context) (*conn, bool) {
 	if c, ok := ctx.Value(connKey{}).(*conn); ok {
 		return c, true
 	}
+	if m := meterFrom(ctx); m != nil {
+		return m.conn, true
+	}
+	return nil, false
+}
+
+// meterFrom returns the connection on which a gRPC call arrived, or nil.
+func meterFrom(ctx context.Context) *meter {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return nil, false
+		return nil
 	}
-	info, ok := p.AuthInfo.(authInfo)
-	return info.conn, ok
+	info, _ := p.AuthInfo.(authInfo)
+	return info.meter
 }

@@ -16,14 +16,16 @@
 //     for each user. At a limit, a new connection replaces an idle one. A connection on
 //     which the client sends nothing is closed after some seconds, and so is a gRPC
 //     connection of a process that is stopped (SIGSTOP).
+//   - The memory of one user's unfinished requests and unread answers is limited: see
+//     [limit.Memory]. At the limit, the server refuses new gRPC calls. HTTP handlers
+//     refuse by themselves, with [limit.Full].
 //   - Run returns after its goroutines and all handlers have, and leaves no
 //     descriptors or files behind except the lock file.
 //
 // # What it does not promise
 //
 //   - That a peer may do what it asks for: the only policy is the file's mode.
-//   - A limit on memory. gRPC keeps unfinished requests and unread answers, and a user
-//     who sends many of them on purpose can make the server use gigabytes.
+//   - A limit on the memory that handlers keep, unless they count it with limit.Count.
 //   - That a request comes from the peer itself. A descriptor can be inherited or
 //     passed on, and the peer is still the process that connected.
 //   - Before Linux 6.5, that the peer is the right process in one rare case: it

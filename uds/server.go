@@ -15,9 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/reflection"
 )
 
@@ -34,6 +36,7 @@ const (
 	callsMax         = 256 // under way; further ones wait at the client
 	headerBytesMax   = 8 << 10
 	readBufferBytes  = 4 << 10
+	writeBufferBytes = 32 << 10
 	streamWindow     = 256 << 10
 	connectionWindow = 1 << 20
 )
@@ -96,7 +99,7 @@ func Listen(c Config) (*Server, error) {
 		}
 		s.claim, s.listener = claim, listener
 	}
-	s.connections, s.unfinished = newConnections(s.config.Connections), newCalls()
+	s.connections, s.unfinished = newConnections(s.config.Connections), newCalls(append([]string{healthpb.Health_Check_FullMethodName}, c.NeverRefused...))
 	s.forGRPC, s.forHTTP = newConnListener(s.listener.Addr()), newConnListener(s.listener.Addr())
 	s.http = newHTTP(s.config)
 	s.http.ConnState = s.countHTTP
@@ -106,12 +109,15 @@ func Listen(c Config) (*Server, error) {
 
 func (s *Server) newGRPC() *grpc.Server {
 	g := grpc.NewServer(append([]grpc.ServerOption{
-		grpc.Creds(handshake{}),
+		grpc.Creds(handshake{s.config.Memory}),
 		grpc.ConnectionTimeout(s.config.FirstBytesTimeout),
 		grpc.MaxRecvMsgSize(MessageBytesMax),
 		grpc.MaxConcurrentStreams(callsMax),
 		grpc.MaxHeaderListSize(headerBytesMax),
-		grpc.ReadBufferSize(readBufferBytes),
+		grpc.ReadBufferSize(0), // the meter has the buffer
+		grpc.WriteBufferSize(writeBufferBytes),
+		experimental.BufferPool(mem.NopBufferPool{}), // the default pool would give a frame up to four times its size
+		grpc.ForceServerCodecV2(codec{}),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connectionWindow),
 		grpc.KeepaliveParams(serverPings),
@@ -119,13 +125,13 @@ func (s *Server) newGRPC() *grpc.Server {
 		grpc.WaitForHandlers(true),
 		grpc.InTapHandle(s.unfinished.begin),
 		grpc.ChainUnaryInterceptor(serveUnary),
-		grpc.ChainStreamInterceptor(serveStream),
+		grpc.ChainStreamInterceptor(meterStream, serveStream),
 	}, s.config.GRPC...)...)
 	s.health = health.NewServer()
 	s.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
-	healthpb.RegisterHealthServer(g, s.health)
+	healthpb.RegisterHealthServer(meteredServices{g}, s.health)
 	if s.config.Register != nil {
-		s.config.Register(g)
+		s.config.Register(meteredServices{g})
 	}
 	reflection.Register(g)
 	return g
@@ -191,7 +197,8 @@ func (s *Server) Run(ctx context.Context) error {
 		s.stopListening()
 	})
 	running.Go(func() { _ = s.grpc.Serve(s.forGRPC) })
-	running.Go(func() { _ = s.http.Serve(s.forHTTP) })
+	forHTTP := s.config.Memory.HTTP(s.http, s.forHTTP, func(n net.Conn) string { return n.(*conn).peer.Identity() })
+	running.Go(func() { _ = s.http.Serve(forHTTP) })
 	s.log.Info("serving", "socket", s.Addr(), "kernel", s.config.Kernel)
 
 	err = s.accept(ctx, func(n net.Conn) error {

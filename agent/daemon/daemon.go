@@ -209,7 +209,7 @@ func (d *Daemon) openAgent() error {
 	}
 	services := service.Config{
 		Clock: cfg.Clock, Wall: cfg.Wall, Rand: cfg.Rand, Metrics: cfg.Metrics,
-		Peer: d.kernel.peer, Identity: identity, Limiter: limiter, Audit: cfg.Audit, Caller: cfg.Caller,
+		Peer: d.kernel.peer, Identity: identity, Limiter: limiter, Memory: requestMemory{}, Audit: cfg.Audit, Caller: cfg.Caller,
 		Recovery:   d.agent.Recovery(),
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Seen: d.seen, Security: d.security, Version: d.opt.Version, Log: d.log,
 	}
@@ -270,6 +270,8 @@ func (d *Daemon) openSockets() (err error) {
 		GRPC:     d.opt.Telemetry.GRPC(),
 		Register: func(g grpc.ServiceRegistrar) { api.RegisterRaftLockServer(g, d.api.Audited()) },
 		HTTP:     d.jsonAPI(false),
+		// Holders need these to keep their locks, and to give them back.
+		NeverRefused: []string{api.RaftLock_Session_FullMethodName, api.RaftLock_Renew_FullMethodName, api.RaftLock_Release_FullMethodName},
 	}); err != nil {
 		return fmt.Errorf("application socket (--socket): %w", err)
 	}

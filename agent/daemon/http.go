@@ -16,6 +16,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/uds/httpapi"
+	"github.com/raftlock/raftlock/uds/limit"
 )
 
 // Limits of the HTTP listener, and how often health is checked.
@@ -68,7 +69,7 @@ func tracedPath(path string) bool {
 }
 
 func serverOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServer {
-	s := &httpServer{listener: netutil.LimitListener(l, httpConnections)}
+	s := &httpServer{}
 	s.server = &http.Server{
 		Handler: handler, ReadHeaderTimeout: httpTimeout, ReadTimeout: httpTimeout, WriteTimeout: httpTimeout,
 		IdleTimeout: httpIdle, MaxHeaderBytes: httpHeaderMax,
@@ -87,6 +88,8 @@ func serverOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServe
 			}
 		},
 	}
+	memory := limit.NewMemory(limit.MemoryDefault, log)
+	s.listener = memory.HTTP(s.server, netutil.LimitListener(l, httpConnections), func(net.Conn) string { return httpIdentity })
 	return s
 }
 

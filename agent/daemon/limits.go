@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 
@@ -52,3 +53,9 @@ func (o Options) validateLimits(bad complain) {
 func (o Options) limits() limit.Config {
 	return limit.Config{Rate: int(o.LimitRate), Burst: int(o.LimitBurst), Concurrent: int(o.LimitConcurrent)}
 }
+
+// requestMemory lets the services use the account of the connection on which a request arrived.
+type requestMemory struct{}
+
+func (requestMemory) Full(ctx context.Context) error   { return limit.Full(ctx) }
+func (requestMemory) Count(ctx context.Context, n int) { limit.Count(ctx, n) }

@@ -3,6 +3,11 @@ package service
 import (
 	"context"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Limiter limits the requests that each identity makes to this agent. Its methods are
@@ -19,6 +24,45 @@ type Limiter interface {
 	Limits() string
 }
 
+// Memory limits the bytes that the agent keeps for the requests of each identity. The context is
+// that of a request. Its methods are called from any goroutine and must be quick.
+type Memory interface {
+	// Full returns an error if the identity has reached its limit.
+	Full(context.Context) error
+	// Count counts n more bytes, or fewer if n is negative. That may close a connection.
+	Count(ctx context.Context, n int)
+}
+
+// entryBytes is what a lock, a holder, a waiter or a pair of metadata needs in an answer, in addition
+// to its encoded size.
+const entryBytes = 192
+
+// pageBytes estimates the memory of an answer that is made from a page of locks.
+func pageBytes(page *linkpb.QueryAnswer) int {
+	entries := 0
+	for _, l := range page.Locks {
+		entries += 2 + len(l.HeldBy) + len(l.Queue) + len(l.Metadata)
+	}
+	return proto.Size(page) + entries*entryBytes
+}
+
+func (s *API) countMemory(ctx context.Context, n int) {
+	if s.cfg.Memory != nil {
+		s.cfg.Memory.Count(ctx, n)
+	}
+}
+
+// admitMemory refuses a request if its user has reached the limit on memory.
+func (s *API) admitMemory(ctx context.Context) error {
+	if s.cfg.Memory == nil {
+		return nil
+	}
+	if err := s.cfg.Memory.Full(ctx); err != nil {
+		return refused(api.Reason_REASON_RATE_LIMITED, err.Error())
+	}
+	return nil
+}
+
 // identity returns the name of the calling user, or an error if the user is unknown.
 func (s *API) identity(ctx context.Context) (string, error) {
 	if s.cfg.Identity != nil {
@@ -32,6 +76,9 @@ func (s *API) identity(ctx context.Context) (string, error) {
 // enter counts a request, or refuses it. leave must be called when the request has
 // ended.
 func (s *API) enter(ctx context.Context) (leave func(), err error) {
+	if err := s.admitMemory(ctx); err != nil {
+		return nil, err
+	}
 	if s.cfg.Limiter == nil {
 		return func() {}, nil
 	}

@@ -101,6 +101,8 @@ type Config struct {
 	Policy Policy
 	// Limiter limits the requests of each identity. If it is nil, there is no limit.
 	Limiter Limiter
+	// Memory limits the memory of each identity. If it is nil, there is no limit.
+	Memory Memory
 	// LocalLists and LeaderLists limit how many lists of locks are made at once; nil
 	// means no limit. LocalLists is for those from this agent's own replica. LeaderLists
 	// is for those from the leader or another agent, which may take long to answer.
@@ -144,7 +146,7 @@ func (s *API) Session(st grpc.BidiStreamingServer[api.SessionRequest, api.Sessio
 	if !ok {
 		return s.refusal(errNoPeer, reads)
 	}
-	stream := &appStream{BidiStreamingServer: st, closed: make(chan struct{})}
+	stream := &appStream{BidiStreamingServer: st, api: s, closed: make(chan struct{})}
 	served := make(chan error, 1)
 	s.serving.Go(func() { served <- s.a.Sessions().Serve(st.Context(), stream, peer) })
 	select {
@@ -161,12 +163,16 @@ func (s *API) Session(st grpc.BidiStreamingServer[api.SessionRequest, api.Sessio
 // appStream is a gRPC stream that the server can close.
 type appStream struct {
 	grpc.BidiStreamingServer[api.SessionRequest, api.SessionResponse]
+	api    *API
 	once   sync.Once
 	closed chan struct{}
 }
 
 // Close implements session.Stream.
 func (s *appStream) Close() { s.once.Do(func() { close(s.closed) }) }
+
+// CountMemory implements session.CountedStream.
+func (s *appStream) CountMemory(n int) { s.api.countMemory(s.Context(), n) }
 
 // Get returns the state of one lock.
 func (s *API) Get(ctx context.Context, q *api.GetRequest) (*api.GetResponse, error) {
@@ -256,6 +262,10 @@ func (s *API) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, 
 		s.hideLocks(ctx, l)
 		out.Locks = append(out.Locks, apiLock(l))
 	}
+	// The page is encoded after the turn has ended, and JSON keeps it until the client has read it.
+	size := pageBytes(r)
+	s.countMemory(ctx, size)
+	context.AfterFunc(ctx, func() { s.countMemory(ctx, -size) })
 	return out, nil
 }
 

@@ -27,5 +27,9 @@ func (s *API) listTurn(ctx context.Context, stale bool) (done func(), err error)
 	if err != nil {
 		return nil, s.refusal(ctx.Err(), reads)
 	}
+	if err := s.admitMemory(ctx); err != nil { // the lists before this one may have used it up
+		done()
+		return nil, err
+	}
 	return done, nil
 }

@@ -112,10 +112,8 @@ func (w *watcher) begin(ctx context.Context) (missed bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		for _, out := range begins(page.Locks) {
-			if err := w.to.Send(out); err != nil {
-				return false, err
-			}
+		if err := w.sendPage(ctx, page); err != nil {
+			return false, err
 		}
 		w.listed = append(w.listed, listed{from: after, to: page.Next, index: page.Index})
 		if after = page.Next; after == "" {
@@ -132,6 +130,19 @@ func (w *watcher) begin(ctx context.Context) (missed bool, err error) {
 		}
 	}
 	return false, w.to.Send(&api.WatchResponse{Position: position(w.reader.At())})
+}
+
+// sendPage tells of the locks on a page. The page counts as the user's memory until then.
+func (w *watcher) sendPage(ctx context.Context, page *linkpb.QueryAnswer) error {
+	size := pageBytes(page)
+	w.s.countMemory(ctx, size)
+	defer w.s.countMemory(ctx, -size)
+	for _, out := range begins(page.Locks) {
+		if err := w.to.Send(out); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // page reads the locks whose names come after a name, without those that the caller may not

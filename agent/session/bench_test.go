@@ -35,7 +35,7 @@ func newCrowded(t testing.TB, n int) *crowded {
 	t.Cleanup(c.h.Close)
 	c.h.LinkUp(&uplink.Link{Sender: c.link})
 	a := &app{exited: make(chan struct{}), closed: make(chan struct{})}
-	c.stream = c.h.newStream(a, a)
+	c.stream = newStream(a, a)
 	at, err := c.h.attach(&api.SessionRequest{Request: &api.SessionRequest_Open{Open: &api.Open{
 		Session: []byte("0123456789abcdef"), Secret: secret, Seq: 1, TtlNanos: uint64(usualTTL), ClockNanos: uint64(c.now), LongLists: true,
 	}}}, c.stream, a)

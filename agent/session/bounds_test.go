@@ -165,29 +165,45 @@ func TestUnreadResponsesAreBounded(t *testing.T) {
 	})
 }
 
-// While very many responses wait for the applications of one user, an application that never
-// reads loses its stream sooner.
-func TestUnreadResponsesOfAUserAreBounded(t *testing.T) {
+// Responses count as the user's memory until they are written, or the stream ends.
+func TestUnreadResponsesAreCounted(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		d := s.deaf()
-		s.h.unread["uid:1"].Add(unreadMax)
-		for i := range 2 * shortQueue {
-			select {
-			case d.in <- &api.SessionRequest{Request: &api.SessionRequest_Acquire{Acquire: &api.Acquire{Seq: uint64(i + 2)}}}:
-			case <-d.closed:
-				if i < shortQueue {
-					t.Errorf("closed with %d responses", i)
-				}
-			}
-			synctest.Wait()
+		const responses = 100
+		for i := range uint64(responses) {
+			d.say(&api.SessionRequest{Request: &api.SessionRequest_Acquire{Acquire: &api.Acquire{Seq: i + 2}}})
 		}
-		if !isClosed(d.closed) {
-			t.Error("the stream goes on")
+		if n := d.memory.Load(); n < responses*responseBytes {
+			t.Errorf("%d bytes are counted for %d responses", n, responses)
 		}
-		if n := s.h.unread["uid:1"].Load(); n != unreadMax {
-			t.Errorf("%d responses are counted, want %d", n, unreadMax)
+		d.Close()
+		synctest.Wait()
+		if n := d.memory.Load(); n != 0 {
+			t.Errorf("%d bytes are counted after the end of the stream", n)
 		}
 	})
+}
+
+// The parts of a list count as the user's memory until the list is complete, or the stream ends.
+func TestUnfinishedListIsCounted(t *testing.T) {
+	for name, end := range map[string]func(*app){"complete": func(a *app) { a.list(200) }, "closed": (*app).Close} {
+		t.Run(name, func(t *testing.T) {
+			holdersSide(t, func(t *testing.T, s *side) {
+				a := s.connect(nil)
+				a.open(1, usualTTL)
+				s.attached(a, s.proposal(), 1)
+				a.say(&api.SessionRequest{Request: &api.SessionRequest_Reconcile{Reconcile: &api.Reconcile{Next: 200, Named: beliefs(2, 100), More: true}}})
+				if n := a.memory.Load(); n < 100*beliefBytes {
+					t.Errorf("%d bytes are counted for 100 locks", n)
+				}
+				end(a)
+				synctest.Wait()
+				if n, part := a.memory.Load(), s.h.sessions[a.id].listPart; n != 0 || part != nil {
+					t.Errorf("%d bytes are still counted, and %d locks kept", n, len(part))
+				}
+			})
+		})
+	}
 }
 
 // After an outage, there may be very many holds to give back. The agent never sends more

@@ -113,9 +113,6 @@ type Host struct {
 	drainedAt  time.Duration // when draining was changed last
 	mayStop    bool          // see MayStop
 	reach      api.Reason
-	// unread counts the responses that wait for the applications of each identity. It grows by
-	// some bytes for each user who ever connected.
-	unread map[string]*atomic.Int64
 	// processes counts the processes that this start of the agent has seen.
 	processes uint64
 
@@ -173,7 +170,6 @@ func New(cfg Config) *Host {
 		cfg:        cfg,
 		sessions:   make(map[ID]*session),
 		identities: make(map[string]int),
-		unread:     make(map[string]*atomic.Int64),
 		gone:       make(chan struct{}),
 		reach:      api.Reason_REASON_NO_LEADER,
 	}

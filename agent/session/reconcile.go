@@ -217,10 +217,12 @@ func (s *session) takeList(q *api.Reconcile) bool {
 		}
 		s.listPart = append(s.listPart, q.Named...)
 		if q.More {
+			s.stream.countListPart(q)
 			return true
 		}
 		q = &api.Reconcile{Next: q.Next, Named: s.listPart}
 		s.listPart = nil
+		s.stream.forgetList()
 	}
 	if !s.canKeep(q) {
 		return false

@@ -17,7 +17,7 @@ import (
 // the end of the stream that opened the session counts as the exit of the process. From
 // here on, the peer belongs to the Host; see Peer.Release.
 func (h *Host) Serve(ctx context.Context, st Stream, peer Peer) error {
-	str := h.newStream(st, peer)
+	str := newStream(st, peer)
 	written := make(chan struct{})
 	go func() { defer close(written); str.write() }()
 	stop := context.AfterFunc(ctx, str.abort)
@@ -73,8 +73,9 @@ func (h *Host) streamEnded(at *streamOwner, str *stream) {
 	h.mu.Lock()
 	was := at.s.stream == str
 	if was {
-		at.s.stream = nil
+		at.s.stream, at.s.listPart = nil, nil
 	}
+	str.forgetList()
 	if at.p.stream == str {
 		at.p.stream = nil
 	}

@@ -183,7 +183,8 @@ type app struct {
 	ttl        time.Duration
 	exited     chan struct{}
 	released   atomic.Int32
-	nameless   bool // the kernel tells nothing about it except its exit
+	memory     atomic.Int64 // what the Host has counted for the stream
+	nameless   bool         // the kernel tells nothing about it except its exit
 	longLists  bool
 
 	in     chan *api.SessionRequest
@@ -192,6 +193,8 @@ type app struct {
 	mu     sync.Mutex // guards out
 	out    []*api.SessionResponse
 }
+
+func (a *app) CountMemory(n int) { a.memory.Add(int64(n)) }
 
 func (a *app) Send(r *api.SessionResponse) error {
 	a.mu.Lock()

@@ -3,8 +3,9 @@ package session
 import (
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -15,11 +16,11 @@ import (
 // more, and the agent stops vouching for its session.
 const streamQueueMax = 8192
 
-// If unreadMax responses wait for the applications of one user, only short queues may get
-// longer. That is some 200 MB, and more than 100 applications with full queues.
+// What a response, or a lock in a list, needs in memory in addition to its encoded size.
 const (
-	unreadMax  = 1 << 20
-	shortQueue = 64
+	responseBytes = 256
+	standingBytes = 160
+	beliefBytes   = 96
 )
 
 // firstTimeout is how long a stream may exist without a first request. Until that request
@@ -41,6 +42,15 @@ type Stream interface {
 	Recv() (*api.SessionRequest, error)
 	// Close makes a blocked Recv return. Safe to repeat.
 	Close()
+}
+
+// CountedStream is a Stream whose memory is limited.
+type CountedStream interface {
+	Stream
+	// CountMemory says that the Host keeps n more bytes for the stream, or fewer if n is negative:
+	// responses that wait, and the parts of an unfinished list. It may break this stream or another
+	// one. It must not block or call the Host.
+	CountMemory(n int)
 }
 
 // Peer is the process at the other end of a stream, as the kernel sees it. The Host calls
@@ -72,24 +82,25 @@ type stream struct {
 	Stream
 	// peer is the process as it was when it connected for this stream. It may have changed its
 	// user since it opened the session.
-	peer     Peer
-	unread   *atomic.Int64 // responses that wait in all streams of this user
-	mu       sync.Mutex    // guards the rest
-	queue    []*api.SessionResponse
-	finished bool // nothing more is queued; close when the queue is empty
-	dead     bool
-	ready    chan struct{} // capacity 1
+	peer  Peer
+	count func(bytes int)
+	// listBytes is what is counted for the parts of an unfinished list. The Host's mutex guards it.
+	listBytes int
+
+	mu         sync.Mutex // guards the rest
+	queue      []*api.SessionResponse
+	queueBytes int
+	finished   bool // nothing more is queued; close when the queue is empty
+	dead       bool
+	ready      chan struct{} // capacity 1
 }
 
-func (h *Host) newStream(s Stream, p Peer) *stream {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	unread := h.unread[p.Identity()]
-	if unread == nil {
-		unread = &atomic.Int64{}
-		h.unread[p.Identity()] = unread
+func newStream(s Stream, p Peer) *stream {
+	str := &stream{Stream: s, peer: p, count: func(int) {}, ready: make(chan struct{}, 1)}
+	if counted, ok := s.(CountedStream); ok {
+		str.count = counted.CountMemory
 	}
-	return &stream{Stream: s, peer: p, unread: unread, ready: make(chan struct{}, 1)}
+	return str
 }
 
 // send queues one response. If the queue is full, the stream breaks.
@@ -97,17 +108,31 @@ func (s *stream) send(r *api.SessionResponse) { s.sendWithin(streamQueueMax, r) 
 
 // sendWithin is send for a queue of another length.
 func (s *stream) sendWithin(most int, r *api.SessionResponse) {
+	size := responseBytes + proto.Size(r) + standingBytes*len(r.GetReconciled().GetStandings())
 	s.mu.Lock()
-	over := len(s.queue) >= most || len(s.queue) >= shortQueue && s.unread.Load() >= unreadMax
+	over := len(s.queue) >= most
 	if !s.finished && !s.dead && !over {
 		s.queue = append(s.queue, r)
-		s.unread.Add(1)
+		s.queueBytes += size
+		s.count(size)
 	}
 	s.mu.Unlock()
 	if over {
 		s.abort()
 	}
 	s.wake()
+}
+
+// countListPart counts a part of the application's list, until forgetList is called.
+func (s *stream) countListPart(q *api.Reconcile) {
+	size := proto.Size(q) + beliefBytes*len(q.Named)
+	s.listBytes += size
+	s.count(size)
+}
+
+func (s *stream) forgetList() {
+	s.count(-s.listBytes)
+	s.listBytes = 0
 }
 
 // finish closes the stream after everything in the queue was written.
@@ -141,21 +166,21 @@ func (s *stream) write() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.dead = true
-		s.unread.Add(-int64(len(s.queue)))
-		s.queue = nil
+		s.count(-s.queueBytes)
+		s.queue, s.queueBytes = nil, 0
 	}()
 	for range s.ready {
 		for {
 			s.mu.Lock()
-			batch, finished, dead := s.queue, s.finished, s.dead
+			batch, size, finished, dead := s.queue, s.queueBytes, s.finished, s.dead
 			if dead {
 				s.mu.Unlock()
 				return
 			}
-			s.queue = nil
+			s.queue, s.queueBytes = nil, 0
 			s.mu.Unlock()
 			err := s.sendAll(batch)
-			s.unread.Add(-int64(len(batch)))
+			s.count(-size)
 			if err != nil {
 				return
 			}

@@ -10,6 +10,8 @@
 // run at once, so that heartbeats find a free processor, and the identities take turns.
 // A renewal or a release never waits for a turn.
 //
-// The package starts no goroutine. A [Limiter] and a Turns may be used from any
+// [Memory] limits the bytes of each identity's unfinished requests and unread answers.
+//
+// The package starts no goroutine. A [Limiter], a Turns and a Memory may be used from any
 // goroutine.
 package limit
