@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -72,7 +73,7 @@ func TestStoryNoReentry(t *testing.T) {
 		if _, err := a.Lock(ctx, "x"); !errors.Is(err, context.DeadlineExceeded) {
 			c.Fatal("the second goroutine got %v beside the first", err)
 		}
-		if _, err := a.TryLock(context.Background(), "x"); !errors.Is(err, raftlock.ErrHeld) {
+		if _, err := a.TryLock(context.Background(), "x"); !errors.Is(err, raftlock.ErrHeld) || !strings.Contains(err.Error(), `lock "x": lock is held by "uid:`) {
 			c.Fatal("try said %v", err)
 		}
 		got := c.queue(context.Background(), a, "x")

@@ -203,6 +203,10 @@ func (s *session) forgetRequest(seq uint64) {
 
 // requestAnswered handles the result of a request that the application made.
 func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration) {
+	if len(r.Standings) == 1 && e.acquire && r.Code == command.Code_CODE_HELD {
+		s.endAcquire(e, r.Standings[0], heldText(r))
+		return
+	}
 	if len(r.Standings) == 1 && e.acquire {
 		s.updateAcquire(e, r.Standings[0], now)
 		return
@@ -267,12 +271,12 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 		}
 		s.reportHold(e, now)
 	case command.Standing_STATE_GONE:
-		s.endAcquire(e, st)
+		s.endAcquire(e, st, "")
 	}
 }
 
-// endAcquire ends an entry: it neither waits nor holds any more.
-func (s *session) endAcquire(e *entry, st *command.Standing) {
+// endAcquire ends an entry: it neither waits nor holds any more. detail is for the answer.
+func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
 	s.drop(e)
 	as := standingOf(s, e, st)
 	e.ends(as.Reason)
@@ -284,7 +288,7 @@ func (s *session) endAcquire(e *entry, st *command.Standing) {
 		s.sendUpdate(as)
 		return
 	}
-	out := &api.Answer{Seq: e.seq, Reason: as.Reason, Standing: as}
+	out := &api.Answer{Seq: e.seq, Reason: as.Reason, Detail: detail, Standing: as}
 	if as.Reason == api.Reason_REASON_LIMIT {
 		out.Detail = s.limitText()
 	}
@@ -315,6 +319,18 @@ func (s *session) sendRequest(e *entry) {
 	e.sent++
 	e.sentOn = s.host.up
 	s.propose(e.cmd, pending{what: proposeRequest, seq: e.seq, trace: e.spans.Sent(s.host.up.Link)})
+}
+
+// heldText is the text for a try that was refused because the lock is taken.
+func heldText(r *command.Result) string {
+	if h := r.Holder; len(h.GetSession()) > 0 { // a lock that is only kept has no session
+		text := fmt.Sprintf("lock is held by %q", h.Owner)
+		if h.Agent != "" {
+			text += fmt.Sprintf(" on %q", h.Agent)
+		}
+		return text
+	}
+	return r.Detail
 }
 
 // limitText is the text for an acquire that was refused because of a limit: that
