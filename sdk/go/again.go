@@ -3,6 +3,7 @@ package raftlock
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
@@ -19,7 +20,8 @@ type heldKey struct{ name string }
 // The context says who may enter again, because goroutines have no names. So give it only to
 // code that works for the holder.
 //
-// If the lock of the context is not held any more, LockAgain fails with ErrLost or ErrReleased.
+// If the handle of the context is lost or unlocked, LockAgain fails with ErrLost or ErrReleased,
+// even if another handle still holds the lock.
 // If the lock is shared or has permits, LockAgain fails with ErrInvalid, because its caller
 // relies on being alone. For the same reason, Downgrade fails while the lock has several handles.
 func (s *Session) LockAgain(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
@@ -27,35 +29,34 @@ func (s *Session) LockAgain(ctx context.Context, name string, opts ...LockOption
 	if !ok || h.session != s {
 		return s.Lock(ctx, name, opts...)
 	}
-	l, err := h.enter()
+	l, err := h.enter(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("lock %q again: %w", name, err)
 	}
 	return l, nil
 }
 
-// enter returns another handle for a hold.
-func (l *Lock) enter() (*Lock, error) {
-	s := l.session
+// enter returns another handle for the hold of l.
+func (l *Lock) enter(ctx context.Context) (*Lock, error) {
+	s, h := l.session, l.hold()
 	if s.forked() {
 		return nil, ErrForked
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.loseExpired(s.cfg.clock())
-	switch {
-	case l.state == lockEnded && l.err != nil:
-		return nil, l.err
-	case l.state != lockHeld:
-		return nil, refused(raftlockv1.Reason_REASON_RELEASED, "")
-	case l.terms.shared || l.terms.permit >= 0:
-		return nil, invalid("this caller is not its only holder")
-	case l.convert != nil && l.convert.sharing():
-		return nil, invalid("this caller is about to share it")
+	if err := l.notHeld(); err != nil {
+		return nil, err
 	}
-	again := &Lock{session: s, name: l.name, seq: l.seq, again: l, lost: l.lost, revoked: l.revoked, asked: l.asked}
-	again.ctx, again.cancel = context.WithCancelCause(l.ctx)
-	l.handles++
+	switch {
+	case h.terms.shared || h.terms.permit >= 0:
+		return nil, invalid("only an exclusive lock can be entered again, and this one is shared or has permits")
+	case h.convert != nil && h.convert.sharing():
+		return nil, invalid("only an exclusive lock can be entered again, and this one is being downgraded")
+	}
+	again := &Lock{session: s, name: h.name, seq: h.seq, again: h, lost: h.lost, revoked: h.revoked, asked: h.asked}
+	again.makeContext(ctx)
+	h.entered = append(h.entered, again)
 	return again, nil
 }
 
@@ -67,23 +68,26 @@ func (l *Lock) hold() *Lock {
 	return l
 }
 
-// leave makes a handle invalid, and reports whether it was the last one of its hold. If it was,
-// the context ends too, and the caller has to release the lock. The caller holds the session's
-// mutex.
+// handles returns how many handles of a hold are not unlocked.
+func (l *Lock) handles() int {
+	if l.left {
+		return len(l.entered)
+	}
+	return len(l.entered) + 1
+}
+
+// leave makes a handle invalid and ends its context. It reports whether the handle was the last one
+// of its hold: then the caller has to release the lock. The caller holds the session's mutex.
 func (l *Lock) leave() (last bool) {
 	h := l.hold()
 	released := refused(raftlockv1.Reason_REASON_RELEASED, "")
-	if !l.left {
-		l.left = true
-		h.handles--
-	}
-	if l != h {
-		l.cancel(released)
-	}
-	if h.handles > 0 {
+	l.left = true
+	l.cancel(l.named(released))
+	h.entered = slices.DeleteFunc(h.entered, func(again *Lock) bool { return again == l })
+	if h.handles() > 0 {
+		l.leftEarly = true
 		return false
 	}
-	h.cancel(released)
 	h.endConversion(released.maybeApplied())
 	return true
 }

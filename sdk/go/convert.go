@@ -49,7 +49,7 @@ func (l *Lock) Upgrade(ctx context.Context) error {
 // Describe replaces the metadata of a lock that is held (WithMetadata), for example to publish a
 // new address of the holder. The token stays the same. Errors are those of Downgrade.
 func (l *Lock) Describe(ctx context.Context, metadata map[string]string) error {
-	if err := checkAcquire(&raftlockv1.Acquire{Lock: l.name, Metadata: metadata}); err != nil {
+	if err := checkMetadata(metadata); err != nil {
 		return fmt.Errorf("describe %q: %w", l.name, err)
 	}
 	return l.convertTo(ctx, "describe", &conversion{describe: true, metadata: maps.Clone(metadata)})
@@ -96,8 +96,8 @@ func (l *Lock) startConversion(ctx context.Context, c *conversion) (earlier *con
 		return nil, s.cancelledErrorLocked("", AppliedNo, ctx.Err())
 	case s.phase == phaseReady && s.oldAgent:
 		return nil, errOldAgent()
-	case c.sharing() && h.handles > 1:
-		return nil, invalid("another handle of this lock, from LockAgain, relies on being alone")
+	case c.sharing() && h.handles() > 1:
+		return nil, invalid("the lock cannot be shared while it has %d handles: unlock those from LockAgain first", h.handles())
 	case h.convert != nil:
 		return h.convert, nil
 	}
@@ -164,6 +164,7 @@ func (s *Session) converted(a *raftlockv1.Converted, now time.Duration) {
 		err := refused(a.GetReason(), a.GetDetail())
 		if a.GetUnknown() {
 			err = err.maybeApplied()
+			l.terms.shared = l.terms.shared || c.sharing()
 		}
 		l.endConversion(err)
 	case c.describe || st.GetMode() == c.mode:

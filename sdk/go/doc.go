@@ -34,6 +34,12 @@
 // Two calls of Lock for the same name wait for each other, even in one session. LockAgain is
 // for functions that call each other under the same lock.
 //
+// # Exec
+//
+// Close every session before syscall.Exec. The process lives on, so the agent does not end its
+// sessions, but the new program cannot resume them. Their locks would stay held until the TTL has
+// passed, also against the new program. Child processes (os/exec) need no such care.
+//
 // # Other kinds of locks
 //
 // Session.RLock takes a lock that others can share. These options change how a lock is held:

@@ -131,6 +131,7 @@ type Error struct {
 	Applied Applied
 
 	cause error
+	lock  string // if not empty, the text begins with this name
 	// undone: the SDK undoes the request if it had its effect, so the caller need do nothing.
 	undone bool
 }
@@ -150,6 +151,9 @@ func (e *Error) Error() string {
 	}
 	if e.Applied == AppliedUnknown && !e.undone {
 		text += " (applied: unknown)"
+	}
+	if e.lock != "" {
+		text = fmt.Sprintf("lock %q: %s", e.lock, text)
 	}
 	return text
 }

@@ -1,13 +1,13 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/grpc"
 
@@ -58,7 +58,7 @@ func (c *Client) AskReleaseWithin(ctx context.Context, lock, why string, within 
 		return false, fmt.Errorf("ask for %q: %w", lock, err)
 	}
 	if within <= 0 {
-		return false, fmt.Errorf("ask for %q: %w", lock, invalid("the time to give the lock up is %v, and must be above 0", within))
+		return false, fmt.Errorf("ask for %q: %w", lock, invalid("within must be positive, got %v", within))
 	}
 	why = strings.TrimSpace(fmt.Sprintf("%s (within %v)", why, within))
 	limited, end := context.WithCancelCause(ctx)
@@ -144,9 +144,4 @@ func (c *Client) ForceRelease(ctx context.Context, lock, why string) (bool, erro
 	return resp.GetHeld(), err
 }
 
-func checkWhy(lock, why string) error {
-	if !utf8.ValidString(why) {
-		return invalid("the reason is UTF-8")
-	}
-	return checkName(lock)
-}
+func checkWhy(lock, why string) error { return cmp.Or(checkName(lock), checkText("why", why)) }

@@ -4,22 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/trace"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-)
-
-// These are limits of the cluster. They are checked here too, because a name that is not
-// UTF-8 could not even be sent.
-const (
-	nameBytesMax     = 512
-	metadataBytesMax = 4 << 10
 )
 
 type lockState uint8
@@ -61,23 +50,11 @@ type Lock struct {
 	convert   *conversion       // not answered yet
 	returned  bool              // the caller of Lock has it, and may have begun to work
 	left      bool              // this handle was unlocked
-	handles   int               // how many handles of the hold are not unlocked; see LockAgain
+	leftEarly bool              // it was not the last handle of its hold, so it did not release it
+	entered   []*Lock           // the handles from LockAgain that are not unlocked
 	gone      raftlockv1.Reason // why the cluster no longer has it
 	release   *request
 	err       error // why the handle has ended; nil if it was unlocked
-}
-
-// LockOption sets a detail of a request for a lock.
-type LockOption func(*raftlockv1.Acquire)
-
-// WithPriority sets the priority in the queue: a wait comes before all waits of lower
-// priority. The default is 0.
-func WithPriority(p int32) LockOption { return func(a *raftlockv1.Acquire) { a.Priority = p } }
-
-// WithMetadata attaches information about the holder, for people to read, up to 4 KiB.
-func WithMetadata(m map[string]string) LockOption {
-	m = maps.Clone(m)
-	return func(a *raftlockv1.Acquire) { a.Metadata = m }
 }
 
 // Lock takes the lock. It waits for its turn until ctx ends. It keeps its place in the
@@ -86,7 +63,8 @@ func WithMetadata(m map[string]string) LockOption {
 // If ctx ends first, the error matches ctx's error, and the SDK undoes the request in the
 // background, whatever became of it. The error is also ErrNoQuorum or ErrNoLeader if the
 // agent had reported that it cannot reach enough voters or a leader. AppliedNo then means
-// that the request never left this process.
+// that the request never left this process. The deadline of ctx also limits the round trip
+// to the cluster, so a very short one fails even if the lock is free. To not wait, use TryLock.
 //
 // Other errors: ErrInvalid, ErrDenied, ErrLimit, ErrQueueFull, ErrSessionEnded, and
 // ErrLost if the grant came too late to be used (safe to repeat).
@@ -94,8 +72,8 @@ func (s *Session) Lock(ctx context.Context, name string, opts ...LockOption) (*L
 	return s.acquire(ctx, &raftlockv1.Acquire{Lock: name}, opts)
 }
 
-// TryLock takes the lock if it is free, and otherwise fails with ErrHeld. In all else it
-// is like Lock.
+// TryLock takes the lock if it is free, and otherwise fails with ErrHeld; the error's text names
+// the holder. In all else it is like Lock.
 func (s *Session) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return s.acquire(ctx, &raftlockv1.Acquire{Lock: name, Try: true}, opts)
 }
@@ -117,14 +95,15 @@ type pendingAcquire struct {
 
 // startAcquire requests a lock, and does not wait.
 func (s *Session) startAcquire(ctx context.Context, a *raftlockv1.Acquire, opts []LockOption) pendingAcquire {
-	for _, o := range opts {
-		o(a)
-	}
+	atMost, err := applyOptions(a, opts)
 	span, t := s.startSpan(ctx, spanAcquire)
 	if span.IsRecording() {
 		span.SetAttributes(attrLock.String(a.Lock), attrTry.Bool(a.Try))
 	}
-	l, err := s.requestLock(ctx, a, t)
+	var l *Lock
+	if err == nil {
+		l, err = s.requestLock(ctx, a, atMost, t)
+	}
 	return pendingAcquire{span: span, name: a.Lock, lock: l, err: err}
 }
 
@@ -146,10 +125,7 @@ func (a pendingAcquire) wait(ctx context.Context) (*Lock, error) {
 }
 
 // requestLock creates the request for the lock.
-func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, t *raftlockv1.Trace) (*Lock, error) {
-	if err := checkAcquire(a); err != nil {
-		return nil, err
-	}
+func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost time.Duration, t *raftlockv1.Trace) (*Lock, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.loseExpired(s.cfg.clock())
@@ -165,11 +141,9 @@ func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, t *raf
 	if len(s.unanswered)+len(s.giveBacks) >= unansweredMax {
 		return nil, refused(raftlockv1.Reason_REASON_QUEUE_FULL, fmt.Sprintf("%d requests are unanswered", unansweredMax))
 	}
-	l := &Lock{session: s, name: a.Lock, atLeast: a.Terms.GetLeastNanos() > 0, atMost: time.Duration(a.Seq), handles: 1, decided: make(chan struct{}),
+	l := &Lock{session: s, name: a.Lock, atLeast: a.Terms.GetLeastNanos() > 0, atMost: atMost, decided: make(chan struct{}),
 		lost: make(chan struct{}), revoked: make(chan struct{}), asked: make(chan struct{})}
-	// The lock lives longer than the call that asked for it, and keeps the values of its
-	// context.
-	l.ctx, l.cancel = context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), heldKey{l.name}, l))
+	l.makeContext(ctx)
 	r := s.newRequest(func(seq uint64) *message {
 		a.Seq = seq
 		if a.Terms != nil {
@@ -180,6 +154,12 @@ func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, t *raf
 	r.lock, r.acquire, l.seq = l, true, r.seq
 	s.locks[l.seq] = l
 	return l, nil
+}
+
+// makeContext gives a handle its context. The handle lives longer than the call that asked for
+// it, and keeps only the values of that call's context.
+func (l *Lock) makeContext(ctx context.Context) {
+	l.ctx, l.cancel = context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), heldKey{l.name}, l))
 }
 
 // finishAcquire decides what the caller gets: the lock if it is held by now, otherwise
@@ -226,7 +206,7 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
 func (s *Session) holderOf(name string) string {
 	for _, l := range s.locks {
 		if l.name == name && l.state == lockHeld {
-			return "this session holds it itself (LockAgain can enter it again)"
+			return "this session holds it itself, in this goroutine or another one (nested calls need LockAgain)"
 		}
 	}
 	return "somebody else holds it"
@@ -239,43 +219,6 @@ func (s *Session) checkOpen() error {
 		return s.err
 	case s.closing:
 		return refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed")
-	}
-	return nil
-}
-
-func checkAcquire(a *raftlockv1.Acquire) error {
-	if err := checkName(a.Lock); err != nil {
-		return err
-	}
-	if err := checkTerms(a.Terms); err != nil {
-		return err
-	}
-	if a.Seq > math.MaxInt64 {
-		return invalid("the maximum time of a hold is more than 0")
-	}
-	size := 0
-	for k, v := range a.Metadata {
-		if size += len(k) + len(v); !utf8.ValidString(k) || !utf8.ValidString(v) {
-			return invalid("metadata is UTF-8")
-		}
-	}
-	if size > metadataBytesMax {
-		return invalid("metadata has at most %d bytes", metadataBytesMax)
-	}
-	return nil
-}
-
-func checkName(name string) error {
-	if len(name) == 0 || len(name) > nameBytesMax {
-		return invalid("a lock's name has 1 to %d bytes", nameBytesMax)
-	}
-	if !utf8.ValidString(name) {
-		return invalid("a lock's name is UTF-8")
-	}
-	for _, r := range name {
-		if unicode.IsControl(r) {
-			return invalid("a lock's name has no control characters")
-		}
 	}
 	return nil
 }
@@ -293,7 +236,7 @@ func (l *Lock) Lost() <-chan struct{} { return l.lost }
 func (l *Lock) Revoked() <-chan struct{} { return l.revoked }
 
 // Context returns a context with the values of the context given to Lock. It is cancelled
-// when the lock is lost or unlocked; context.Cause tells which.
+// when the lock is lost or this handle is unlocked; context.Cause tells which.
 func (l *Lock) Context() context.Context { return l.ctx }
 
 // Valid reports whether the lock is held now. Each call compares the clock with the
@@ -314,7 +257,7 @@ func (l *Lock) Token() (uint64, error) {
 	defer s.mu.Unlock()
 	s.loseExpired(s.cfg.clock())
 	if err := l.notHeld(); err != nil {
-		return 0, err
+		return 0, l.named(err)
 	}
 	return l.hold().token, nil
 }
@@ -324,12 +267,23 @@ func (l *Lock) Token() (uint64, error) {
 func (l *Lock) notHeld() error {
 	h := l.hold()
 	switch {
-	case h.state == lockEnded && h.err != nil:
+	case h.state == lockEnded && h.err != nil && !l.leftEarly:
 		return h.err
 	case h.state != lockHeld || l.left:
 		return refused(raftlockv1.Reason_REASON_RELEASED, "")
 	}
 	return nil
+}
+
+// named returns err with the lock's name in its text.
+func (l *Lock) named(err error) error {
+	e, ok := err.(*Error)
+	if !ok {
+		return err
+	}
+	named := *e
+	named.lock = l.name
+	return &named
 }
 
 // Deadline returns the time until which the lock is held, as far as the agent has
@@ -379,7 +333,11 @@ func (s *Session) endLock(l *Lock, err error) {
 	l.state, l.err = lockEnded, err
 	l.endConversion(err)
 	delete(s.locks, l.seq)
-	l.cancel(err)
+	cause := l.named(err)
+	l.cancel(cause)
+	for _, again := range l.entered {
+		again.cancel(cause)
+	}
 }
 
 // failAcquire ends an acquire that was not granted.

@@ -21,13 +21,16 @@ const (
 	DefaultTTL = 10 * time.Second
 	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/raftlock.sock"
-	// podSocket is the path inside a pod: its containers share a folder, not a single
+	// podSocket is the path inside a pod: its containers share a directory, not a single
 	// socket.
 	podSocket = "/run/raftlock/raftlock.sock"
 
 	// socketPathMax is the longest path, in bytes, that fits into the kernel's
 	// sockaddr_un.
 	socketPathMax = 107
+
+	// ttlOption names the parameter of WithTTL in errors.
+	ttlOption = "WithTTL: the TTL"
 )
 
 type config struct {
@@ -47,7 +50,7 @@ type config struct {
 }
 
 // Option changes a default of NewClient or NewSession. If it is given to Client.Session,
-// it applies to that session only.
+// it applies to that session only. A nil logger, clock, dialer or reader means the default.
 type Option func(*config)
 
 // Socket returns the path of the agent's socket. If the environment variable
@@ -99,7 +102,7 @@ func WithDialer(dial func(context.Context) (Stream, error)) Option {
 func WithClock(clock func() time.Duration) Option { return func(c *config) { c.clock = clock } }
 
 // WithTTL sets the session's TTL: how long its locks stay held after the agent or the
-// process has fallen silent. The default is DefaultTTL, the minimum TTLMin. If the TTL is
+// process has fallen silent. The default is DefaultTTL, the range TTLMin to 24 hours. If the TTL is
 // shorter than an election (up to 3 s), locks do not survive a leader's crash.
 func WithTTL(ttl time.Duration) Option { return func(c *config) { c.ttl = ttl } }
 
@@ -129,8 +132,6 @@ func defaults() config {
 	return config{
 		socket: Socket(),
 		ttl:    DefaultTTL,
-		rand:   rand.Reader,
-		log:    slog.New(slog.DiscardHandler),
 		getpid: os.Getpid,
 
 		listPart: listPartMax,
@@ -138,14 +139,23 @@ func defaults() config {
 }
 
 func (c config) apply(opts []Option) (config, error) {
-	for _, o := range opts {
+	for i, o := range opts {
+		if o == nil {
+			return c, invalid("option %d is nil", i+1)
+		}
 		o(&c)
 	}
-	if c.ttl < TTLMin {
-		return c, invalid("TTL %v is below %v", c.ttl, TTLMin)
+	if c.ttl < TTLMin { // Client.Session checks the maximum, which only matters to sessions
+		return c, checkTTL(ttlOption, c.ttl)
 	}
-	if c.dialer == nil && len(c.socket) > socketPathMax {
-		return c, invalid("socket path %q is longer than %d bytes", c.socket, socketPathMax)
+	if c.dialer == nil && (c.socket == "" || len(c.socket) > socketPathMax) {
+		return c, invalid("the socket path must have 1 to %d bytes, got %q (%d bytes)", socketPathMax, c.socket, len(c.socket))
+	}
+	if c.rand == nil {
+		c.rand = rand.Reader
+	}
+	if c.log == nil {
+		c.log = slog.New(slog.DiscardHandler)
 	}
 	if c.clock == nil {
 		clock, err := hostClock()

@@ -40,7 +40,7 @@ func ParsePass(text string) (Pass, error) {
 	both, err := base64.RawURLEncoding.Strict().DecodeString(word)
 	var p Pass
 	if !found || err != nil || len(both) != len(p.id)+len(p.secret) {
-		return Pass{}, fmt.Errorf("parse a pass: %w", invalid("it is not the whole of one"))
+		return Pass{}, fmt.Errorf("parse a pass: %w", invalid("the text must be what Pass.Encode returned, without cuts or additions"))
 	}
 	copy(p.id[:], both)
 	copy(p.secret[:], both[len(p.id):])

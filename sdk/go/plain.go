@@ -1,16 +1,15 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -44,12 +43,15 @@ type PlainLock struct {
 	Permit *int `json:"permit,omitempty"`
 
 	clock func() time.Duration
+	hold  *plainHold // nil: it was never held
 }
 
-// Valid reports whether the lock's deadline is still ahead, by this host's clock. It
-// knows only this PlainLock. It does not see a renewal, which returns a new PlainLock,
-// nor a release by another process with the same owner name.
-func (l PlainLock) Valid() bool { return l.clock != nil && l.clock() < l.Deadline }
+// Valid reports whether the lock's deadline is still ahead, by this host's clock, and the Client
+// that returned it has not been asked to release it since. It does not see a renewal, which
+// returns a new PlainLock, nor a release by another Client with the same owner name.
+func (l PlainLock) Valid() bool {
+	return l.hold != nil && !l.hold.ended.Load() && l.clock() < l.Deadline
+}
 
 // plainLock has PlainLock's fields without its methods.
 type plainLock PlainLock
@@ -156,6 +158,7 @@ func (c *Client) Acquire(ctx context.Context, r PlainAcquire) (PlainLock, error)
 	}
 	asked := c.cfg.clock()
 	until := asked + r.Wait
+	before := c.plain.find(r.Lock, r.Owner)
 	err = c.change(ctx, fmt.Sprintf("acquire %q", r.Lock), safeToRepeat, func(ctx context.Context, agent raftlockv1.RaftLockClient) (err error) {
 		asked = c.cfg.clock()
 		if r.Wait > 0 {
@@ -171,29 +174,22 @@ func (c *Client) Acquire(ctx context.Context, r PlainAcquire) (PlainLock, error)
 		}
 		return checkToken(resp.GetLock(), err)
 	})
-	return c.newPlainLock(resp.GetLock(), asked), err
+	return c.heldPlainLock(resp.GetLock(), asked, before), err
 }
 
 // acquirable refuses requests that could not even be sent, and those that are known to be
 // out of bounds. The agent checks the rest.
 func (r PlainAcquire) acquirable() error {
-	size, texts := 0, []string{r.RequestID}
-	for k, v := range r.Metadata {
-		size += len(k) + len(v)
-		texts = append(texts, k, v)
-	}
 	switch {
-	case slices.ContainsFunc(texts, func(text string) bool { return !utf8.ValidString(text) }):
-		return invalid("metadata and request ids are UTF-8")
-	case size > metadataBytesMax:
-		return invalid("metadata has at most %d bytes", metadataBytesMax)
 	case r.Wait < 0:
-		return invalid("a wait of %v", r.Wait)
+		return invalid("Wait must not be negative, got %v", r.Wait)
+	case r.Permits != 0:
+		if err := checkPermits("Permits", r.Permits); err != nil {
+			return err
+		}
 	}
-	if err := checkTerms(r.terms()); err != nil {
-		return err
-	}
-	return checkPlain(r.Lock, r.Owner, r.TTL)
+	return cmp.Or(checkPlain(r.Lock, r.Owner, r.TTL), checkText("RequestID", r.RequestID), checkMetadata(r.Metadata),
+		checkMinimumTime("HoldAtLeast", r.HoldAtLeast), checkTerms(r.terms()))
 }
 
 func (c *Client) requestID() (string, error) {
@@ -221,12 +217,13 @@ func (c *Client) Renew(ctx context.Context, r PlainRenew) (PlainLock, error) {
 	}
 	var resp *raftlockv1.RenewResponse
 	var asked time.Duration
+	before := c.plain.find(r.Lock, r.Owner)
 	err := c.change(ctx, fmt.Sprintf("renew %q", r.Lock), safeToRepeat, func(ctx context.Context, agent raftlockv1.RaftLockClient) (err error) {
 		asked = c.cfg.clock()
 		resp, err = agent.Renew(ctx, req, grpc.WaitForReady(true))
 		return checkToken(resp.GetLock(), err)
 	})
-	return c.newPlainLock(resp.GetLock(), asked), err
+	return c.heldPlainLock(resp.GetLock(), asked, before), err
 }
 
 // Release releases a lock without a session. With a token it is safe to repeat, and
@@ -243,6 +240,8 @@ func (c *Client) Release(ctx context.Context, r PlainRelease) (PlainLock, error)
 		return PlainLock{}, fmt.Errorf("release %q: %w", r.Lock, err)
 	}
 	req := &raftlockv1.ReleaseRequest{Lock: r.Lock, Owner: r.Owner, Token: r.Token}
+	c.plain.end(r.Lock, r.Owner, r.Token)
+	defer c.plain.end(r.Lock, r.Owner, r.Token) // a concurrent Acquire or Renew may have been applied first
 	var resp *raftlockv1.ReleaseResponse
 	err := c.change(ctx, fmt.Sprintf("release %q", r.Lock), repetition(r.Token != 0), func(ctx context.Context, agent raftlockv1.RaftLockClient) (err error) {
 		resp, err = agent.Release(ctx, req, grpc.WaitForReady(true))
@@ -296,6 +295,16 @@ func checkToken(l *raftlockv1.PlainLock, err error) error {
 	return err
 }
 
+// heldPlainLock is newPlainLock for the answer to Acquire or Renew. before is the owner's hold at the
+// time of the request.
+func (c *Client) heldPlainLock(l *raftlockv1.PlainLock, asked time.Duration, before *plainHold) PlainLock {
+	p := c.newPlainLock(l, asked)
+	if p.Token != 0 {
+		p.hold = c.plain.track(p, before, c.cfg.clock())
+	}
+	return p
+}
+
 // newPlainLock converts the answer to a request that was sent when the clock read asked.
 func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) PlainLock {
 	p := PlainLock{Name: l.GetLock(), Owner: l.GetOwner(), Token: l.GetToken(), TTL: toDuration(l.GetTtlNanos()),
@@ -313,13 +322,8 @@ func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) Plai
 }
 
 func checkPlain(lock, owner string, ttl time.Duration) error {
-	switch {
-	case owner == "":
-		return invalid("an owner's name is missing")
-	case !utf8.ValidString(owner):
-		return invalid("an owner's name is UTF-8")
-	case ttl != 0 && ttl < TTLMin:
-		return invalid("TTL %v is below %v", ttl, TTLMin)
+	if owner == "" {
+		return invalid("Owner must not be empty")
 	}
-	return checkName(lock)
+	return cmp.Or(checkName(lock), checkText("Owner", owner), checkTTL("TTL", cmp.Or(ttl, TTLMin)))
 }

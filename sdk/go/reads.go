@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
@@ -315,7 +314,10 @@ type Node struct {
 	Version string `json:"version"`
 }
 
-type readConfig struct{ stale, people bool }
+type readConfig struct {
+	stale, people bool
+	err           error // an option is not allowed
+}
 
 // ReadOption changes how a read is answered.
 type ReadOption func(*readConfig)
@@ -331,7 +333,10 @@ func Stale() ReadOption { return func(c *readConfig) { c.stale = true } }
 func WithPeople() ReadOption { return func(c *readConfig) { c.people = true } }
 
 func readOptions(opts []ReadOption) (c readConfig) {
-	for _, o := range opts {
+	for i, o := range opts {
+		if o == nil {
+			return readConfig{err: invalid("option %d is nil", i+1)}
+		}
 		o(&c)
 	}
 	return c
@@ -343,10 +348,10 @@ func readOptions(opts []ReadOption) (c readConfig) {
 // missing, and is also ErrNoQuorum or ErrNoLeader if the agent reported that. Other
 // errors: ErrInvalid, ErrDenied, ErrRateLimited, ErrClosed. It is always safe to repeat.
 func (c *Client) Get(ctx context.Context, name string, opts ...ReadOption) (LockInfo, error) {
-	if err := checkName(name); err != nil {
+	asked := readOptions(opts)
+	if err := cmp.Or(checkName(name), asked.err); err != nil {
 		return LockInfo{}, fmt.Errorf("get %q: %w", name, err)
 	}
-	asked := readOptions(opts)
 	resp, err := c.get(ctx, &raftlockv1.GetRequest{Lock: name, Stale: asked.stale, People: asked.people})
 	if err != nil {
 		return LockInfo{}, fmt.Errorf("get %q: %w", name, err)
@@ -445,16 +450,11 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 
 func (f Filter) request(c readConfig) (*raftlockv1.ListRequest, error) {
 	if f.Limit < 0 || f.Limit > math.MaxInt32 {
-		return nil, invalid("a limit of %d", f.Limit)
+		return nil, invalid("Filter.Limit must be 0 to %d, got %d", math.MaxInt32, f.Limit)
 	}
-	texts := []string{f.Prefix, f.Pattern, f.Owner, f.After}
-	for k, v := range f.Metadata {
-		texts = append(texts, k, v)
-	}
-	for _, text := range texts {
-		if !utf8.ValidString(text) {
-			return nil, invalid("%q is not UTF-8", text)
-		}
+	if err := cmp.Or(c.err, checkText("Filter.Prefix", f.Prefix), checkText("Filter.Pattern", f.Pattern), checkText("Filter.Owner", f.Owner),
+		checkText("Filter.After", f.After), checkMetadataText("Filter.Metadata", f.Metadata)); err != nil {
+		return nil, err
 	}
 	return &raftlockv1.ListRequest{Prefix: f.Prefix, Pattern: f.Pattern, Owner: f.Owner, Contested: f.Contested, Held: f.Held, People: c.people,
 		Metadata: f.Metadata, After: f.After, Limit: uint32(f.Limit), Stale: c.stale, ExpiringNanos: uint64(max(f.Expiring, 0))}, nil

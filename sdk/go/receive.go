@@ -48,7 +48,7 @@ func (s *Session) receive(resp *raftlockv1.SessionResponse) error {
 }
 
 // errNoToken breaks the stream: a real cluster never grants a lock without a token.
-var errNoToken = errors.New("the agent told of a hold without a token")
+var errNoToken = errors.New("the agent reported a held lock without a fencing token")
 
 // allStandings returns every standing in a response, wherever it is.
 func allStandings(resp *raftlockv1.SessionResponse) []*raftlockv1.Standing {
@@ -307,7 +307,11 @@ func (s *Session) nowGone(l *Lock, st *raftlockv1.Standing) {
 		}
 		s.failAcquire(l, err)
 	case lockHeld:
-		s.lose(l, lostError(l.gone, ""))
+		err := lostError(l.gone, "")
+		if l.isRevoked {
+			err.cause = revokedCause(l.wanted, err.cause)
+		}
+		s.lose(l, err)
 	}
 }
 

@@ -129,7 +129,7 @@ func (s *Session) streamClosing(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.streamBound && !s.closing {
-		s.finishLocked(fmt.Errorf("its stream is over, and it was bound to that: %w", err))
+		s.finishLocked(fmt.Errorf("the connection to the agent closed, and this session cannot be resumed: %w", err))
 	}
 }
 

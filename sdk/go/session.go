@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -37,6 +38,7 @@ type Client struct {
 	shared sharedConnection
 	// These combine reads of single locks.
 	linearizable, stale combiner
+	plain               plainHolds
 }
 
 // NewClient checks the options and returns a client. It does not connect; the client's
@@ -136,7 +138,7 @@ type Session struct {
 // still exist in the cluster for one TTL, but it holds nothing.
 func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) {
 	cfg, err := c.cfg.apply(opts)
-	if err != nil {
+	if err = cmp.Or(err, checkTTL(ttlOption, cfg.ttl)); err != nil {
 		return nil, err
 	}
 	s := &Session{
@@ -363,7 +365,7 @@ func (s *Session) await(ctx context.Context, done <-chan struct{}, until time.Du
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(min(left, beat)):
-			// It is not all of left, because a timer stops while the host is suspended.
+			// Sleep for only a part of the remaining time, because timers stop while the host is suspended.
 		}
 	}
 }
@@ -456,15 +458,29 @@ func (s *Session) loseExpired(now time.Duration) {
 		switch {
 		case l.state != lockHeld:
 		case now >= s.deadlineOf(l):
-			why := "its deadline passed"
-			if s.deadlineOf(l) < s.leaseOf(l) {
-				why = "it was held for as long as WithHoldAtMost allows"
-			}
-			s.loseAndGiveBack(l, lostError(raftlockv1.Reason_REASON_LOST, why))
+			s.loseAndGiveBack(l, s.expiredError(l, now))
 		default:
 			s.soonest = min(s.soonest, s.deadlineOf(l))
 		}
 	}
+}
+
+// expiredError says why the deadline of a hold has passed, as far as this process knows.
+func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
+	err := lostError(raftlockv1.Reason_REASON_LOST, "its deadline passed")
+	switch late := now - s.nextLook; {
+	case s.deadlineOf(l) < s.leaseOf(l):
+		err.Detail = "it was held for as long as WithHoldAtMost allows"
+	case l.isRevoked:
+		err.Detail, err.cause = "", revokedCause(l.wanted, nil)
+	case late > s.ttls.low()/3: // the watcher should have run long ago
+		err.Detail += fmt.Sprintf(" while this process was paused for at least %v (the TTL is %v)", late.Truncate(time.Millisecond), s.ttls.current)
+	case s.phase != phaseReady && s.downErr != nil:
+		err.Detail += " without a connection to " + s.cfg.where()
+	case s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM:
+		err.Detail += fmt.Sprintf(" while the cluster had %v", sentinel(s.reach))
+	}
+	return err
 }
 
 // deadlineOf returns when a lock is lost if nothing renews it: at its V, or before that if it may

@@ -11,72 +11,155 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Locks are several locks that were taken together (Session.LockAll).
+// Locks are several locks that were taken together (Session.LockAll), sorted by name. nil, which
+// a failed LockAll returns, is never valid.
 type Locks []*Lock
+
+// firstPatience is how long LockAll keeps locks at first while it waits for another one.
+const firstPatience = 500 * time.Millisecond
 
 // LockAll takes several locks, all or none, and waits for them until ctx ends. The order of the
 // names does not matter, and a name that is given twice counts once. The options apply to each
-// lock.
+// lock. The time of WithHoldAtMost begins when LockAll returns.
 //
-// Callers of LockAll never wait for each other while they hold some of the locks, so they cannot
-// block each other for ever. LockAll waits for one lock, and then tries the others, many at a time.
-// If one of those is held, it gives all of them back and waits for that one. So callers that want
-// only one of the locks can get ahead of it.
+// LockAll waits in the queue of each lock that is held, in the order of the names. While it waits
+// for one lock, it keeps the earlier ones for half a second at most. Then it gives them back, so it
+// cannot deadlock with callers that take the locks in another order. Whenever that time was too
+// short, it is doubled, so LockAll gets its turn even if the locks are never free at the same time.
 //
 // Do not call LockAll while you hold one of the locks: it would wait for you. Errors are those
-// of Lock.
+// of Lock. ErrLost also means that one lock was lost while LockAll waited for another.
 func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
-	names = slices.Clone(names)
-	slices.Sort(names)
-	names = slices.Compact(names)
-	if len(names) == 0 {
-		return nil, nil
+	if s.forked() {
+		return nil, ErrForked
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	var atMost time.Duration
+	for _, name := range names {
+		var err error
+		if atMost, err = applyOptions(&raftlockv1.Acquire{Lock: name}, opts); err != nil {
+			return nil, fmt.Errorf("lock %q: %w", name, err)
+		}
+	}
+	if atMost > 0 { // finish starts that time
+		opts = append(slices.Clip(opts), localOption(func(o *localOptions) { o.atMost = 0 }))
+	}
+	c := &collector{session: s, opts: opts, order: slices.Clone(names), held: map[string]*Lock{}, patience: firstPatience}
+	err := c.collect(ctx)
+	if err == nil {
+		var locks Locks
+		if locks, err = c.finish(names, atMost); err == nil {
+			return locks, nil
+		}
+	}
+	c.giveBack(names)
+	return nil, err
+}
+
+// collector is one call of LockAll.
+type collector struct {
+	session *Session
+	opts    []LockOption
+	// order has all names. While the call waits for a lock, it holds only locks that come before it.
+	order    []string
+	held     map[string]*Lock
+	patience time.Duration
+}
+
+// collect returns nil when it has taken all locks.
+func (c *collector) collect(ctx context.Context) error {
+	if len(c.order) == 0 {
+		return nil
 	}
 	// It would save a commit to try the first lock too. But then a caller who wants the same locks as
 	// one in the queue would take some of them away from it, and the queue would not decide the order.
-	awaited := names[0]
-	for round := 0; ; round++ {
-		locks, held, err := s.tryAll(ctx, awaited, names, opts)
-		if err != nil || held == "" {
-			return locks, err
+	for next := c.order[0]; next != ""; {
+		c.giveBack(c.order[slices.Index(c.order, next)+1:])
+		err := c.waitFor(ctx, next)
+		if err == nil {
+			next, err = c.tryRest(ctx)
 		}
-		awaited = held
-		if round > 0 {
-			s.pauseBeforeRound(ctx, round)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// waitFor takes one lock. If that takes too long, it gives the others back, and keeps its place in
+// the queue.
+func (c *collector) waitFor(ctx context.Context, name string) error {
+	call := c.session.startAcquire(ctx, &raftlockv1.Acquire{Lock: name}, c.opts)
+	if call.err == nil && len(c.held) > 0 {
+		select {
+		case <-call.lock.decided:
+		case <-ctx.Done():
+		case <-time.After(c.patience/2 + c.session.jitter(c.patience/2)):
+			c.giveBack(c.order)
+			if c.patience > firstPatience {
+				// The holders of this lock may need the earlier ones, as nested calls of Lock do. Then no
+				// patience is enough, so take this lock first from now on. A single timeout does not
+				// change the order, because callers with the same order never wait for each other in a cycle.
+				c.order = slices.Insert(slices.DeleteFunc(c.order, func(other string) bool { return other == name }), 0, name)
+			}
+			c.patience *= 2
+		}
+	}
+	l, err := call.wait(ctx)
+	if err == nil {
+		c.held[name] = l
+	}
+	return err
+}
+
+func (s *Session) jitter(upper time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cfg.jitter(upper)
+}
+
+// tryRest tries the locks that are missing. It returns the first one that somebody else holds, or "".
+func (c *collector) tryRest(ctx context.Context) (busy string, err error) {
+	rest := slices.DeleteFunc(slices.Clone(c.order), func(name string) bool { return c.held[name] != nil })
+	for len(rest) > 0 && busy == "" && err == nil {
+		var taken Locks
+		taken, busy, err = c.session.tryTogether(ctx, rest, c.opts)
+		for _, l := range taken {
+			c.held[l.name] = l
+		}
+		rest = rest[len(taken):]
+	}
+	return busy, err
+}
+
+// giveBack gives back those of the named locks that the call has taken.
+func (c *collector) giveBack(names []string) {
+	for _, name := range names {
+		if l := c.held[name]; l != nil {
+			l.Discard() // and not Unlock, which would keep a lock for its minimum time
+			delete(c.held, name)
 		}
 	}
 }
 
-// tryAll waits for one lock, and tries the others. If it cannot get one of them, it gives all
-// locks back. If that is because somebody else holds it, tryAll returns its name.
-func (s *Session) tryAll(ctx context.Context, awaited string, names []string, opts []LockOption) (locks Locks, held string, err error) {
-	defer func() {
-		if err != nil || held != "" {
-			for _, l := range locks {
-				l.Discard() // and not Unlock, which would keep a lock for its minimum time
-			}
-			locks = nil
+// finish returns the locks if all are still held, and starts the time of WithHoldAtMost.
+func (c *collector) finish(names []string, atMost time.Duration) (Locks, error) {
+	s := c.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.cfg.clock()
+	s.loseExpired(now)
+	locks := Locks{}
+	for _, name := range names {
+		l := c.held[name]
+		if err := l.notHeld(); err != nil {
+			return nil, fmt.Errorf("lock %q: lost while the other locks were taken: %w", name, err)
 		}
-	}()
-	l, err := s.Lock(ctx, awaited, opts...)
-	if err != nil {
-		return nil, "", err
+		l.granted, l.atMost = now, atMost
+		s.noteDeadline(s.deadlineOf(l), now)
+		locks = append(locks, l)
 	}
-	locks = append(locks, l)
-	rest := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == awaited })
-	for len(rest) > 0 {
-		taken, held, err := s.tryTogether(ctx, rest, opts)
-		if locks = append(locks, taken...); err != nil || held != "" {
-			return locks, held, err
-		}
-		rest = rest[len(taken):]
-	}
-	for _, l := range locks {
-		if _, err := l.Token(); err != nil {
-			return locks, "", fmt.Errorf("lock %q: lost while the other locks were taken: %w", l.name, err)
-		}
-	}
-	return locks, "", nil
+	return locks, nil
 }
 
 // LockAll sends tries together until the session has triesMax unanswered requests. Above that, it sends
@@ -114,19 +197,6 @@ func (s *Session) tryTogether(ctx context.Context, names []string, opts []LockOp
 	return locks, held, err
 }
 
-// pauseBeforeRound waits for a short random time. Without it, two callers that each have the
-// lock that the other one tries could give them back and take them again in step, for ever.
-func (s *Session) pauseBeforeRound(ctx context.Context, round int) {
-	s.mu.Lock()
-	pause := s.cfg.jitter(min(redialMax, redialMin<<min(round, 5)))
-	s.mu.Unlock()
-	select {
-	case <-time.After(pause):
-	case <-ctx.Done():
-	case <-s.done:
-	}
-}
-
 // Unlock releases all locks at the same time, each as Lock.Unlock does, and returns all errors
 // joined.
 func (l Locks) Unlock(ctx context.Context) error {
@@ -141,13 +211,18 @@ func (l Locks) Unlock(ctx context.Context) error {
 
 // Valid reports whether all locks are held now.
 func (l Locks) Valid() bool {
-	return !slices.ContainsFunc(l, func(lock *Lock) bool { return !lock.Valid() })
+	return l != nil && !slices.ContainsFunc(l, func(lock *Lock) bool { return !lock.Valid() })
 }
 
 // Context returns a context that ends as soon as one of the locks is lost or unlocked;
 // context.Cause tells why. It has the values of the context given to LockAll. Let the work that
 // needs all locks end with it.
 func (l Locks) Context() context.Context {
+	if l == nil {
+		ended, end := context.WithCancelCause(context.Background())
+		end(ErrNotHeld)
+		return ended
+	}
 	if len(l) == 0 {
 		return context.Background()
 	}
@@ -161,6 +236,9 @@ func (l Locks) Context() context.Context {
 // endWith returns a context that ends with ctx or with the lock. LockAgain finds the lock in it.
 func (l *Lock) endWith(ctx context.Context) context.Context {
 	ctx, end := context.WithCancelCause(context.WithValue(ctx, heldKey{l.name}, l))
+	if l.ctx.Err() != nil {
+		end(context.Cause(l.ctx)) // AfterFunc would do it a moment too late
+	}
 	context.AfterFunc(l.ctx, func() { end(context.Cause(l.ctx)) })
 	return ctx
 }

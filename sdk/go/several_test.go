@@ -26,7 +26,7 @@ func TestLockAll(t *testing.T) {
 		if left := f.leftovers(); left != nil {
 			t.Errorf("left: %v", left)
 		}
-		if locks, err := s.LockAll(t.Context(), nil); err != nil || len(locks) != 0 || locks.Unlock(t.Context()) != nil {
+		if locks, err := s.LockAll(t.Context(), nil); err != nil || len(locks) != 0 || !locks.Valid() || locks.Unlock(t.Context()) != nil {
 			t.Errorf("no names: %v, %v", locks, err)
 		}
 	})
@@ -98,7 +98,7 @@ func numbered(prefix string, n int) (names []string) {
 	return names
 }
 
-// While one lock is held, LockAll waits for that one and holds none of the others.
+// While one lock is held for long, LockAll waits for that one and holds none of the others.
 func TestLockAllHoldsNothingWhileItWaits(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.strangerTakes("b")
@@ -122,6 +122,64 @@ func TestLockAllHoldsNothingWhileItWaits(t *testing.T) {
 				}
 			}
 		})
+	})
+}
+
+// Workers use the locks without a break, so they are never free at the same time.
+func TestLockAllGetsItsTurn(t *testing.T) {
+	for name, c := range map[string]struct {
+		workers     []string // each takes these locks, one inside the other
+		work, limit time.Duration
+	}{
+		"short holds":                 {[]string{"a", "a", "b", "b", "c", "c"}, 50 * time.Millisecond, time.Second},
+		"long holds":                  {[]string{"a", "a", "b", "b", "c", "c"}, time.Minute, time.Hour},
+		"nested in the reverse order": {[]string{"a", "a", "ba", "ba", "cba", "cba"}, 50 * time.Millisecond, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, f *fake, s *Session) {
+				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
+				var workers sync.WaitGroup
+				for i, names := range c.workers {
+					workers.Go(func() {
+						for ctx.Err() == nil {
+							var held Locks
+							for _, name := range names {
+								if l, err := s.Lock(ctx, string(name)); err == nil {
+									held = append(held, l)
+								}
+							}
+							time.Sleep(c.work + c.work/20*time.Duration(i))
+							_ = held.Unlock(t.Context())
+						}
+					})
+				}
+				time.Sleep(c.work)
+				locks, err := s.LockAll(ctx, []string{"a", "b", "c"})
+				if err != nil || !locks.Valid() {
+					t.Errorf("valid %v: %v", locks.Valid(), err)
+				}
+				cancel()
+				workers.Wait()
+			})
+		})
+	}
+}
+
+func TestLockAllStartsTheMaximumTimeWhenItReturns(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		const atMost = 100 * time.Millisecond
+		f.strangerTakes("b")
+		time.AfterFunc(2*atMost, func() { f.strangerLeaves("b") })
+		locks, err := s.LockAll(t.Context(), []string{"a", "b"}, WithHoldAtMost(atMost))
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		for _, l := range locks {
+			if <-l.Lost(); time.Since(began) != atMost {
+				t.Errorf("%s was lost after %v", l.Name(), time.Since(began))
+			}
+		}
 	})
 }
 

@@ -87,8 +87,8 @@ func (s *Session) SetTTL(ctx context.Context, ttl time.Duration) error {
 	if s.forked() {
 		return ErrForked
 	}
-	if ttl < TTLMin {
-		return invalid("TTL %v is below %v", ttl, TTLMin)
+	if err := checkTTL("SetTTL: the TTL", ttl); err != nil {
+		return err
 	}
 	r, err := s.requestTTL(ctx, ttl)
 	if err != nil {

@@ -97,6 +97,8 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 	defer s.mu.Unlock()
 	s.loseExpired(s.cfg.clock())
 	switch {
+	case l.leftEarly:
+		return nil, 0, nil
 	case h.release != nil:
 		return h.release, h.deadline, nil
 	case h.state != lockHeld:

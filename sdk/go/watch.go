@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"iter"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -96,9 +96,7 @@ type WatchFilter struct {
 func (c *Client) Watch(ctx context.Context, f WatchFilter) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		after, err := parsePosition(f.After)
-		if err == nil && (!utf8.ValidString(f.Prefix) || !utf8.ValidString(f.Pattern)) {
-			err = invalid("the prefix and the pattern of a watch are UTF-8")
-		}
+		err = cmp.Or(err, checkText("WatchFilter.Prefix", f.Prefix), checkText("WatchFilter.Pattern", f.Pattern))
 		if err != nil {
 			yield(Change{}, fmt.Errorf("watch: %w", err))
 			return
@@ -107,6 +105,11 @@ func (c *Client) Watch(ctx context.Context, f WatchFilter) iter.Seq2[Change, err
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		err = c.read(ctx, "watch", func(ctx context.Context, agent raftlockv1.RaftLockClient) error { return w.follow(ctx, agent) })
+		for _, ended := range []error{context.DeadlineExceeded, context.Canceled} {
+			if w.connected && errors.Is(err, ended) { // the agent is not at fault
+				err = &errorThatAlsoMatches{error: ended, also: err}
+			}
+		}
 		if err != nil && !w.stopped {
 			yield(Change{}, err)
 		}
@@ -120,6 +123,8 @@ type watching struct {
 	yield   func(Change, error) bool
 	stopped bool // the caller has left the loop
 	begun   bool // something was reported
+	// connected: the agent has answered, and has not interrupted the watch since.
+	connected bool
 }
 
 // follow reads the changes from one connection. It returns nil if the caller has left the loop.
@@ -136,7 +141,10 @@ func (w *watching) follow(ctx context.Context, agent raftlockv1.RaftLockClient) 
 			return nil
 		}
 	}
-	return interrupted(err)
+	if err = interrupted(err); status.Code(err) == codes.Unavailable {
+		w.connected = false
+	}
+	return err
 }
 
 // interrupted returns the error with which a watch was interrupted, in the form in which
@@ -151,7 +159,7 @@ func interrupted(err error) error {
 
 // take reports the changes of one answer. It returns false if the caller has left the loop.
 func (w *watching) take(r *raftlockv1.WatchResponse) bool {
-	w.begun = true
+	w.begun, w.connected = true, true
 	if r.GetMissed() {
 		w.after = nil
 		if !w.tell(Change{What: Missed}) {
@@ -206,7 +214,7 @@ func parsePosition(text string) (*raftlockv1.Position, error) {
 	i, err := strconv.ParseUint(index, 10, 64)
 	n, err2 := strconv.ParseUint(number, 10, 64)
 	if !ok || err != nil || err2 != nil {
-		return nil, invalid("%q is not a position: give the Position of a change, for example \"1042-3\"", text)
+		return nil, invalid("WatchFilter.After must be the Position of a change, such as \"1042-3\", got %q", text)
 	}
 	return &raftlockv1.Position{Index: i, Number: n}, nil
 }

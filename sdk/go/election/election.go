@@ -33,10 +33,35 @@ const valueKey = "value"
 // retryAfter is the pause after the cluster could not say who leads.
 const retryAfter = 100 * time.Millisecond
 
-// ErrNoLeader is returned by Leader if nobody leads now. Proclaim and Token return it if this
-// process does not lead. It has nothing to do with raftlock.ErrNoLeader, which is about the
+// lookupTimeout limits the read with which an error finds out who leads.
+const lookupTimeout = 500 * time.Millisecond
+
+// ErrNoLeader is returned by Leader if nobody leads now. The errors of Proclaim and Token match it
+// if this process does not lead. It has nothing to do with raftlock.ErrNoLeader, which is about the
 // cluster's own leader.
 var ErrNoLeader = errors.New("election: nobody leads")
+
+// notLeadingError is an ErrNoLeader that is only about this process: another one may lead.
+type notLeadingError struct {
+	name   string
+	leader string // who leads instead; empty: not known
+	ended  error  // why the last term ended; nil: there was none
+}
+
+func (e *notLeadingError) Error() string {
+	text := fmt.Sprintf("election %q: this process does not lead", e.name)
+	if e.ended != nil {
+		text += fmt.Sprintf(" any more (%v)", e.ended)
+	}
+	if e.leader != "" {
+		text += "; " + e.leader
+	}
+	return text
+}
+
+func (e *notLeadingError) Is(target error) bool { return target == ErrNoLeader }
+
+func (e *notLeadingError) Unwrap() error { return e.ended }
 
 // Leader describes who leads.
 type Leader struct {
@@ -63,7 +88,7 @@ type Election struct {
 
 // New returns an Election for the lock with this name. Processes with the same name compete. If
 // the session ends, this process leads no more, and needs a new Election with a new session. The
-// client is only used by Leader and Observe.
+// client is only used to read who leads.
 func New(client *raftlock.Client, session *raftlock.Session, name string) *Election {
 	return &Election{client: client, session: session, name: name}
 }
@@ -72,7 +97,7 @@ func New(client *raftlock.Client, session *raftlock.Session, name string) *Elect
 // Leader. If this process leads already, Campaign only publishes the new value. After a term was
 // lost, call Campaign again to lead again. Errors are those of Session.Lock.
 func (e *Election) Campaign(ctx context.Context, value string) error {
-	if err := e.Proclaim(ctx, value); !errors.Is(err, ErrNoLeader) {
+	if leads, err := e.publish(ctx, value); leads {
 		return err
 	}
 	l, err := e.session.Lock(ctx, e.name, raftlock.WithMetadata(map[string]string{valueKey: value}))
@@ -88,15 +113,21 @@ func (e *Election) Campaign(ctx context.Context, value string) error {
 // Proclaim publishes a new value of the leader. Errors: ErrNoLeader if this process does not
 // lead, and those of Lock.Describe.
 func (e *Election) Proclaim(ctx context.Context, value string) error {
-	l := e.Term()
-	if l == nil {
-		return ErrNoLeader
-	}
-	err := l.Describe(ctx, map[string]string{valueKey: value})
-	if err != nil && !l.Valid() {
-		return fmt.Errorf("%w: %w", ErrNoLeader, err)
+	leads, err := e.publish(ctx, value)
+	if !leads {
+		return e.notLeading(ctx, err)
 	}
 	return err
+}
+
+// publish publishes the value if this process leads. If it does not, err says why its last term ended.
+func (e *Election) publish(ctx context.Context, value string) (leads bool, err error) {
+	l := e.Term()
+	if l == nil {
+		return false, nil
+	}
+	err = l.Describe(ctx, map[string]string{valueKey: value})
+	return err == nil || l.Valid(), err
 }
 
 // Resign ends the term of this process, so that the next candidate can lead. It does nothing if
@@ -120,20 +151,38 @@ func (e *Election) Leads() bool {
 }
 
 // Token returns the fencing token of the term if this process leads now. Otherwise it fails with
-// ErrNoLeader.
-func (e *Election) Token() (uint64, error) {
-	l := e.Term()
-	if l == nil {
-		return 0, ErrNoLeader
+// ErrNoLeader. To say in that error who leads, Token asks the agent, for half a second at most; Leads
+// never waits.
+func (e *Election) Token() (token uint64, err error) {
+	if l := e.Term(); l != nil {
+		if token, err = l.Token(); err == nil {
+			return token, nil
+		}
 	}
-	token, err := l.Token()
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrNoLeader, err)
-	}
-	return token, nil
+	return 0, e.notLeading(context.Background(), err)
 }
 
-// Term returns the lock of the last term of this process, or nil if it has never led.
+// notLeading returns the error of a process that does not lead. It looks up who does, unless the term
+// was lost: that caller has to stop its work without delay.
+func (e *Election) notLeading(ctx context.Context, ended error) error {
+	out := &notLeadingError{name: e.name, ended: ended}
+	if e.client == nil || errors.Is(ended, raftlock.ErrLost) {
+		return out
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	switch now, err := e.Leader(ctx); {
+	case err == nil:
+		out.leader = fmt.Sprintf("%q on %q leads, with the value %q", now.Owner, now.Agent, now.Value)
+	case errors.Is(err, ErrNoLeader):
+		out.leader = "nobody leads"
+	}
+	return out
+}
+
+// Term returns the lock of the last term of this process, or nil if it has never led. Token, Leads and
+// Resign are about the term at the time of the call. So if this process can campaign again while the
+// work of a term still runs, give that work the Term: it never stands for a later one.
 func (e *Election) Term() *raftlock.Lock {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -147,10 +196,11 @@ func (e *Election) Term() *raftlock.Lock {
 // it earlier, so that the leader can finish its work and resign.
 func (e *Election) Context() context.Context {
 	if l := e.Term(); l != nil {
+		_ = l.Valid() // ends the context if the deadline has just passed
 		return l.Context()
 	}
 	ended, cancel := context.WithCancelCause(context.Background())
-	cancel(ErrNoLeader)
+	cancel(&notLeadingError{name: e.name})
 	return ended
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +49,17 @@ func TestElection(t *testing.T) {
 	}
 	if err := two.Proclaim(soon(t), "no"); !errors.Is(err, election.ErrNoLeader) {
 		t.Errorf("proclaimed by another one: %v", err)
+	}
+	const follower = `election "scheduler": this process does not lead`
+	if _, err := two.Token(); !errors.Is(err, election.ErrNoLeader) || !strings.HasPrefix(err.Error(), follower) || strings.Contains(err.Error(), "nobody") {
+		t.Errorf("token of a follower: %v", err)
+	}
+	for ctx := soon(t); ; { // the lookup can time out on a busy machine
+		if _, err := two.Token(); err.Error() == follower+`; "uid:1000" on "n1" leads, with the value "10.0.0.1:80"` {
+			break
+		} else if ctx.Err() != nil {
+			t.Fatalf("token of a follower: %v", err)
+		}
 	}
 	elected := make(chan error, 1)
 	go func() { elected <- two.Campaign(soon(t), "10.0.0.2") }()
@@ -107,7 +119,7 @@ func TestLeaderWithoutItsLock(t *testing.T) {
 			if err := e.Campaign(soon(t), "z"); err != nil {
 				t.Fatal(err)
 			}
-			if again, err := e.Token(); err != nil || again <= token || e.Term() == first || e.Context().Err() != nil {
+			if again, err := e.Token(); err != nil || again <= token || e.Term() == first || first.Valid() || e.Context().Err() != nil {
 				t.Errorf("token %d after %d, %v", again, token, err)
 			}
 		})

@@ -55,7 +55,7 @@ type Option func(*Guard)
 
 // WithMaxResources sets how many resources are remembered at most, which limits memory
 // and the file's size. If a file already has more, it can be opened, but takes no new
-// ones.
+// ones. If n is negative, Open fails with ErrInvalid, and so does every check of a guard from New.
 func WithMaxResources(n int) Option { return func(g *Guard) { g.maxResources = n } }
 
 // turn lets only one caller at a time work on a resource.
@@ -93,6 +93,9 @@ func New(opts ...Option) *Guard {
 	g.changed.L = &g.mu
 	for _, o := range opts {
 		o(g)
+	}
+	if g.maxResources < 0 {
+		g.err = fmt.Errorf("%w: WithMaxResources: the number must not be negative, got %d", ErrInvalid, g.maxResources)
 	}
 	return g
 }
@@ -138,7 +141,7 @@ func (g *Guard) releaseFile() error {
 
 func (g *Guard) do(ctx context.Context, resource string, token uint64, write func(context.Context) error) error {
 	if token == 0 {
-		return fmt.Errorf("check %q: %w: a token is never 0", resource, ErrInvalid)
+		return fmt.Errorf("check %q: %w: the token must be at least 1, got 0", resource, ErrInvalid)
 	}
 	leave, err := g.takeTurn(ctx, resource)
 	if err != nil {
@@ -204,7 +207,7 @@ func (g *Guard) Close() error {
 // takeTurn waits for the resource's turn and takes it. leave passes the turn on.
 func (g *Guard) takeTurn(ctx context.Context, resource string) (leave func(), err error) {
 	if len(resource) == 0 || len(resource) > resourceBytesMax {
-		return nil, fmt.Errorf("%w: a resource's name has 1 to %d bytes", ErrInvalid, resourceBytesMax)
+		return nil, fmt.Errorf("%w: the resource name must have 1 to %d bytes, got %d", ErrInvalid, resourceBytesMax, len(resource))
 	}
 	g.mu.Lock()
 	t := g.turns[resource]

@@ -354,3 +354,16 @@ func TestWhatIsNoGuardsFileIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestNegativeLimitIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	_, err := Open(filepath.Join(dir, "tokens"), WithMaxResources(-1))
+	for _, err := range []error{err, New(WithMaxResources(-1)).Check("a", 1)} {
+		if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "WithMaxResources: the number must not be negative, got -1") {
+			t.Errorf("got %v", err)
+		}
+	}
+	if files, _ := filepath.Glob(filepath.Join(dir, "*")); len(files) > 0 {
+		t.Errorf("created %v", files)
+	}
+}

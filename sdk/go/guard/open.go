@@ -10,8 +10,11 @@ import (
 // Open returns a guard that keeps the tokens in the file at path. If there is no such
 // file, Open creates it with mode 0600; the directory must exist. No other guard can open
 // the file until Close, or until this process exits. Open follows symbolic links. Errors:
-// ErrInUse, ErrCorrupt, and those of the file system. Each error names the path.
+// ErrInvalid, ErrInUse, ErrCorrupt, and those of the file system. Each error names the path.
 func Open(path string, opts ...Option) (*Guard, error) {
+	if err := New(opts...).err; err != nil {
+		return nil, fmt.Errorf("open guard %s: %w", path, err)
+	}
 	real, err := resolveLinks(path)
 	if err != nil {
 		return nil, fmt.Errorf("open guard %s: %w", path, err)

@@ -87,7 +87,7 @@ func (l *Locker) Lock() {
 	l.hold = h
 }
 
-// obtain takes the lock. It returns only errors that waiting does not mend.
+// obtain takes the lock. It returns only errors that waiting does not fix.
 func (l *Locker) obtain() (*raftlock.Lock, error) {
 	for {
 		lock, err := l.session.Lock(context.Background(), l.name)

@@ -94,6 +94,9 @@ func TestLocker(t *testing.T) {
 		case <-time.After(bound):
 			t.Fatal("nobody was told that the lock is lost")
 		}
+		if _, err := l.Token(); !errors.Is(err, raftlock.ErrLost) {
+			t.Errorf("token after the loss: %v", err)
+		}
 		l.Unlock()
 		if len(lost) > 0 {
 			t.Errorf("told twice: %v", <-lost)

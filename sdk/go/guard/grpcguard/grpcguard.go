@@ -130,7 +130,7 @@ func tokenOf(ctx context.Context) (uint64, error) {
 	}
 	token, err := strconv.ParseUint(sent[0], 10, 64)
 	if err != nil {
-		return 0, status.Errorf(codes.InvalidArgument, "the metadata %s must be a number", Key)
+		return 0, status.Errorf(codes.InvalidArgument, "the metadata %s must be a number, got %.40q", Key, sent[0])
 	}
 	return token, nil
 }

@@ -33,8 +33,10 @@ package httpguard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/raftlock/raftlock/sdk/go/guard"
 )
@@ -63,7 +65,7 @@ func Handler(g *guard.Guard, resource func(*http.Request) string, next http.Hand
 		}
 		token, err := strconv.ParseUint(sent[0], 10, 64)
 		if err != nil || len(sent) > 1 {
-			http.Error(w, "the header "+Header+" must have one number", http.StatusBadRequest)
+			http.Error(w, fmt.Sprintf("the header %s must have one number, got %.40q", Header, strings.Join(sent, ", ")), http.StatusBadRequest)
 			return
 		}
 		err = g.Do(r.Context(), resource(r), token, func(context.Context) error {

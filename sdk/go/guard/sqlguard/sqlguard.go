@@ -60,8 +60,11 @@ ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE raftlock_token
 // committed. Otherwise it returns a *guard.StaleError, which is a guard.ErrStale; roll back then.
 // Other errors: guard.ErrInvalid, and those of the database.
 func Check(ctx context.Context, tx *sql.Tx, resource string, token uint64) error {
-	if resource == "" || token == 0 || token > math.MaxInt64 {
-		return fmt.Errorf("check %q: %w: a resource has a name, and a token is 1 to %d", resource, guard.ErrInvalid, math.MaxInt64)
+	switch {
+	case resource == "":
+		return fmt.Errorf("check %q: %w: the resource name must not be empty", resource, guard.ErrInvalid)
+	case token == 0 || token > math.MaxInt64:
+		return fmt.Errorf("check %q: %w: the token must be 1 to %d, got %d", resource, guard.ErrInvalid, int64(math.MaxInt64), token)
 	}
 	accepted, err := tx.ExecContext(ctx, Accept, resource, int64(token))
 	if err != nil {

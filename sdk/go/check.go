@@ -1,0 +1,94 @@
+package raftlock
+
+import (
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// These are limits of the cluster. The SDK checks them too, so that its errors can name the
+// caller's parameter, and because text that is not UTF-8 could not even be sent.
+const (
+	nameBytesMax     = 512
+	metadataBytesMax = 4 << 10
+	permitsMax       = 4096
+	leastMax         = 24 * time.Hour
+	ttlMax           = 24 * time.Hour
+)
+
+// checkName does not repeat the name in its errors, because its callers put the name in front.
+func checkName(name string) error {
+	switch {
+	case len(name) == 0 || len(name) > nameBytesMax:
+		return invalid("the lock name must have 1 to %d bytes, got %d", nameBytesMax, len(name))
+	case !utf8.ValidString(name):
+		return invalid("the lock name must be valid UTF-8")
+	case strings.ContainsFunc(name, unicode.IsControl):
+		return invalid("the lock name must not contain control characters")
+	}
+	return nil
+}
+
+func checkText(parameter, text string) error {
+	if !utf8.ValidString(text) {
+		return invalid("%s must be valid UTF-8, got %q", parameter, text)
+	}
+	return nil
+}
+
+// checkMetadataText is checkText for all keys and values.
+func checkMetadataText(parameter string, metadata map[string]string) error {
+	for k, v := range metadata {
+		if !utf8.ValidString(k) || !utf8.ValidString(v) {
+			return invalid("%s must be valid UTF-8, got %q: %q", parameter, k, v)
+		}
+	}
+	return nil
+}
+
+func checkMetadata(metadata map[string]string) error {
+	size := 0
+	for k, v := range metadata {
+		size += len(k) + len(v)
+	}
+	if size > metadataBytesMax {
+		return invalid("the metadata must have at most %d bytes, got %d", metadataBytesMax, size)
+	}
+	return checkMetadataText("the metadata", metadata)
+}
+
+func checkTTL(parameter string, ttl time.Duration) error {
+	if ttl < TTLMin || ttl > ttlMax {
+		return invalid("%s must be %v to 24h, got %v", parameter, TTLMin, ttl)
+	}
+	return nil
+}
+
+func checkPermits(parameter string, n int) error {
+	if n < 1 || n > permitsMax {
+		return invalid("%s must be 1 to %d, got %d", parameter, permitsMax, n)
+	}
+	return nil
+}
+
+func checkMinimumTime(parameter string, d time.Duration) error {
+	if d < 0 || d > leastMax {
+		return invalid("%s must be 0 to 24h, got %v", parameter, d)
+	}
+	return nil
+}
+
+// checkTerms refuses terms that exclude each other.
+func checkTerms(t *raftlockv1.Terms) error {
+	switch {
+	case t.GetMode() != raftlockv1.Mode_MODE_SHARED:
+	case t.Permits > 0:
+		return invalid("permits (%d) cannot be combined with a shared lock", t.Permits)
+	case t.LeastNanos > 0:
+		return invalid("a minimum time (%v) cannot be combined with a shared lock", toDuration(t.LeastNanos))
+	}
+	return nil
+}

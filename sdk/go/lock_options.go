@@ -1,0 +1,130 @@
+package raftlock
+
+import (
+	"cmp"
+	"maps"
+	"sync"
+	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// LockOption sets a detail of a request for a lock. If its value is not allowed, the call that is
+// given the option fails with ErrInvalid, and sends nothing.
+type LockOption func(*raftlockv1.Acquire)
+
+// WithPriority sets the priority in the queue: a wait comes before all waits of lower
+// priority. The default is 0.
+func WithPriority(p int32) LockOption { return func(a *raftlockv1.Acquire) { a.Priority = p } }
+
+// WithMetadata attaches information about the holder, for people to read, up to 4 KiB.
+func WithMetadata(m map[string]string) LockOption {
+	m = maps.Clone(m)
+	return func(a *raftlockv1.Acquire) { a.Metadata = m }
+}
+
+// WithPermits lets n callers hold the lock at the same time; n is 1 to 4096. Each holder gets a
+// permit: a number from 0 to n-1 that no other holder has (Lock.Permit). So a lock can also
+// hand out n devices or ports.
+//
+// The tokens of one permit rise from holder to holder. So let each device check the tokens of
+// its own permit, and do not compare the tokens of different permits.
+//
+// All callers should give the same n. Shared locks have no permits: RLock with this option
+// fails with ErrInvalid. If the cluster does not know permits yet, Lock fails with
+// ErrUnsupported, as RLock does.
+func WithPermits(n int) LockOption {
+	if err := checkPermits("WithPermits: the number", n); err != nil {
+		return invalidOption(err)
+	}
+	return func(a *raftlockv1.Acquire) {
+		t := termsOf(a)
+		if t.Permits = uint32(n); t.Mode == raftlockv1.Mode_MODE_EXCLUSIVE {
+			t.Mode = raftlockv1.Mode_MODE_PERMIT
+		}
+	}
+}
+
+// WithHoldAtLeast keeps the lock taken for at least d after the grant, even if its holder
+// unlocks it or dies before that. d is at most 24 hours.
+//
+// Suppose that cron starts the same job on fifty hosts in the same minute, and the job takes a
+// second. With TryLock and a minimum time of five minutes, one host runs the job, and the others
+// get ErrHeld, although the first host has finished long ago.
+//
+// A shared lock has no minimum time: RLock with this option fails with ErrInvalid. If the cluster
+// does not know minimum times yet, Lock fails with ErrUnsupported, as RLock does.
+func WithHoldAtLeast(d time.Duration) LockOption {
+	if err := checkMinimumTime("WithHoldAtLeast: the duration", d); err != nil {
+		return invalidOption(err)
+	}
+	return func(a *raftlockv1.Acquire) {
+		if d != 0 || a.Terms != nil { // without any terms it is an ordinary lock
+			termsOf(a).LeastNanos = uint64(d)
+		}
+	}
+}
+
+// WithHoldAtMost limits how long the lock can be held. When d has passed since the grant, the lock
+// is lost, as after any other loss: Lost is closed, Context ends, and all calls fail with ErrLost.
+// The SDK then releases the lock, and the next caller can have it milliseconds later.
+//
+// Suppose that a job takes a minute, but hangs once a year. With a maximum of an
+// hour, another host can run it after that hour, and not only when somebody notices.
+//
+// The SDK cannot stop your code. So let the work end with Lock.Context, and send the token with
+// every write. d must be positive. It does not include the time that Lock waits. Each cluster
+// allows this option, because only the SDK needs to know d.
+func WithHoldAtMost(d time.Duration) LockOption {
+	if d <= 0 {
+		return invalidOption(invalid("WithHoldAtMost: the duration must be positive, got %v", d))
+	}
+	return localOption(func(o *localOptions) { o.atMost = d })
+}
+
+func termsOf(a *raftlockv1.Acquire) *raftlockv1.Terms {
+	if a.Terms == nil {
+		a.Terms = &raftlockv1.Terms{}
+	}
+	return a.Terms
+}
+
+// localOptions are the results of LockOptions that are not sent to the agent.
+type localOptions struct {
+	atMost time.Duration // 0: no limit
+	err    error         // of the first option whose value is not allowed
+}
+
+// applying maps each request to which options are being applied to its *localOptions. A LockOption
+// is only given the request, which has no fields for them.
+var applying sync.Map
+
+func localOption(set func(*localOptions)) LockOption {
+	return func(a *raftlockv1.Acquire) {
+		if local, ok := applying.Load(a); ok {
+			set(local.(*localOptions))
+		}
+	}
+}
+
+func invalidOption(err error) LockOption {
+	return localOption(func(o *localOptions) { o.err = cmp.Or(o.err, err) })
+}
+
+// applyOptions applies the options to a request and checks the result. It returns the time of
+// WithHoldAtMost.
+func applyOptions(a *raftlockv1.Acquire, opts []LockOption) (atMost time.Duration, err error) {
+	if len(opts) == 0 {
+		return 0, checkName(a.Lock)
+	}
+	var local localOptions
+	applying.Store(a, &local)
+	defer applying.Delete(a)
+	for i, o := range opts {
+		if o == nil {
+			return 0, invalid("option %d is nil", i+1)
+		}
+		o(a)
+	}
+	return local.atMost, cmp.Or(checkName(a.Lock), local.err, checkTerms(a.Terms), checkMetadata(a.Metadata))
+}

@@ -1,0 +1,161 @@
+package raftlock
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func wantInvalid(t *testing.T, cases map[string]error) {
+	t.Helper()
+	for want, err := range cases {
+		if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestBadArgumentsOfASession(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		ctx := t.Context()
+		lock := func(opts ...LockOption) error { return errorOf(s.Lock(ctx, "a", opts...)) }
+		wantInvalid(t, map[string]error{
+			"WithHoldAtMost: the duration must be positive, got -1s":      lock(WithHoldAtMost(-time.Second)),
+			"WithHoldAtMost: the duration must be positive, got 0s":       errorOf(s.LockAll(ctx, []string{"a", "b"}, WithHoldAtMost(0))),
+			"WithHoldAtLeast: the duration must be 0 to 24h, got -1s":     lock(WithHoldAtLeast(-time.Second)),
+			"WithHoldAtLeast: the duration must be 0 to 24h, got 25h0m0s": lock(WithHoldAtLeast(25 * time.Hour)),
+			"WithPermits: the number must be 1 to 4096, got 0":            lock(WithPermits(0)),
+			"WithPermits: the number must be 1 to 4096, got 5000":         lock(WithPermits(5000)),
+			"permits (3) cannot be combined with a shared lock":           errorOf(s.RLock(ctx, "a", WithPermits(3))),
+			"a minimum time (1s) cannot be combined with a shared lock":   errorOf(s.RLock(ctx, "a", WithHoldAtLeast(time.Second))),
+			"option 2 is nil": lock(WithPriority(1), nil),
+			"the metadata must have at most 4096 bytes, got 5001":                            lock(WithMetadata(map[string]string{"k": strings.Repeat("v", 5000)})),
+			`the metadata must be valid UTF-8, got "k": "\xff"`:                              lock(WithMetadata(map[string]string{"k": "\xff"})),
+			`lock "": invalid request: the lock name must have 1 to 512 bytes, got 0`:        errorOf(s.TryLock(ctx, "")),
+			`lock "b\n": invalid request: the lock name must not contain control characters`: errorOf(s.LockAll(ctx, []string{"a", "b\n"})),
+			"SetTTL: the TTL must be 200ms to 24h, got 10ns":                                 s.SetTTL(ctx, 10),
+			"SetTTL: the TTL must be 200ms to 24h, got 25h0m0s":                              s.SetTTL(ctx, 25*time.Hour),
+		})
+		synctest.Wait()
+		if sent := f.sent(); len(sent) != 1 {
+			t.Errorf("sent %v", sent)
+		}
+	})
+}
+
+// No agent listens, so a call that tried to send anything would fail in another way.
+func TestBadArgumentsOfAClient(t *testing.T) {
+	c, err := NewClient(WithSocket(socketPath(t)), WithLogger(nil), WithRand(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx := soon(t)
+	acquire := func(r PlainAcquire) error {
+		r.Lock, r.Owner = "a", "me"
+		return errorOf(c.Acquire(ctx, r))
+	}
+	wantInvalid(t, map[string]error{
+		"WithTTL: the TTL must be 200ms to 24h, got 10ns":    errorOf(NewClient(WithTTL(10))),
+		"WithTTL: the TTL must be 200ms to 24h, got 25h0m0s": errorOf(c.Session(ctx, WithTTL(25*time.Hour))),
+		`the socket path must have 1 to 107 bytes, got ""`:   errorOf(NewClient(WithSocket(""))),
+		"option 1 is nil": errorOf(NewClient(nil)),
+		`get "a": invalid request: option 1 is nil`:    errorOf(c.Get(ctx, "a", nil)),
+		"TTL must be 200ms to 24h, got -1s":            acquire(PlainAcquire{TTL: -time.Second}),
+		"Wait must not be negative, got -1s":           acquire(PlainAcquire{Wait: -time.Second}),
+		"Permits must be 1 to 4096, got -1":            acquire(PlainAcquire{Permits: -1}),
+		"HoldAtLeast must be 0 to 24h, got -1s":        acquire(PlainAcquire{HoldAtLeast: -time.Second}),
+		`RequestID must be valid UTF-8, got "\xff"`:    acquire(PlainAcquire{RequestID: "\xff"}),
+		"Owner must not be empty":                      errorOf(c.Release(ctx, PlainRelease{Lock: "a"})),
+		"Filter.Limit must be 0 to 2147483647, got -1": errorOf(c.List(ctx, Filter{Limit: -1})),
+		`Filter.Owner must be valid UTF-8, got "\xff"`: errorOf(c.List(ctx, Filter{Owner: "\xff"})),
+		`WatchFilter.After must be the Position`:       errorOf(watched(t, c, WatchFilter{After: "x"}, 1)),
+		`why must be valid UTF-8, got "\xff"`:          errorOf(c.ForceRelease(ctx, "a", "\xff")),
+		"within must be positive, got 0s":              errorOf(c.AskReleaseWithin(ctx, "a", "", 0)),
+	})
+}
+
+func TestLossSaysWhy(t *testing.T) {
+	revoke := func(f *fake, l *Lock) {
+		f.with(func() {
+			st := f.seqs[l.seq].standing
+			st.Revoked, st.By, st.Why = true, "uid:0@ops", "stuck"
+			f.update(f.stream, l.seq)
+		})
+	}
+	for name, c := range map[string]struct {
+		lose func(*fake, *Lock)
+		want string
+	}{
+		"revoked, and its deadline passes": {revoke, `revoked by "uid:0@ops": "stuck"`},
+		"revoked, and the agent ends it": {func(f *fake, l *Lock) {
+			revoke(f, l)
+			f.with(func() {
+				f.leave(l.seq, raftlockv1.Reason_REASON_REVOKED)
+				f.update(f.stream, l.seq)
+			})
+		}, `revoked by "uid:0@ops": "stuck"`},
+		"paused": {func(f *fake, _ *Lock) { f.host.jump(time.Minute) }, "its deadline passed while this process was paused for at least "},
+		"no agent": {func(f *fake, _ *Lock) {
+			f.with(func() { f.away = true })
+			f.breakStream()
+		}, "its deadline passed without a connection to the agent"},
+		"no quorum": {func(f *fake, _ *Lock) {
+			f.with(func() { f.silent = true })
+			f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Reach{Reach: &raftlockv1.Reach{Reason: raftlockv1.Reason_REASON_NO_QUORUM}}})
+		}, "its deadline passed while the cluster had no quorum"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, f *fake, s *Session) {
+				l := mustLock(t, s, "a")
+				synctest.Wait()
+				c.lose(f, l)
+				<-l.Lost()
+				for _, err := range []error{errorOf(l.Token()), context.Cause(l.Context())} {
+					if !errors.Is(err, ErrLost) || !strings.HasPrefix(err.Error(), `lock "a": lock lost: `+c.want) ||
+						errors.Is(err, ErrRevoked) != strings.HasPrefix(name, "revoked") {
+						t.Errorf("got %v, want %q", err, c.want)
+					}
+				}
+				f.with(func() { f.away = false })
+				time.Sleep(time.Second)
+			})
+		})
+	}
+}
+
+// expiring is a context whose deadline passes when the test says so.
+type expiring struct{ context.Context }
+
+func (c expiring) Err() error {
+	if c.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+func (expiring) Value(any) any { return nil }
+
+func TestHealthyWatchEndsWithTheErrorOfItsContext(t *testing.T) {
+	for _, want := range []error{context.Canceled, context.DeadlineExceeded} {
+		c := attended(t, &reporter{scripts: []script{{send: []*raftlockv1.WatchResponse{current(1)}, wait: true}}})
+		ctx, end := context.WithCancel(t.Context())
+		if want == context.DeadlineExceeded {
+			ctx = expiring{ctx}
+		}
+		var last error
+		for _, last = range c.Watch(ctx, WatchFilter{}) {
+			end()
+		}
+		end()
+		if !errors.Is(last, want) || !errors.Is(last, ErrCancelled) || last.Error() != want.Error() {
+			t.Errorf("got %v, want %v", last, want)
+		}
+	}
+}
