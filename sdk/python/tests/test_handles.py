@@ -256,3 +256,17 @@ if len(sys.argv) == 2:
 
 def test_a_program_that_closes_before_exec_gets_its_lock_again(agent):
     assert outputs(script(RESTARTS, agent.socket)) == ("True\nTrue\n", "")
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_plain_lock_is_invalid_once_this_process_releases_it(agent, client, shared):
+    name = f"handles/plain/{shared}"
+    for with_token in (True, False):
+        first = client.acquire(name, "me", shared=shared)
+        renewed = client.renew(name, "me")
+        with pytest.raises(raftlock.RaftLockError):
+            client.release(name, "me", token=first.token + 1)
+        assert (first.valid(), renewed.valid()) == (True, True)
+        with raftlock.Client(agent.socket) as other:
+            other.release(name, "me", token=first.token if with_token else 0)
+        assert (first.valid(), renewed.valid()) == (False, False)

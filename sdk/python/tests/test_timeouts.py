@@ -149,3 +149,11 @@ def test_a_user_who_may_not_open_the_socket_is_told_at_once(tmp_path):
     assert len(lines) == 3
     for line in lines:
         assert line.startswith(f"denied: connect to the agent at {path}: Permission denied; join the group")
+
+
+@pytest.mark.parametrize("wait", [1e-9, 0.0002, 0.001])
+def test_a_short_wait_gets_a_free_plain_lock(client, wait):
+    assert client.acquire("short", "me", wait=wait).valid()
+    with pytest.raises(raftlock.HeldError):
+        client.acquire("short", "another", wait=wait)
+    client.release("short", "me")

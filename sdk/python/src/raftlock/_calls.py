@@ -23,7 +23,7 @@ from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._core.ttls import NEVER
 from raftlock._errors import ClosedError, InvalidError, RaftLockError, WaitTimeout
 from raftlock._leaving import Leaving, give_up_time, reason_with_time
-from raftlock._plain import PlainLock, check_plain, plain_lock
+from raftlock._plain import PlainLock, check_plain, note_grant, note_release, plain_lock
 from raftlock._proto import admin_pb2, plain_pb2, read_pb2
 from raftlock._reads import LockInfo, Status, lock_info, status
 from raftlock._rpc import RpcError, call_once
@@ -126,7 +126,7 @@ class Calls:
     def release(
         self, name: str, owner: str, *, token: int = 0, timeout: float | timedelta | None = 10.0
     ) -> PlainLock:
-        """Release a lock that was taken by acquire.
+        """Release a lock that was taken by acquire. Its PlainLock is invalid from the moment of the call.
 
         Give the token if you have it. Without it, a lock that was lost and then granted to another
         process with the same owner is taken from that process. Then the request is also sent only
@@ -135,7 +135,9 @@ class Calls:
         """
         check_plain(name, owner, None)
         request = plain_pb2.ReleaseRequest(lock=name, owner=owner, token=check_token(token))
-        return self._plain("release", "Release", name, lambda: request, end_time(timeout), repeat=token != 0)
+        end = end_time(timeout)
+        note_release(socket_path(self._socket), name, owner, token)
+        return self._plain("release", "Release", name, lambda: request, end, repeat=token != 0)
 
     def get(
         self,
@@ -362,7 +364,7 @@ class Calls:
         # All answers have the lock in the same field.
         answer = plain_pb2.AcquireResponse
         found = self._call(f"{verb} {name!r}", method, ask, answer, end, changes=True, repeat=repeat)
-        return plain_lock(found.lock, asked, self._clock())
+        return note_grant(socket_path(self._socket), plain_lock(found.lock, asked, self._clock()))
 
     def _call(
         self,

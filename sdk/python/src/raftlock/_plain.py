@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from weakref import WeakValueDictionary
 
 from raftlock._clock import SECOND, boottime
 from raftlock._core.checks import check_name, check_text
@@ -11,6 +12,18 @@ from raftlock._core.ttls import holders_share, ttl_nanos
 from raftlock._errors import InvalidError
 from raftlock._proto import plain_pb2
 from raftlock._proto import session_pb2 as pb
+
+
+@dataclass
+class Grant:
+    """What all PlainLocks of one grant share: the one from acquire, and those from renewals."""
+
+    token: int
+    released: bool = False  # this process has called release for it
+
+
+# The latest grant for each socket, name and owner, for as long as the program has a PlainLock of it.
+_grants: WeakValueDictionary[tuple[str, str, str], Grant] = WeakValueDictionary()
 
 
 @dataclass(frozen=True)
@@ -34,11 +47,30 @@ class PlainLock:
     permit: int | None = None  # the number of the permit; None if the lock has no permits
 
     def valid(self) -> bool:
-        """Whether the deadline is still ahead.
+        """Whether the deadline is still ahead, and this process has not called release for the lock.
 
         This knows neither a later renewal nor a release by another process with the same owner.
         """
-        return boottime() < self.deadline * SECOND
+        grant: Grant | None = vars(self).get("_grant")
+        return not (grant and grant.released) and boottime() < self.deadline * SECOND
+
+
+def note_grant(socket: str, lock: PlainLock) -> PlainLock:
+    """Let the lock's valid() learn of a later release, and return the lock."""
+    key = socket, lock.name, lock.owner
+    grant = _grants.setdefault(key, Grant(lock.token))
+    if grant.token != lock.token:
+        grant = _grants[key] = Grant(lock.token)
+    vars(lock)["_grant"] = grant  # not a field, so comparisons and dataclasses.asdict leave it out
+    return lock
+
+
+def note_release(socket: str, name: str, owner: str, token: int) -> None:
+    """Make the PlainLocks of a grant invalid. Call this before the release is sent. Token 0: any grant."""
+    grant = _grants.get((socket, name, owner))
+    if grant is not None and token in (0, grant.token):
+        grant.released = True
+        _grants.pop((socket, name, owner), None)
 
 
 def plain_lock(m: plain_pb2.PlainLock, asked: int, now: int) -> PlainLock:
