@@ -13,8 +13,9 @@ time (see Client.lock), several locks at once (Client.lock_all), changes as they
 (Client.watch), and elections (Election).
 
 For code that exists: jobs that a scheduler starts on many hosts, and that run on one of them
-(scheduled), locks with the interfaces of redis-py (raftlock.redis_lock) and of tooz
-(raftlock.tooz_driver), and guards in front of WSGI and ASGI applications (raftlock.web_guard).
+(scheduled), locks with the interfaces of redis-py (raftlock.redis_lock and
+raftlock.redis_lock_asyncio) and of tooz (raftlock.tooz_driver), and guards in front of WSGI and
+ASGI applications (raftlock.web_guard).
 
 What you can rely on. Every handle has a deadline, called V, on this host's clock.
 valid(), token and release() compare the clock with V each time they are called.
