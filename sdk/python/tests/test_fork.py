@@ -211,6 +211,7 @@ def test_unused_client_works_in_the_child(agent):
     assert run(UNUSED, agent) == ["child True", "parent True"]
 
 
+@pytest.mark.slow
 def test_workers_that_fork_first(agent):
     assert run(POOL, agent) == ["6"]
 

@@ -89,6 +89,7 @@ def test_a_watch_that_cannot_work():
         next(client.watch())
 
 
+@pytest.mark.slow
 def test_watch(client):
     changes = client.watch(prefix="watched/", timeout=60)
     with client.lock("watched/a", timeout=30) as held:
