@@ -200,3 +200,12 @@ func TestHoldForAProcessThatEndsMeanwhile(t *testing.T) {
 	p.says("has ended")
 	await(t, a, "cancel")
 }
+
+func count(events []string, event string) (n int) {
+	for _, e := range events {
+		if e == event {
+			n++
+		}
+	}
+	return n
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/raftlock/raftlock/cmd/raftlock/internal/runner"
 )
@@ -22,7 +23,11 @@ func interruptible(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	over, idle := make(chan struct{}), make(chan struct{})
 	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		if !signal.Ignored(s) { // as nohup does with HUP, and a script with INT for its background jobs
+			signal.Notify(signals, s)
+		}
+	}
 	go func() {
 		defer close(idle)
 		select {
@@ -51,5 +56,28 @@ func withSignalStatus(ctx context.Context, err error) error {
 	if errors.As(err, &told) {
 		err = told.err
 	}
-	return exit(runner.ExitSignal+int(by.signal), err)
+	ending := &exitError{code: runner.ExitSignal + int(by.signal), err: err}
+	if by.signal == syscall.SIGINT && hasTerminal() {
+		ending.signal = by.signal
+	}
+	return ending
+}
+
+// hasTerminal reports whether this process has a controlling terminal, so that SIGINT may be Ctrl-C.
+func hasTerminal() bool {
+	tty, err := os.Open("/dev/tty")
+	return err == nil && tty.Close() == nil
+}
+
+// dieOf ends this process with INT, TERM or HUP. After Ctrl-C, bash goes on with its script unless
+// the command has died of the signal; the status 130 is not enough. dieOf returns if the signal has
+// no effect, as in the first process of a container.
+func dieOf(s syscall.Signal) {
+	if os.Getpid() == 1 {
+		return
+	}
+	signal.Reset(s)
+	if self, err := os.FindProcess(os.Getpid()); err == nil && self.Signal(s) == nil {
+		time.Sleep(time.Second) // another thread may get the signal
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"syscall"
 
 	"github.com/raftlock/raftlock/cmd/raftlock/internal/runner"
 	"github.com/raftlock/raftlock/internal/completion"
@@ -55,14 +56,18 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		_, _ = fmt.Fprintf(log, "raftlock: %s\n", forPeople(exit.err.Error()))
 		log.Close()
 	}
+	if exit.signal != 0 {
+		dieOf(exit.signal)
+	}
 	return exit.code
 }
 
 // exitError ends the program with an exit status. err is nil if everything has been
-// printed already.
+// printed already. If signal is not 0, the program dies of it instead.
 type exitError struct {
-	code int
-	err  error
+	code   int
+	err    error
+	signal syscall.Signal
 }
 
 func (e *exitError) Error() string { return fmt.Sprintf("exit status %d: %v", e.code, e.err) }

@@ -19,13 +19,14 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/raftlock/raftlock/cmd/raftlock/internal/fakeagent"
+	"github.com/raftlock/raftlock/cmd/raftlock/internal/runner"
 )
 
 // TestMain lets this binary be five programs: the tests; the supervisor that cleans up
-// after them; raftlock itself, including its shim; a fake agent for demos; and the helper
+// after them; raftlock itself, including its warden and witness; a fake agent for demos; and the helper
 // that tests run as a command under a lock.
 func TestMain(m *testing.M) {
-	if os.Args[0] == "raftlock" {
+	if os.Args[0] == "raftlock" || os.Args[0] == runner.WitnessName {
 		main()
 	}
 	if filepath.Base(os.Args[0]) == fakeSidecarName {
@@ -48,6 +49,14 @@ func TestMain(m *testing.M) {
 	}
 	if err := os.Unsetenv(supervisedEnv); err != nil {
 		panic(err)
+	}
+	// The tests may run under nohup or in the background. Their programs must not inherit that these
+	// signals are ignored, and a caught signal has its default action in a child.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
+		if signal.Ignored(s) {
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -218,7 +227,11 @@ func (p *program) signal(s syscall.Signal) {
 func (p *program) exits(want int) {
 	p.t.Helper()
 	_ = p.cmd.Wait()
-	if got := p.cmd.ProcessState.ExitCode(); got != want {
+	got := p.cmd.ProcessState.ExitCode()
+	if status := p.cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() == syscall.SIGINT {
+		got = 130 // if the tests run on a terminal, SIGINT counts as Ctrl-C
+	}
+	if got != want {
 		p.t.Errorf("exit status %d (%v), want %d; stderr: %s", got, p.cmd.ProcessState, want, p.stderr.String())
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -65,18 +64,18 @@ func newRun(g *global) *cobra.Command {
 			if err := errors.Join(checkExitStatuses(cfg.ConflictExit, cfg.FailureExit), checkPermits(cmd, cfg.Terms.Permits)); err != nil {
 				return exit(runner.ExitUsage, err)
 			}
+			cfg.Linger = cfg.StopTimeout
 			if !cmd.Flags().Changed("stop-timeout") {
-				cfg.StopTimeout = runner.DefaultStopTimeout(cfg.TTL)
+				cfg.StopTimeout, cfg.Linger = runner.DefaultStopTimeout(cfg.TTL), runner.DefaultLinger
 			}
 			cfg.Metadata = map[string]string{}
 			if !anonymous {
 				cfg.Metadata = runner.ProcessMetadata(cfg.Command[0])
 			}
 			maps.Copy(cfg.Metadata, metadata)
-			cfg.Shim, cfg.Warden = []string{"/proc/self/exe", shimVerb}, []string{"/proc/self/exe", wardenVerb}
-			cfg.Environ = os.Environ()
-			cfg.Stdin, cfg.Stdout, cfg.Stderr = os.Stdin, os.Stdout, os.Stderr
-			return exit(runner.Run(cmd.Context(), cfg))
+			cfg.Warden, cfg.Witness = []string{"/proc/self/exe", wardenVerb}, []string{"/proc/self/exe", witnessVerb}
+			outcome := runner.Run(cmd.Context(), cfg)
+			return &exitError{code: outcome.Code, err: outcome.Err, signal: outcome.Signal}
 		},
 	}
 	f := cmd.Flags()
@@ -88,7 +87,7 @@ func newRun(g *global) *cobra.Command {
 	f.IntVar(&cfg.FailureExit, "error-exit-code", notGiven, "exit status if raftlock fails: no agent, no quorum, lock lost (default: one for each)")
 	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report that the lock is held; -qq: report nothing")
 	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "how long the lock stays held if this host dies; at least 6s to survive a leader's crash")
-	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time between SIGTERM and SIGKILL if the command is stopped (default: 2s, at most a quarter of the TTL)")
+	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time between SIGTERM and SIGKILL (default: 2s, at most a quarter of the TTL), and for what the command leaves running (default: 5s)")
 	f.Int32Var(&cfg.Priority, "priority", 0, "place in the queue: higher goes first")
 	f.BoolVar(&cfg.Terms.Shared, "shared", false, "hold the lock together with others who give --shared")
 	f.IntVar(&cfg.Terms.Permits, "permits", 0, "how many can hold the lock at once; RAFTLOCK_PERMIT has this one's number, from 0")
@@ -144,35 +143,43 @@ func lockAndCommand(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// shimVerb is the hidden command that the command's process executes before it becomes
-// the command (see internal/runner).
-const shimVerb = "__exec"
-
-func newShim() *cobra.Command {
-	return &cobra.Command{
-		Use:    shimVerb + " ORDERS REPORTS -- COMMAND [ARGUMENT...]",
-		Hidden: true,
-		Args:   cobra.MinimumNArgs(3),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			orders, err1 := strconv.Atoi(args[0])
-			reports, err2 := strconv.Atoi(args[1])
-			if err := errors.Join(err1, err2); err != nil {
-				return exit(runner.ExitUsage, fmt.Errorf("%w; this verb is started by raftlock run alone", err))
-			}
-			return exit(runner.Shim(cmd.Context(), orders, reports, args[2:]))
-		},
-	}
-}
-
-// wardenVerb is the hidden command that ends the user's command if its runner cannot (see
+// wardenVerb is the hidden command that holds the lock and is the parent of the user's command (see
 // internal/runner).
 const wardenVerb = "__warden"
 
 func newWarden() *cobra.Command {
 	return &cobra.Command{
-		Use:    wardenVerb,
+		Use:    wardenVerb + " LINE ALARM",
+		Hidden: true,
+		Args:   cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			line, err1 := strconv.Atoi(args[0])
+			alarm, err2 := strconv.Atoi(args[1])
+			if err := errors.Join(err1, err2); err != nil {
+				return internalOnly(err)
+			}
+			return internalOnly(runner.Warden(cmd.Context(), line, alarm))
+		},
+	}
+}
+
+// witnessVerb is the hidden command that tells raftlock run which signals were sent to its whole
+// process group (see internal/runner).
+const witnessVerb = "__witness"
+
+func newWitness() *cobra.Command {
+	return &cobra.Command{
+		Use:    witnessVerb,
 		Hidden: true,
 		Args:   cobra.NoArgs,
-		RunE:   func(cmd *cobra.Command, _ []string) error { return exit(runner.Warden(cmd.Context())) },
+		RunE:   func(*cobra.Command, []string) error { return internalOnly(runner.Witness()) },
 	}
+}
+
+// internalOnly returns the error of a hidden command that has no runner.
+func internalOnly(err error) error {
+	if err == nil {
+		return nil
+	}
+	return exit(runner.ExitUsage, fmt.Errorf("%w; this verb is started by raftlock run alone", err))
 }

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,9 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/raftlock/raftlock/cmd/raftlock/internal/fakeagent"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 func TestRunExitStatus(t *testing.T) {
@@ -24,6 +21,11 @@ func TestRunExitStatus(t *testing.T) {
 	dir := t.TempDir()
 	script := dir + "/not-executable"
 	if err := os.WriteFile(script, []byte("#!/bin/sh\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	bare := dir + "/bare"
+	// A shell writes it. If this process did, another test's fork could keep it open, and busy.
+	if err := exec.CommandContext(patient(t), "sh", "-c", `echo 'exit $1' > "$0"; chmod +x "$0"`, bare).Run(); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -40,6 +42,7 @@ func TestRunExitStatus(t *testing.T) {
 		{"a path not found", []string{"run", "a", "--", dir + "/nothing"}, 127, "nothing", true},
 		{"not executable", []string{"run", "a", "--", script}, 126, "permission denied", true},
 		{"a shell's line", []string{"run", "a", "--", "echo hi | cat"}, 127, "sh -c", true},
+		{"a script without #!", []string{"run", "a", "--", bare, "7"}, 7, "", true},
 		{"a folder", []string{"run", "a", "--", dir}, 126, dir, true},
 		{"no dashes", []string{"run", "a", "true"}, 64, "--", false},
 		{"no command", []string{"run", "a", "--"}, 64, "--", false},
@@ -84,7 +87,7 @@ func TestRunEnvironment(t *testing.T) {
 	if strings.Contains(rest, "raftlock1.") {
 		t.Errorf("the pass can be seen by others:\n%s", rest)
 	}
-	if want := []string{"grant other 1", "open", "grant a b 2", "join", "join", "release a b 2", "end"}; !slices.Equal(a.Events(), want) {
+	if want := []string{"grant other 1", "open", "grant a b 2", "join", "release a b 2", "end"}; !slices.Equal(a.Events(), want) {
 		t.Errorf("events %q, want %q", a.Events(), want)
 	}
 }
@@ -129,9 +132,6 @@ func TestRunForwardsSignals(t *testing.T) {
 		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH} {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()
-			if signal.Ignored(s) { // by nohup, for example; then a shell could not trap it
-				signal.Notify(make(chan os.Signal, 1), s)
-			}
 			_, socket := startAgent(t)
 			// The shell's child process belongs to the group too, so it must get the
 			// signal.
@@ -162,6 +162,8 @@ func TestRunStopsAndContinues(t *testing.T) {
 	awaitState(t, pid, "T")
 	p.signal(syscall.SIGCONT)
 	awaitState(t, pid, "S")
+	p.signal(syscall.SIGTSTP)
+	awaitState(t, pid, "T")
 	p.signal(syscall.SIGTERM)
 	p.exits(143)
 }
@@ -250,6 +252,7 @@ func TestRunInterruptedWhileWaiting(t *testing.T) {
 }
 
 func TestRunIsRenewed(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	a, socket := startAgent(t)
 	// Without renewals, the command would be stopped before the first TTL ends.
@@ -307,6 +310,7 @@ func (p *program) ticks(late, while time.Duration) (last time.Duration, err erro
 const deaf = `trap '' TERM; echo ready; while :; do sleep 0.01; done`
 
 func TestRunStopsBeforeV(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	beforeV(t, 600*time.Millisecond, func() (v, last time.Duration) {
 		a, socket := startAgent(t)
@@ -345,9 +349,9 @@ func TestRunKillsBeforeV(t *testing.T) {
 		a, socket := startAgent(t)
 		p := ticking(t, socket, "deaf", "run", "--ttl", "3s")
 		p.line()
-		halt(t, wardenOf(t, a)) // the warden would kill the group too
+		halt(t, p.cmd.Process.Pid) // the runner would kill the job too
 		v = a.Silence()
-		last = p.lastTick(v + slack)
+		last = p.lastTick(v + slack) // the warden continues the runner when the job is gone
 		p.exits(76)
 		p.says("killed")
 		return v, last
@@ -372,6 +376,7 @@ func TestRunIsRevoked(t *testing.T) {
 }
 
 func TestRunIsRevokedAndDeaf(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	beforeV(t, time.Second, func() (v, last time.Duration) {
 		a, socket := startAgent(t)
@@ -399,7 +404,7 @@ func TestRunIsTooLate(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
 	a.IgnoreJoins(func(int) bool { return true })
-	p := start(t, socket, "run", "--ttl", "2s", "a", "--", "echo", "started")
+	p := start(t, socket, "run", "--ttl", "4s", "--stop-timeout", "2s", "a", "--", "echo", "started")
 	await(t, a, "join")
 	a.Silence()
 	p.exits(76)
@@ -412,58 +417,6 @@ func TestRunIsTooLate(t *testing.T) {
 // slack is how long a busy host may take to end a process that was killed. Only tests
 // that fail take so long.
 const slack = 6 * time.Second
-
-// The warden is stopped in this test, so the kernel must kill the command.
-func TestRunnersDeathIsTheCommands(t *testing.T) {
-	t.Parallel()
-	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGABRT} {
-		t.Run(signal.String(), func(t *testing.T) {
-			t.Parallel()
-			a, socket := startAgent(t)
-			p := ticking(t, socket, "tick", "run")
-			p.line()
-			warden := wardenOf(t, a)
-			halt(t, warden)
-			defer send(t, warden, syscall.SIGKILL)
-			p.signal(signal)
-			p.lastTick(fakeagent.Clock() + slack) // returns when the command is gone
-			_ = p.cmd.Wait()
-		})
-	}
-}
-
-func TestRunClearsTheGroup(t *testing.T) {
-	t.Parallel()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct{ name, script string }{
-		{"obedient", `RAFTLOCK_TEST_HELPER=tick "$0" & read ready < "$RAFTLOCK_TEST_READY"; exit 5`},
-		{"deaf", `RAFTLOCK_TEST_HELPER=deaf "$0" & read ready < "$RAFTLOCK_TEST_READY"; exit 5`},
-		// Its parent process is alive and has left the group. So it is not an orphan, and
-		// the runner cannot wait for it.
-		{"somebody else's child", `( RAFTLOCK_TEST_HELPER=deaf "$0" &
-			exec setsid sh -c 'echo left > "$RAFTLOCK_TEST_READY.left"; exec sleep 10' >/dev/null 2>&1 ) &
-			read ready < "$RAFTLOCK_TEST_READY"; read left < "$RAFTLOCK_TEST_READY.left"; exit 5`},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			a, socket := startAgent(t)
-			fifo := t.TempDir() + "/fifo"
-			if err := errors.Join(unix.Mkfifo(fifo, 0o600), unix.Mkfifo(fifo+".left", 0o600)); err != nil {
-				t.Fatal(err)
-			}
-			p := startWith(t, []string{"RAFTLOCK_TEST_READY=" + fifo},
-				"--socket", socket, "run", "--stop-timeout", "100ms", "a", "--", "sh", "-c", c.script, self)
-			last := p.lastTick(fakeagent.Clock() + slack)
-			p.exits(5)
-			if given := a.When("release a 1"); given <= last {
-				t.Errorf("given back %v before the last of the group was gone", last-given)
-			}
-		})
-	}
-}
 
 // The owner of a lock is only a user. A person who wants the lock back must be able to
 // find the process.
@@ -498,6 +451,7 @@ func TestRunTellsWhoItIs(t *testing.T) {
 // When the agent has ended, there is some time before the command is stopped. The user
 // can do something in that time, but only after a warning.
 func TestRunWarnsThatNothingIsRenewed(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	a, socket := startAgent(t)
 	p := start(t, socket, "run", "a", "--", "sh", "-c", "echo ready; exec sleep 60")
@@ -512,6 +466,7 @@ func TestRunWarnsThatNothingIsRenewed(t *testing.T) {
 // If the command ends while the runner is looking for the reason for a warning, there
 // must be no warning, and the runner must not wait.
 func TestRunWarnsOfNoCommandThatEnded(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	a, socket := startAgent(t)
 	p := start(t, socket, "run", "a", "--", "sh", "-c", "echo ready; exec sleep 60")
@@ -532,6 +487,7 @@ func TestRunWarnsOfNoCommandThatEnded(t *testing.T) {
 // If the agent is gone, the lock cannot be released. After the command was stopped, there
 // must be no further error about that.
 func TestRunEndsWithoutItsAgent(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	a, socket := startAgent(t)
 	p := start(t, socket, "run", "--ttl", "4s", "a", "--", "sh", "-c", "echo ready; exec sleep 60")

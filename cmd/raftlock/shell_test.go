@@ -64,14 +64,17 @@ func TestRunInsideItself(t *testing.T) {
 func TestRunAfterTheRunThatStartedIt(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
+	end := filepath.Join(t.TempDir(), "end")
 	p := startWith(t, []string{inPath(t)}, "--socket", socket, "run", "a", "--", "sh", "-c",
-		`setsid raftlock run a -- echo later & exec sleep 60`)
+		`setsid raftlock run a -- echo later & until [ -e "$0" ]; do sleep 0.01; done`, end)
 	await(t, a, "wait a")
-	p.signal(syscall.SIGTERM)
+	if err := os.WriteFile(end, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if got := p.line(); got != "later" {
 		t.Errorf("got %q", got)
 	}
-	p.exits(143)
+	p.exits(0)
 }
 
 // By the exit status, a script can distinguish three cases: the lock is held, something
@@ -89,7 +92,7 @@ func TestRunExitStatusesForScripts(t *testing.T) {
 		{"held, as ever", "--try", true, 0, 75, "lock is held"},
 		{"held", "--try -E 0", true, 0, 0, "lock is held"},
 		{"held, in silence", "-n -q -E 200", true, 0, 200, ""},
-		{"held all the time", "-w 2 -q -E 200 --error-exit-code 201", true, 0, 200, ""},
+		{"held all the time", "-w 0.1 -q -E 200 --error-exit-code 201", true, 0, 200, ""},
 		{"no quorum", "--try --timeout 2s -q -E 200", false, raftlockv1.Reason_REASON_NO_QUORUM, 75, "no quorum"},
 		{"no quorum, chosen", "--try --timeout 2s -E 200 --error-exit-code 201", false, raftlockv1.Reason_REASON_NO_QUORUM, 201, "no quorum"},
 		{"no quorum, in silence", "--try --timeout 2s -qq", false, raftlockv1.Reason_REASON_NO_QUORUM, 75, ""},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,26 +22,39 @@ type terminal struct {
 	cmd    *exec.Cmd
 }
 
-// typeIn starts a shell in a login session and a terminal of its own. The shell runs the
-// script, in which the command raftlock runs the program, with this socket.
-func typeIn(t *testing.T, socket, script string) *terminal {
+// openTerminal returns both ends of a new pseudo terminal. The caller closes far.
+func openTerminal(t *testing.T) (keys, far *os.File) {
 	t.Helper()
 	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = keys.Close() })
-	if err := unix.IoctlSetPointerInt(int(keys.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	number, err := unix.IoctlGetInt(int(keys.Fd()), unix.TIOCGPTN)
+	raw, err := keys.SyscallConn() // Fd would make the file blocking, and its deadlines useless
 	if err != nil {
 		t.Fatal(err)
 	}
-	far, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|syscall.O_NOCTTY, 0)
+	var number uint32
+	var unlocking, asking error
+	err = raw.Control(func(fd uintptr) {
+		unlocking = unix.IoctlSetPointerInt(int(fd), unix.TIOCSPTLCK, 0)
+		number, asking = unix.IoctlGetUint32(int(fd), unix.TIOCGPTN)
+	})
+	if err := errors.Join(err, unlocking, asking); err != nil {
+		t.Fatal(err)
+	}
+	far, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return keys, far
+}
+
+// typeIn starts a shell in a login session and a terminal of its own. The shell runs the
+// script, in which the command raftlock runs the program, with this socket.
+func typeIn(t *testing.T, socket, script string) *terminal {
+	t.Helper()
+	keys, far := openTerminal(t)
 	defer far.Close()
 	self, err := os.Executable()
 	if err != nil {
@@ -89,47 +103,31 @@ const (
 	ctrlZ = "\x1a"
 )
 
-func TestRunAtATerminal(t *testing.T) {
-	t.Parallel()
-	_, socket := startAgent(t)
-	tt := typeIn(t, socket, `
-raftlock run a -- bash -c 'trap "echo interrupted; exit 9" INT; echo ready; read x; echo "got $x"; while :; do sleep 0.01; done'
-echo "status $?"
-raftlock run a -- bash -c 'echo again'
-read y; echo "shell got $y"`)
-	tt.until("ready")
-	tt.press("words\n") // the command can read this, so it is in the foreground
-	tt.until("got words")
-	tt.press(ctrlC)
-	tt.until("interrupted")
-	tt.until("status 9")
-	tt.until("again")
-	tt.press("more\n") // the shell has the terminal again
-	tt.until("shell got more")
-}
-
-func TestRunIsNotSuspended(t *testing.T) {
-	t.Parallel()
-	_, socket := startAgent(t)
-	tt := typeIn(t, socket, `
-raftlock run a -- bash -c 'echo ready; read x; echo "got $x"'
-echo "status $?"`)
-	tt.until("ready")
-	tt.press(ctrlZ)
-	tt.until("not suspended")
-	tt.press("words\n")
-	tt.until("got words")
-	tt.until("status 0")
-}
-
 func TestRunTellsAPersonWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
 	a.StrangerTakes("a")
 	tt := typeIn(t, socket, `
+set +m; trap : INT # or the shell would end with the command
 raftlock run a -- true
 echo "status $?"`)
 	tt.until(`waiting for "a": held by "stranger" on "fake" with token 1, 1 in the queue`)
 	tt.press(ctrlC)
 	tt.until("status 130")
+}
+
+// Ctrl-C ends a script also while it waits for a lock.
+func TestCtrlCEndsAScriptThatWaits(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"run a -- true", "hold --pid $$ --wait 1m a", "acquire --owner me --wait 1m a"} {
+		a, socket := startAgent(t)
+		a.StrangerTakes("a")
+		tt := typeIn(t, socket, `
+set +m; trap : INT
+(raftlock `+command+`; exit 0)
+echo "status $?"`)
+		tt.until(`waiting for "a"`)
+		tt.press(ctrlC)
+		tt.until("status 130")
+	}
 }

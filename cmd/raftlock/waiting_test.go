@@ -11,9 +11,11 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/raftlock/internal/fakeagent"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 func TestRunWithoutAnAnswer(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
@@ -43,6 +45,7 @@ func TestRunWithoutAnAnswer(t *testing.T) {
 
 // Logs also get a message about the reason if the wait lasts.
 func TestRunTellsAnObstacleThatLasts(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
@@ -144,6 +147,34 @@ func TestRunWaitsForNothing(t *testing.T) {
 	p := start(t, socket, "run", "--wait", "0", "a", "--", "true")
 	p.exits(75)
 	p.says(`lock is held by "stranger"`)
+}
+
+// A wait that was suspended until its session ended queues again.
+func TestRunWaitsOnAfterASuspension(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	a.StrangerTakes("a")
+	p := start(t, socket, "run", "a", "--", "true")
+	await(t, a, "wait a")
+	warden := helperOf(t, p, wardenVerb)
+	halt(t, warden)
+	a.EndSessions()
+	a.StrangerLeaves("a")
+	send(t, warden, syscall.SIGCONT)
+	p.exits(0)
+}
+
+// A wait limits the time in the queue, and not the time that the agent needs to answer.
+func TestRunWithATinyWait(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	for _, wait := range []string{"1ns", "1ms"} {
+		start(t, socket, "run", "--wait", wait, "a", "--", "true").exits(0)
+	}
+	a.StrangerTakes("a")
+	p := start(t, socket, "run", "--wait", "1ms", "-E", "9", "a", "--", "true")
+	p.exits(9)
+	p.says("still held after 1ms")
 }
 
 // With --try, the program does not wait for an agent either, unless --timeout is given.

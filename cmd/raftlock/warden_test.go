@@ -2,13 +2,11 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
+	"math"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
@@ -16,22 +14,31 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/cmd/raftlock/internal/fakeagent"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
-// wardenOf returns the process id of the warden, which is one of the session's processes.
-func wardenOf(t *testing.T, a *fakeagent.Agent) int {
+// wardenOf returns the warden of a running job, when it has left the caller's session.
+func wardenOf(t *testing.T, p *program) int {
 	t.Helper()
-	processes := a.Processes()
-	i := slices.IndexFunc(processes, isWarden)
-	if i < 0 {
-		t.Fatalf("no warden among %v", processes)
+	warden := helperOf(t, p, wardenVerb)
+	for until := time.Now().Add(patience); time.Now().Before(until); {
+		if session, _ := unix.Getsid(warden); session == warden {
+			break
+		}
 	}
-	return processes[i]
+	return warden
 }
 
-func isWarden(pid int) bool {
-	words, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	return err == nil && bytes.Contains(words, []byte("\x00"+wardenVerb+"\x00"))
+// helperOf returns the child of a runner that runs a hidden command.
+func helperOf(t *testing.T, p *program, verb string) int {
+	t.Helper()
+	for _, pid := range childrenOf(p.cmd.Process.Pid) {
+		if words, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); bytes.Contains(words, []byte("\x00"+verb+"\x00")) {
+			return pid
+		}
+	}
+	t.Fatalf("the runner has no child %s; stderr: %s", verb, p.stderr.String())
+	return 0
 }
 
 func send(t *testing.T, pid int, s syscall.Signal) {
@@ -55,189 +62,237 @@ func halt(t *testing.T, pid int) {
 	}
 }
 
-// tree starts a shell with three child processes, one of them behind a pipe. All of them
-// ignore SIGTERM and print the clock again and again.
-func tree(t *testing.T, socket string, args ...string) *program {
+// hideouts are the ways in which a job's worker can leave the job's process group or its parent.
+// The worker is "$0".
+var hideouts = map[string]string{
+	"in the group":    `"$0" | while read tick; do echo "$tick"; done; true`,
+	"under timeout":   `timeout 60 "$0"; true`,
+	"job control":     `bash -c 'set -m; "$0" & wait' "$0" 2>/dev/null; true`,
+	"setsid":          `setsid "$0"; true`,
+	"a double fork":   `(setsid "$0" &); sleep 60`,
+	"another run":     `raftlock run b -- setsid -w "$0"; true`,
+	"a stopped shell": `setsid "$0" & kill -STOP $$`,
+}
+
+// hide starts a job whose worker ignores SIGTERM and prints the clock again and again. The runner
+// leads a process group.
+func hide(t *testing.T, socket, script string, flags ...string) *program {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := startWith(t, []string{"RAFTLOCK_TEST_HELPER="}, append(append([]string{"--socket", socket}, args...), "a", "--", "sh", "-c",
-		`export RAFTLOCK_TEST_HELPER=deaf; "$0" & "$0" | while read tick; do echo "$tick"; done & "$0"; wait`, self)...)
+	p := prepare(t, []string{inPath(t)}, append(append([]string{"--socket", socket, "run"}, flags...),
+		"a", "--", "sh", "-c", "export RAFTLOCK_TEST_HELPER=deaf; "+script, self)...)
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	p.begin()
 	p.line()
 	return p
 }
 
-// The lock must be free when the whole group is gone, and not earlier.
-func TestRunnersDeathIsTheGroups(t *testing.T) {
+// However a job is stopped, and wherever its worker hides: the next holder gets the lock only when
+// the worker is gone.
+func TestNothingOutlivesTheLock(t *testing.T) {
 	t.Parallel()
-	a, socket := startAgent(t)
-	p := tree(t, socket, "run")
-	a.StrangerTakes("a")
-	p.signal(syscall.SIGKILL)
-	last := p.lastTick(fakeagent.Clock() + slack)
-	_ = p.cmd.Wait()
-	await(t, a, "grant a 2")
-	if granted := a.When("grant a 2"); granted <= last {
-		t.Errorf("granted to the next %v before the last of the group was gone", last-granted)
+	type victims struct {
+		agent          *fakeagent.Agent
+		runner, warden int
+	}
+	for _, c := range []struct {
+		name string
+		stop func(*testing.T, victims)
+		want int // -1: the runner has died of a signal
+	}{
+		{"TERM", func(t *testing.T, v victims) { send(t, v.runner, syscall.SIGTERM) }, 143},
+		{"TERM to the group", func(t *testing.T, v victims) { send(t, -v.runner, syscall.SIGTERM) }, -1},
+		{"KILL", func(t *testing.T, v victims) { send(t, v.runner, syscall.SIGKILL) }, -1},
+		{"KILL to the group", func(t *testing.T, v victims) { send(t, -v.runner, syscall.SIGKILL) }, -1},
+		{"KILL to the warden", func(t *testing.T, v victims) { send(t, v.warden, syscall.SIGKILL) }, 76},
+		{"force-release", func(_ *testing.T, v victims) { v.agent.Revoke("a") }, 76},
+	} {
+		for name, script := range hideouts {
+			if testing.Short() && name != "a double fork" {
+				continue
+			}
+			t.Run(c.name+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				a, socket := startAgent(t)
+				p := hide(t, socket, script, "--stop-timeout", "50ms")
+				warden := wardenOf(t, p)
+				a.StrangerTakes("a")
+				c.stop(t, victims{a, p.cmd.Process.Pid, warden})
+				last := p.lastTick(fakeagent.Clock() + slack)
+				p.exits(c.want)
+				next := "grant a 2"
+				if name == "another run" {
+					next = "grant a 3"
+				}
+				await(t, a, next)
+				if granted := a.When(next); granted <= last {
+					t.Errorf("granted to the next %v before the worker was gone", last-granted)
+				}
+			})
+		}
 	}
 }
 
-func TestStoppedRunnersGroupIsKilledBeforeV(t *testing.T) {
+// If both are killed, the kernel still kills the command's own process.
+func TestCommandDiesWithTheWarden(t *testing.T) {
+	t.Parallel()
+	_, socket := startAgent(t)
+	p := ticking(t, socket, "tick", "run")
+	p.line()
+	warden := wardenOf(t, p)
+	halt(t, warden)
+	halt(t, p.cmd.Process.Pid)
+	p.signal(syscall.SIGKILL)
+	send(t, warden, syscall.SIGKILL)
+	p.lastTick(fakeagent.Clock() + slack) // returns when the command is gone
+}
+
+func TestPausedWardensJobIsKilledBeforeV(t *testing.T) {
 	t.Parallel()
 	beforeV(t, time.Second, func() (v, last time.Duration) {
 		a, socket := startAgent(t)
-		p := tree(t, socket, "run", "--ttl", "3s")
-		p.signal(syscall.SIGSTOP)
-		awaitState(t, fmt.Sprint(p.cmd.Process.Pid), "T")
+		p := hide(t, socket, hideouts["a double fork"], "--ttl", "3s")
+		halt(t, wardenOf(t, p))
 		v = a.Silence()
-		// The runner keeps the output open, so the output never ends. When no clock
-		// reading has come for some time, the group is gone.
-		for quiet := false; !quiet; {
-			ticked, err := p.ticks(v+slack, 1500*time.Millisecond)
-			if !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatal(err)
-			}
-			quiet, last = ticked == 0, max(last, ticked)
-		}
-		p.signal(syscall.SIGCONT)
+		last = p.lastTick(v + slack)
 		p.exits(76)
-		p.says("was killed") // the reason depends on what the runner notices first
+		p.says("was killed")
 		return v, last
 	})
 }
 
-// No command may run without a warden.
-func TestRunWithoutAWarden(t *testing.T) {
+// A suspended job keeps its lock, as it does with flock.
+func TestSuspendedJobKeepsItsLock(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.IgnoreJoins(isWarden)
-	p := start(t, socket, "run", "--ttl", "6s", "a", "--", "echo", "started")
+	p := hide(t, socket, hideouts["setsid"], "--ttl", "4s", "--stop-timeout", "50ms")
+	send(t, -p.cmd.Process.Pid, syscall.SIGTSTP)
+	awaitState(t, fmt.Sprint(p.cmd.Process.Pid), "T")
+	_, _ = p.ticks(math.MaxInt64, 5*time.Second) // more than the TTL
+	if slices.Contains(a.Events(), "end") {
+		t.Fatalf("events %q; stderr: %s", a.Events(), p.stderr.String())
+	}
+	send(t, -p.cmd.Process.Pid, syscall.SIGCONT)
+	p.signal(syscall.SIGTERM)
+	p.lastTick(fakeagent.Clock() + slack)
+	p.exits(143)
+}
+
+// No command may run unless the runner has joined the session.
+func TestRunThatCannotJoin(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	a.IgnoreJoins(func(int) bool { return true })
+	p := start(t, socket, "run", "a", "--", "echo", "started")
+	await(t, a, "join")
+	p.stderr.await(300 * time.Millisecond) // time to make the mistake
+	p.signal(syscall.SIGTERM)
 	if out := p.rest(); out != "" {
 		t.Errorf("started: %q", out)
 	}
-	p.exits(75)
-	p.says("warden")
-	p.says("not started")
+	p.exits(143)
 	if want := []string{"release a 1", "end"}; !slices.Equal(tail(a.Events()), want) {
 		t.Errorf("not given back: %q", a.Events())
 	}
 }
 
-// If the warden dies and cannot be replaced, the command is stopped.
-func TestRunLosesItsWarden(t *testing.T) {
+// A runner that is killed while it waits leaves nothing in the queue, and no process.
+func TestRunKilledWhileWaiting(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	p := start(t, socket, "run", "--ttl", "3s", "a", "--", "sh", "-c", "echo ready; exec sleep 60")
-	p.line()
-	warden := wardenOf(t, a)
-	awaitOrders(t, warden)
-	a.IgnoreJoins(isWarden)
-	send(t, warden, syscall.SIGKILL)
+	a.StrangerTakes("a")
+	p := start(t, socket, "run", "a", "--", "echo", "started")
+	await(t, a, "wait a")
+	p.signal(syscall.SIGKILL)
+	await(t, a, "end")
+	if out := p.rest(); out != "" {
+		t.Errorf("started: %q", out)
+	}
+}
+
+// What a command leaves behind gets some time under the lock, and is then stopped with a message.
+func TestLeftovers(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const worker = `RAFTLOCK_TEST_HELPER=deaf "$0" &`
+	for name, script := range map[string]string{
+		"obedient":      `RAFTLOCK_TEST_HELPER=tick "$0" &`,
+		"deaf":          worker,
+		"under timeout": `RAFTLOCK_TEST_HELPER=deaf timeout 60 "$0" &`,
+		// Its parent has left the session and lives on, so it never becomes the warden's child.
+		"a daemon's child": `( ` + worker + ` exec setsid sleep 10 >/dev/null 2>&1 ) &`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, socket := startAgent(t)
+			fifo := t.TempDir() + "/fifo"
+			if err := unix.Mkfifo(fifo, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			p := startWith(t, []string{"RAFTLOCK_TEST_READY=" + fifo}, "--socket", socket, "run", "--stop-timeout", "100ms", "a", "--",
+				"sh", "-c", script+` read ready < "$RAFTLOCK_TEST_READY"; exit 5`, self)
+			last := p.lastTick(fakeagent.Clock() + patience/2)
+			p.exits(5)
+			p.says("stopping the processes that the command left running")
+			if given := a.When("release a 1"); given <= last {
+				t.Errorf("given back %v before the last of them was gone", last-given)
+			}
+		})
+	}
+}
+
+// A shell leaves its children to a program that it starts with exec. They are not part of the job.
+func TestRunSparesInheritedChildren(t *testing.T) {
+	t.Parallel()
+	_, socket := startAgent(t)
+	p := prepare(t, []string{inPath(t), "RAFTLOCK_SOCKET=" + socket})
+	p.cmd.Path, p.cmd.Args = "/bin/sh", []string{"sh", "-c", `sleep 60 >/dev/null 2>&1 & echo $!; exec raftlock run a -- sh -c 'kill -KILL $PPID; sleep 60'`}
+	p.begin()
+	stranger := p.line()
 	p.exits(76)
 	p.says("warden")
-	p.says("was stopped")
+	awaitState(t, stranger, "S")
 }
 
-// awaitOrders waits until the warden knows when to kill the group. Its timer is set then.
-func awaitOrders(t *testing.T, warden int) {
-	t.Helper()
-	for until := time.Now().Add(patience); time.Now().Before(until); {
-		files, err := filepath.Glob(fmt.Sprintf("/proc/%d/fdinfo/*", warden))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, file := range files {
-			info, err := os.ReadFile(file)
-			if err == nil && bytes.Contains(info, []byte("it_value: (")) && !bytes.Contains(info, []byte("it_value: (0, 0)")) {
-				return
+// The job gets a signal once, whoever else gets it too.
+func TestSignalArrivesOnce(t *testing.T) {
+	t.Parallel()
+	for name, targets := range map[string]func(runner, warden, witness, job int) []int{
+		"the runner":       func(runner, _, _, _ int) []int { return []int{runner} },
+		"the group":        func(runner, _, _, _ int) []int { return []int{-runner} },
+		"the job's parent": func(_, warden, _, _ int) []int { return []int{warden} },
+		// systemd begins with the runner. That order would need a host that is not busy.
+		"a whole service": func(runner, warden, witness, job int) []int { return []int{witness, job, runner, warden} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, socket := startAgent(t)
+			p := prepare(t, nil, "--socket", socket, "run", "a", "--", "sh", "-c",
+				`trap 'echo TERM' TERM; trap 'echo USR1; exit 0' USR1; echo $$; while :; do sleep 0.005 & wait; done`)
+			p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+			p.begin()
+			job, err := strconv.Atoi(p.line())
+			if err != nil {
+				t.Fatal(err)
 			}
-		}
+			runner := p.cmd.Process.Pid
+			for _, pid := range targets(runner, wardenOf(t, p), helperOf(t, p, witnessVerb), job) {
+				send(t, pid, syscall.SIGTERM)
+			}
+			first := p.line()
+			p.stderr.await(200 * time.Millisecond) // time for a second one
+			p.signal(syscall.SIGUSR1)
+			if got := first + "\n" + p.rest(); got != "TERM\nUSR1\n" {
+				t.Errorf("the job got %q", got)
+			}
+			p.exits(0)
+		})
 	}
-	t.Fatal("no order")
-}
-
-func count(events []string, event string) (n int) {
-	for _, e := range events {
-		if e == event {
-			n++
-		}
-	}
-	return n
-}
-
-func TestWardenIsReplaced(t *testing.T) {
-	t.Parallel()
-	a, socket := startAgent(t)
-	p := tree(t, socket, "run")
-	for joins := 3; joins <= 4; joins++ {
-		send(t, wardenOf(t, a), syscall.SIGKILL)
-		over := false
-		if err := a.Await(patient(t), func(events []string) bool {
-			over = slices.Contains(events, "end")
-			return over || count(events, "join") == joins
-		}); err != nil || over {
-			t.Fatalf("over: %v (%v); stderr: %s", over, err, p.stderr.String())
-		}
-		// If the new warden died before that, it would not be replaced again.
-		awaitOrders(t, wardenOf(t, a))
-	}
-	p.signal(syscall.SIGKILL)
-	p.lastTick(fakeagent.Clock() + slack)
-}
-
-// Some programs wait until everything that the runner has inherited is closed. They must
-// not have to wait for the warden.
-func TestWardenKeepsNothingOpen(t *testing.T) {
-	t.Parallel()
-	a, socket := startAgent(t)
-	read, write, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer read.Close()
-	cmd := exec.CommandContext(patient(t), "/proc/self/exe", "--socket", socket, "run", "a", "--", "sh", "-c", "echo; exec cat <&3")
-	cmd.Args[0], cmd.ExtraFiles = "raftlock", []*os.File{read}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := out.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
-	warden := wardenOf(t, a)
-	open := links(t, warden)
-	for fd, what := range links(t, cmd.Process.Pid) {
-		if strings.HasPrefix(what, "pipe:") && slices.Contains(open, what) {
-			t.Errorf("the warden has the runner's %d: %s", fd, what)
-		}
-	}
-	if folder, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", warden)); err != nil || folder != "/" {
-		t.Errorf("the warden is in %s (%v)", folder, err)
-	}
-	_ = write.Close()
-	if err := cmd.Wait(); err != nil {
-		t.Error(err)
-	}
-}
-
-// links returns the files that a process has open.
-func links(t *testing.T, pid int) []string {
-	t.Helper()
-	dir := fmt.Sprintf("/proc/%d/fd/", pid)
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []string
-	for _, e := range entries {
-		if what, err := os.Readlink(dir + e.Name()); err == nil {
-			all = append(all, what)
-		}
-	}
-	return all
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -18,36 +19,36 @@ import (
 
 var errNobody = errors.New("no agent on the socket")
 
-// awaitLock waits for the lock. If it returns neither a lock nor an error, a signal ended
-// the wait, and the exit status says which signal.
-func (r *run) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lock, int, error) {
+// awaitLock waits for the lock. If it returns neither a lock nor an error, a signal or the
+// runner's death ended the wait, and the exit status says which signal.
+func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lock, int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if r.cfg.Wait >= 0 {
-		ctx, cancel = context.WithTimeout(ctx, r.cfg.Wait)
-		defer cancel()
-	}
 	type outcome struct {
 		session *raftlock.Session
 		lock    *raftlock.Lock
 		err     error
 	}
 	done := make(chan outcome, 1)
+	continued, began := catch(syscall.SIGCONT), time.Now()
 	go func() {
-		session, lock, err := r.acquire(ctx)
+		session, lock, err := w.acquire(ctx, began)
+		for errors.Is(err, raftlock.ErrSessionEnded) && wasSuspended(continued) {
+			session, lock, err = w.acquire(ctx, began)
+		}
 		done <- outcome{session, lock, err}
 	}()
-	for ended := 0; ; {
+	for ended, orders := 0, w.orders; ; {
 		select {
-		case sig := <-r.signals:
-			if number := sig.(syscall.Signal); endsWait(number) {
-				ended = ExitSignal + int(number)
+		case o, alive := <-orders:
+			if ended = o.interruption(alive); ended != 0 {
+				orders = nil
 				cancel()
 			}
 		case o := <-done:
 			if ended != 0 && o.lock != nil {
 				// The lock was granted all the same, so give it back.
-				return nil, nil, ended, r.releaseLock(ctx, o.session, o.lock)
+				return nil, nil, ended, w.releaseLock(ctx, o.session, o.lock)
 			}
 			if ended != 0 {
 				return nil, nil, ended, nil
@@ -55,22 +56,41 @@ func (r *run) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lock,
 			if o.err == nil {
 				return o.session, o.lock, 0, nil
 			}
-			code, err := r.explainRefusal(o.err)
+			code, err := w.explainRefusal(o.err)
 			return nil, nil, code, err
 		}
 	}
 }
 
-// endsWait reports whether a signal ends the wait for the lock.
-func endsWait(s syscall.Signal) bool {
-	switch s {
-	case syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT:
-		return true
+// interruption returns the exit status if the order means that the command must not be started,
+// and else 0. alive is false if there was no order because the runner is gone.
+func (o order) interruption(alive bool) int {
+	switch {
+	case !alive:
+		return ExitSignal + int(syscall.SIGKILL)
+	case ends(o.Arrived):
+		return ExitSignal + int(o.Arrived)
 	}
-	return false
+	return 0
 }
 
-func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, error) {
+// wasSuspended reports whether this process was continued since the last call. A wait that is
+// suspended for longer than the TTL loses its session.
+func wasSuspended(continued <-chan os.Signal) bool {
+	select {
+	case <-continued:
+		return true
+	case <-time.After(lookMax): // the signal may still be on its way
+		return false
+	}
+}
+
+func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, *raftlock.Lock, error) {
+	if r.cfg.Wait >= 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, began.Add(max(r.cfg.Wait, r.cfg.Answer)))
+		defer cancel()
+	}
 	noticed, answered := context.WithCancel(ctx)
 	var notices sync.WaitGroup
 	if !r.cfg.Try && r.cfg.Quiet == 0 { // a try is short, and reports at its end
@@ -92,6 +112,9 @@ func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, e
 		if take, err = r.checkNested(ctx); err != nil {
 			return nil, nil, err
 		}
+		if r.cfg.Wait >= 0 && r.cfg.Wait < r.cfg.Answer {
+			take = r.tryFirst(take, began.Add(r.cfg.Wait))
+		}
 	}
 	session, err := r.client.Session(ctx)
 	if err != nil {
@@ -108,12 +131,38 @@ func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, e
 	return session, lock, nil
 }
 
+// tryFirst returns the method for a wait that may be shorter than the agent needs to answer. It
+// tries the lock, and queues for it only until the given time.
+func (r *run) tryFirst(wait func(*raftlock.Session) taker, until time.Time) func(*raftlock.Session) taker {
+	try := r.cfg
+	try.Try = true
+	return func(s *raftlock.Session) taker {
+		return func(ctx context.Context, name string, options ...raftlock.LockOption) (*raftlock.Lock, error) {
+			lock, err := try.take(s)(ctx, name, options...)
+			if !errors.Is(err, raftlock.ErrHeld) {
+				return lock, err
+			}
+			ctx, cancel := context.WithDeadline(ctx, until)
+			defer cancel()
+			lock, again := wait(s)(ctx, name, options...)
+			if errors.Is(again, context.DeadlineExceeded) {
+				again = errors.Join(err, again)
+			}
+			return lock, again
+		}
+	}
+}
+
 // reach waits until an agent listens on the socket, because the agent may be starting. It
 // does not wait until the agent can answer; that is part of the wait for the lock. If
 // this user may not open the socket, reach fails at once, because waiting does not change
 // that.
 func (r *run) reach(ctx context.Context) error {
-	giveUp := time.After(r.cfg.Reach)
+	patience := r.cfg.Reach
+	if r.cfg.Wait >= 0 {
+		patience = min(patience, r.cfg.Wait)
+	}
+	giveUp := time.After(patience)
 	var obstacle error
 	for {
 		conn, err := new(net.Dialer).DialContext(ctx, "unix", r.cfg.Socket)
@@ -166,7 +215,7 @@ func (r *run) explainRefusal(err error) (int, error) {
 		if err = r.overdue(err); errors.Is(err, raftlock.ErrHeld) {
 			return r.cfg.ConflictExit, err
 		}
-		return r.failureStatus(code), err
+		return r.cfg.failureStatus(code), err
 	case errors.Is(err, raftlock.ErrNoQuorum), errors.Is(err, raftlock.ErrNoLeader):
 		next = "look at raftlock status; the command was not started"
 	case errors.Is(err, raftlock.ErrHeld):
@@ -177,7 +226,7 @@ func (r *run) explainRefusal(err error) (int, error) {
 		code, next = ExitDenied, "ask who administers this host's agent"
 	}
 	if told := (*raftlock.Error)(nil); errors.As(err, &told) && strings.Contains(told.Detail, "; ") {
-		return r.failureStatus(code), err // the agent's text says what to do
+		return r.cfg.failureStatus(code), err // the agent's text says what to do
 	}
-	return r.failureStatus(code), fmt.Errorf("%w; %s", err, next)
+	return r.cfg.failureStatus(code), fmt.Errorf("%w; %s", err, next)
 }

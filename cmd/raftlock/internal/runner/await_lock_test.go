@@ -20,7 +20,7 @@ func TestLogsAreToldOfALongWait(t *testing.T) {
 		var out bytes.Buffer
 		log := OpenLog(&out)
 		asked, began := 0, time.Now()
-		reportHolder(ctx, log, func(context.Context) (raftlock.LockInfo, error) {
+		reportHolder(ctx, log, Terms{}, func(context.Context) (raftlock.LockInfo, error) {
 			if asked++; asked == 1 {
 				return raftlock.LockInfo{}, errors.New("no leader")
 			}

@@ -13,7 +13,7 @@ const (
 	// KeptOutHint is the advice for a user who may not open the socket.
 	KeptOutHint = "join the group that owns the socket (ls -l shows it) and log in again, or run as root"
 	// UpgradeHint is the advice if not every agent supports the request yet.
-	UpgradeHint = "if the cluster is new, try again in some seconds; otherwise upgrade all agents, then run raftlock admin finish-upgrade"
+	UpgradeHint = "upgrade and start all agents, then run raftlock admin finish-upgrade"
 )
 
 // NoAgentHint returns the advice if no agent answers on the socket.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -36,7 +37,8 @@ func StartKeeper(program []string, k Keeping, of *Process) error {
 	if err != nil {
 		return fmt.Errorf("start the keeper: %w", err)
 	}
-	keeper, err := startDetached(append(program, string(work)), os.Environ(), of.pidfd)
+	// In a login session of its own, it is not hit by what a terminal or a shell sends to the script.
+	keeper, err := startHelper("raftlock", append(program, string(work)), of.pidfd, &syscall.SysProcAttr{Setsid: true})
 	if err != nil {
 		return fmt.Errorf("start the keeper: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,7 +72,7 @@ func variable(environ []string, name string) string {
 // If both share the lock, or have permits of it, somebody in front of this run can wait for the outer
 // run. Then this run must not wait behind that one. So checkNested returns how to take the lock.
 func (r *run) checkNested(ctx context.Context) (take func(*raftlock.Session) taker, err error) {
-	tokens := outerTokens(r.cfg.Environ)
+	tokens := outerTokens(os.Environ())
 	if len(tokens) == 0 {
 		return r.cfg.take, nil
 	}

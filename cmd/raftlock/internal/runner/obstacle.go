@@ -43,18 +43,19 @@ const (
 type Waiting struct {
 	Client       *raftlock.Client
 	Socket, Lock string
+	Terms        Terms
 	Log          *Log
 }
 
 func (r *run) waiting() Waiting {
-	return Waiting{Client: r.client, Socket: r.cfg.Socket, Lock: r.cfg.Lock, Log: r.log}
+	return Waiting{Client: r.client, Socket: r.cfg.Socket, Lock: r.cfg.Lock, Terms: r.cfg.Terms, Log: r.log}
 }
 
 // Report prints reports until ctx ends, which must happen when the wait ends.
 func (w Waiting) Report(ctx context.Context) {
 	var both sync.WaitGroup
 	both.Go(func() {
-		reportHolder(ctx, w.Log, func(ctx context.Context) (raftlock.LockInfo, error) {
+		reportHolder(ctx, w.Log, w.Terms, func(ctx context.Context) (raftlock.LockInfo, error) {
 			return w.Client.Get(ctx, w.Lock, raftlock.Stale(), raftlock.WithPeople())
 		})
 	})
@@ -64,7 +65,7 @@ func (w Waiting) Report(ctx context.Context) {
 
 // reportHolder prints once who holds the lock that this run waits for. At a terminal it
 // does so soon. In a log it does so only if the wait is unusually long.
-func reportHolder(ctx context.Context, to *Log, get func(context.Context) (raftlock.LockInfo, error)) {
+func reportHolder(ctx context.Context, to *Log, terms Terms, get func(context.Context) (raftlock.LockInfo, error)) {
 	pause := logNoticeAfter
 	if to.Terminal {
 		pause = noticeAfter
@@ -79,7 +80,7 @@ func reportHolder(ctx context.Context, to *Log, get func(context.Context) (raftl
 		info, err := get(reading)
 		cancel()
 		if err == nil && info.Held && ctx.Err() == nil {
-			how := cmp.Or(KeptText(info), fmt.Sprintf("held by %s with token %d", holderOf(info), info.Token))
+			how := cmp.Or(KeptText(info), BlockedText(info, terms), fmt.Sprintf("held by %s with token %d", holderOf(info), info.Token))
 			printMessage(to, "waiting for %q: %s, %d in the queue", info.Name, how, info.Waiters)
 			return
 		}
@@ -168,10 +169,14 @@ func (r *run) overdue(err error) error {
 	defer cancel()
 	info, looking := r.client.Get(ctx, r.cfg.Lock, raftlock.Stale(), raftlock.WithPeople())
 	switch {
+	case errors.Is(err, raftlock.ErrHeld) && (looking != nil || !info.Held): // the first try has said so
+		return heldError(fmt.Sprintf("still held after %v; the command was not started", r.cfg.Wait))
 	case looking != nil && errors.Is(looking, context.DeadlineExceeded):
 		return fmt.Errorf("%s: no agent answers on %s%s", text, r.cfg.Socket, next)
 	case looking == nil && !r.cfg.Try && KeptText(info) != "":
 		return heldError(fmt.Sprintf("%s: the lock is %s; the command was not started", text, KeptText(info)))
+	case looking == nil && !r.cfg.Try && BlockedText(info, r.cfg.Terms) != "":
+		return heldError(fmt.Sprintf("%s: %s; the command was not started", text, BlockedText(info, r.cfg.Terms)))
 	case looking == nil && info.Held && !r.cfg.Try:
 		return heldError(fmt.Sprintf("still held after %v by %s; the command was not started", r.cfg.Wait, holderOf(info)))
 	}
@@ -185,12 +190,14 @@ func (r *run) held(err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), holderLook) // the try's own may have ended
 	defer cancel()
 	info, looking := r.client.Get(ctx, r.cfg.Lock, raftlock.WithPeople())
-	switch kept := KeptText(info); {
+	switch kept, blocked := KeptText(info), BlockedText(info, r.cfg.Terms); {
 	case looking != nil || !info.Held:
 	case kept != "":
 		err = heldError("the lock is " + kept)
+	case blocked != "":
+		err = heldError(blocked)
 	default:
-		err = fmt.Errorf("%w by %s", err, holderOf(info))
+		err = fmt.Errorf("lock %q: %w by %s", r.cfg.Lock, raftlock.ErrHeld, holderOf(info))
 	}
 	return fmt.Errorf("%w; the command was not started", err)
 }

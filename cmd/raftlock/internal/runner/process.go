@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -70,21 +70,15 @@ func NameProcess(id int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id))
-	if err != nil {
-		return "", err
-	}
-	// The second field is the program's name in parentheses, which may contain spaces.
-	const started = 22 - 3 // the start time is field 22, and the text after the name begins with field 3
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	if len(fields) <= started {
-		return "", fmt.Errorf("/proc/%d/stat has only %d fields", id, len(fields))
+	process, ok := readStat(strconv.Itoa(id))
+	if !ok {
+		return "", fmt.Errorf("cannot read /proc/%d/stat", id)
 	}
 	host, err := os.Hostname()
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.Sum256([]byte(string(boot) + space + fields[started]))
+	sum := sha256.Sum256([]byte(string(boot) + space + strconv.FormatUint(process.started, 10)))
 	return fmt.Sprintf("pid:%d@%s/%x", id, host, sum[:8]), nil
 }
 

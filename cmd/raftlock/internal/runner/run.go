@@ -3,11 +3,13 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"os"
+	"strconv"
+	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,95 +17,196 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// Run waits for the lock, runs the command, releases the lock and returns the exit
-// status. It handles the signals of this process, and waits for its children. The error
-// is for people and ends with what to do next. It is nil if the command's own exit status
-// says everything.
-func Run(ctx context.Context, cfg Config) (int, error) {
+var errNoWarden = errors.New("the warden, the process that holds the lock for raftlock run, has died")
+
+// Outcome is how a run has ended.
+type Outcome struct {
+	Code int
+	// Err is for people and ends with what to do next. It is nil if Code says everything.
+	Err error
+	// Signal, if not 0, has ended the run and was sent to the caller's whole process group or
+	// service. The process should die of it: only then does a shell end its script, and systemd
+	// take the stop for a clean one.
+	Signal syscall.Signal
+}
+
+// Run is the runner. It starts the warden, which waits for the lock, runs the command and releases
+// the lock. It passes on the signals of this process, and kills the job if the warden cannot.
+func Run(ctx context.Context, cfg Config) Outcome {
 	if err := cfg.Validate(); err != nil {
-		return ExitUsage, err
+		return Outcome{Code: ExitUsage, Err: err}
+	}
+	SurviveLostOutput()
+	o, err := supervise(ctx, &cfg)
+	if err != nil {
+		o = Outcome{Code: cfg.failureStatus(ExitNotAcquired), Err: fmt.Errorf("%w; the command was not started", err)}
+	}
+	if cfg.Quiet > 1 {
+		o.Err = nil
+	}
+	return o
+}
+
+// supervise returns an error if the command was not started, and the warden has not said why.
+func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
+	family, err := foundFamily()
+	if err != nil {
+		return Outcome{}, err
+	}
+	witness, err := startWitness(cfg.Witness)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer witness.dismiss()
+	signals := catch(forwarded...) // only now, so that the witness gets every signal that is caught
+	w, err := startWarden(cfg)
+	if err != nil {
+		return Outcome{}, fmt.Errorf("start the warden: %w", err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var goroutines sync.WaitGroup
+	defer func() {
+		cancel()
+		_, _ = w.line.file.Close(), w.alarm.Close()
+		goroutines.Wait()
+	}()
+	goroutines.Go(func() { relay(ctx, signals, witness, w.line) })
+	late := make(chan struct{})
+	goroutines.Go(func() {
+		if _, err := w.alarm.Read(make([]byte, 8)); err == nil {
+			close(late)
+			_ = w.process.Kill() // this ends the read below
+		}
+	})
+
+	granted := false
+	for {
+		var r report
+		if w.line.Decode(&r) != nil {
+			break
+		}
+		if r.Done {
+			_, _ = w.process.Wait()
+			return outcomeOf(r, witness), nil
+		}
+		granted = true
+		goroutines.Go(func() { w.line.send(join(ctx, cfg, r.Pass, witness)) })
+	}
+	if !granted {
+		if state, err := w.process.Wait(); err == nil { // a signal may have come before the warden could catch it
+			if s := state.Sys().(syscall.WaitStatus).Signal(); ends(s) {
+				return outcomeOf(report{Code: ExitSignal + int(s)}, witness), nil
+			}
+		}
+		return Outcome{}, errNoWarden
+	}
+	return Outcome{Code: cfg.failureStatus(ExitLost), Err: takeOver(family, late)}, nil
+}
+
+// outcomeOf turns the warden's last report into the runner's outcome.
+func outcomeOf(r report, w *witness) Outcome {
+	o := Outcome{Code: r.Code}
+	if r.Error != "" {
+		o.Err = errors.New(r.Error)
+	}
+	if r.Code == 0 {
+		return o
+	}
+	w.catchUp()
+	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		// A command that cleans up after Ctrl-C and then fails must end the script too.
+		if !w.saw(s).IsZero() && (r.Code == ExitSignal+int(s) || s == syscall.SIGINT && !r.Failed) {
+			o.Signal = s
+		}
+	}
+	return o
+}
+
+// takeOver kills the job of a warden that has died, or has missed its time. It returns when
+// nothing of the job is left, and gives up only after late was closed: the lease is over then.
+func takeOver(f *family, late <-chan struct{}) error {
+	cause := errNoWarden
+	select {
+	case <-late:
+		cause = errAsleep
+	default:
+	}
+	var giveUp <-chan time.Time
+	for {
+		reap(func(int, syscall.WaitStatus) {})
+		left := f.signal(everybody, syscall.SIGKILL)
+		if len(left) == 0 {
+			return fmt.Errorf("%w; the command was killed, look at what it left unfinished", cause)
+		}
+		select {
+		case <-time.After(endingLook):
+		case <-late:
+			late, giveUp = nil, time.After(undeadMax)
+		case <-giveUp:
+			return undeadError(left)
+		}
+	}
+}
+
+// join adds this process to the session, so that the lock outlives a warden that is killed. It
+// closes the stream again: the agent knows the process without it, and an open stream would renew
+// the lease after the warden's death.
+func join(ctx context.Context, cfg *Config, encoded string, w *witness) order {
+	ctx, cancel := context.WithTimeout(ctx, cfg.TTL)
+	defer cancel()
+	pass, err := raftlock.ParsePass(encoded)
+	if err != nil {
+		return order{Failure: err.Error()}
 	}
 	client, err := raftlock.NewClient(raftlock.WithSocket(cfg.Socket), raftlock.WithTTL(cfg.TTL))
 	if err != nil {
-		return ExitUsage, err
+		return order{Failure: err.Error()}
 	}
 	defer client.Close()
-	signals, ignore := listen()
-	defer ignore()
-	SurviveLostOutput()
-	var out io.Writer = cfg.Stderr
-	if cfg.Quiet > 1 {
-		out = io.Discard
-	}
-	r := &run{cfg: cfg, client: client, signals: signals, log: OpenLog(out)}
-	defer r.log.Close()
-	defer r.background.Wait()
-	code, err := r.run(ctx)
-	if cfg.Quiet > 1 || cfg.Quiet > 0 && errors.Is(err, raftlock.ErrHeld) {
-		err = nil
-	}
-	return code, err
-}
-
-func (r *run) run(ctx context.Context) (int, error) {
-	session, lock, code, err := r.awaitLock(ctx)
-	if err != nil || lock == nil {
-		return code, err
-	}
-	code, err = r.hold(session, lock)
+	member, err := client.Join(ctx, pass)
 	if err != nil {
-		code = r.failureStatus(code)
+		return order{Failure: err.Error()}
 	}
-	releaseErr := r.releaseLock(ctx, session, lock)
-	if errors.Is(err, errNear) {
-		if what := r.waiting().obstacle(ctx); what != "" {
-			err = fmt.Errorf("%w; %s", err, what)
-		}
+	member.Close()
+	select {
+	case <-w.ready: // from the command's start on, each signal must be witnessed
+	case <-ctx.Done():
 	}
+	return order{Joined: true}
+}
+
+// wardenProcess is the runner's side of a Warden.
+type wardenProcess struct {
+	process *os.Process
+	line    *line
+	// alarm is a timer that the warden sets and the runner reads. It expires if the warden has
+	// not killed the job in time. Unlike Go's timers, it goes on while the host is suspended.
+	alarm *os.File
+}
+
+// startWarden starts the warden. It inherits the line and the alarm under the numbers that they
+// have here. So descriptors that the caller has passed on for the command keep their numbers.
+func startWarden(cfg *Config) (*wardenProcess, error) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
-		return code, err // it says everything that the user needs
+		return nil, err
 	}
-	return code, releaseErr
-}
-
-// failureStatus returns the exit status for a failure whose own status is code.
-func (r *run) failureStatus(code int) int {
-	if r.cfg.FailureExit < 0 {
-		return code
+	far := os.NewFile(uintptr(ends[1]), "runner")
+	defer far.Close()
+	unix.CloseOnExec(ends[0])
+	w := &wardenProcess{line: newLine(os.NewFile(uintptr(ends[0]), "warden"))}
+	alarm, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_NONBLOCK)
+	if err != nil {
+		return nil, errors.Join(err, w.line.file.Close())
 	}
-	return r.cfg.FailureExit
-}
-
-// releaseLock releases the lock and ends the session. It waits for that only until V,
-// because then there is nothing left to release, and for givebackMax at most. If the
-// agent does not get the request, it notices when this process ends.
-func (r *run) releaseLock(ctx context.Context, session *raftlock.Session, lock *raftlock.Lock) error {
-	left := lock.Left()
-	if left == 0 {
-		return nil
+	w.alarm = os.NewFile(uintptr(alarm), "alarm")
+	argv := append(append([]string{"raftlock"}, cfg.Warden[1:]...), strconv.Itoa(ends[1]), strconv.Itoa(alarm))
+	pid, err := syscall.ForkExec(cfg.Warden[0], argv, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}})
+	if err != nil {
+		return nil, errors.Join(err, w.line.file.Close(), w.alarm.Close())
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(left, givebackMax))
-	defer cancel()
-	if r.cfg.Terms.AtLeast > 0 && !r.worked {
-		// The lock must not be kept for its minimum time: nothing has to be kept from being done
-		// again. Unlock waits for the answer.
-		lock.Discard()
-	}
-	err := lock.Unlock(ctx)
-	if ctx.Err() == nil {
-		err = cmp.Or(err, session.Close(ctx))
-	}
-	if err == nil || errors.Is(err, raftlock.ErrLost) || errors.Is(err, raftlock.ErrSessionEnded) {
-		return nil
-	}
-	return fmt.Errorf("%w; the lock will be free when its TTL has passed", err)
-}
-
-// clock reads CLOCK_BOOTTIME, the clock of all deadlines.
-func clock() time.Duration {
-	var ts unix.Timespec
-	// This cannot fail: raftlock.NewClient has read the clock before, and would have
-	// returned an error.
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts)
-	return time.Duration(ts.Nano())
+	w.process, _ = os.FindProcess(pid) // it never fails on Linux
+	_ = far.Close()                    // or the next line could wait for ever for a warden that has died
+	w.line.send(cfg)
+	return w, nil
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -62,7 +61,7 @@ type Config struct {
 	// Reach is how long to wait if there is no agent on the socket. 0 means that the
 	// agent must be there already.
 	Reach time.Duration
-	// Answer is how long a run with Try waits for the agent's answer.
+	// Answer is how long the first try waits for the agent's answer, however short Wait is.
 	Answer time.Duration
 	// Wait limits the wait for the lock. A negative value means to wait for ever.
 	Wait     time.Duration
@@ -74,6 +73,8 @@ type Config struct {
 	// StopTimeout is the time between SIGTERM and SIGKILL if the command is stopped. The
 	// command is stopped that much earlier before V, so it is at most half of the TTL.
 	StopTimeout time.Duration
+	// Linger is how long the processes that the command leaves behind may go on under the lock.
+	Linger time.Duration
 	// ConflictExit is the exit status if somebody else holds the lock.
 	ConflictExit int
 	// FailureExit is the exit status if the lock is lost, or cannot be acquired for any
@@ -83,13 +84,9 @@ type Config struct {
 	// Quiet says which messages Run leaves out. 1: that somebody else holds the lock, and
 	// what a run is waiting for. 2: all messages.
 	Quiet int
-	// Shim is the executable and the first arguments that start Shim. The command and its
-	// arguments are added to them.
-	Shim []string
-	// Warden is the executable and the arguments that start Warden.
-	Warden                []string
-	Environ               []string
-	Stdin, Stdout, Stderr *os.File
+	// Warden and Witness are the executable and the first arguments that start the functions
+	// of these names.
+	Warden, Witness []string
 }
 
 // DefaultTTL is longer than that of the SDKs. If an agent is away for too long, the
@@ -97,6 +94,10 @@ type Config struct {
 // lock again. The only cost of the longer TTL is that the locks of dead hosts are free
 // later.
 const DefaultTTL = 30 * time.Second
+
+// DefaultLinger is the default of Linger. It is meant for a filter that still has to write the
+// rest of the command's output.
+const DefaultLinger = 5 * time.Second
 
 // DefaultStopTimeout returns the default of StopTimeout for a TTL.
 func DefaultStopTimeout(ttl time.Duration) time.Duration { return min(2*time.Second, ttl/4) }
@@ -159,13 +160,19 @@ func (c *Config) killMargin() time.Duration {
 // killed in time.
 func (c *Config) stopReserve() time.Duration { return c.StopTimeout + c.killMargin() }
 
+// failureStatus returns the exit status for a failure whose own status is code.
+func (c *Config) failureStatus(code int) int {
+	if c.FailureExit < 0 {
+		return code
+	}
+	return c.FailureExit
+}
+
+// run is what the warden needs to talk to the agent and to the user.
 type run struct {
-	cfg        Config
-	client     *raftlock.Client
-	signals    <-chan os.Signal
-	log        *Log
-	worked     bool           // the command was executed, so its work may have begun
-	background sync.WaitGroup // for a warden that was told to leave, and for warnings
+	cfg    Config
+	client *raftlock.Client
+	log    *Log
 }
 
 func (r *run) printMessage(format string, args ...any) { printMessage(r.log, format, args...) }

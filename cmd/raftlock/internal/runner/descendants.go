@@ -1,0 +1,172 @@
+//go:build linux
+
+package runner
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// descendant is a process as /proc/PID/stat shows it. All ids are those of the PID namespace
+// of /proc, which need not be the namespace of this process.
+type descendant struct {
+	pid, parent, group, session int
+	started                     uint64 // with pid, it identifies the process
+	ignored                     uint64 // bit n-1 is set if it ignores signal n
+	exited                      bool   // a zombie
+}
+
+// parseStat reads a line of /proc/PID/stat.
+func parseStat(stat string) (d descendant, ok bool) {
+	// The process name is in parentheses and can contain any character, even parentheses.
+	const state, parent, group, session, threads, started, ignored = 0, 1, 2, 3, 17, 19, 30
+	pid, _, _ := strings.Cut(stat, " ")
+	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
+	if len(fields) <= ignored {
+		return d, false
+	}
+	number := func(text string) uint64 {
+		n, _ := strconv.ParseUint(text, 10, 64) // the -1 of a process that is being reaped becomes 0
+		return n
+	}
+	return descendant{
+		pid: int(number(pid)), parent: int(number(fields[parent])), group: int(number(fields[group])), session: int(number(fields[session])),
+		started: number(fields[started]), ignored: number(fields[ignored]),
+		// If only the first thread has ended, the state is Z too.
+		exited: fields[state] == "X" || fields[state] == "Z" && number(fields[threads]) <= 1,
+	}, true
+}
+
+// readStat returns false if the process is gone. name is its id, or "self".
+func readStat(name string) (descendant, bool) {
+	stat, _ := os.ReadFile("/proc/" + name + "/stat")
+	return parseStat(string(stat))
+}
+
+func (d descendant) is(other descendant) bool {
+	return d.pid == other.pid && d.started == other.started
+}
+
+func (d descendant) ignores(s syscall.Signal) bool { return s > 0 && d.ignored&(1<<(s-1)) != 0 }
+
+// signal sends signals to the process, and never to a later one with the same id. Errors are
+// dropped: the process is gone or belongs to another user, and the next look shows which.
+func (d descendant) signal(signals ...syscall.Signal) {
+	name := strconv.Itoa(d.pid)
+	dir, err := unix.Open("/proc/"+name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return
+	}
+	defer unix.Close(dir)
+	if now, ok := readStat(name); !ok || !now.is(d) {
+		return
+	}
+	for _, s := range signals {
+		// Before Linux 5.1, and under some seccomp filters, there is only the id.
+		if err := unix.PidfdSendSignal(dir, s, nil, 0); err != nil && err != unix.ESRCH && procIsOurs() {
+			_ = unix.Kill(d.pid, s)
+		}
+	}
+}
+
+// procIsOurs reports whether /proc shows the PID namespace of this process.
+func procIsOurs() bool {
+	self, _ := os.Readlink("/proc/self")
+	return self == strconv.Itoa(os.Getpid())
+}
+
+// family is the descendants of this process. This process is their subreaper: it becomes the
+// parent of those whose parent exits, so none of them can get away.
+type family struct {
+	self descendant // this process when the family was founded, with the caller's group and session
+	// strangers are the children that this process had before. A shell leaves them to a program
+	// that it starts with exec. They and their descendants do not belong to the family.
+	strangers []descendant
+}
+
+func foundFamily() (*family, error) {
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+		return nil, fmt.Errorf("become the subreaper of the command's processes: %w", err)
+	}
+	self, ok := readStat("self")
+	if !ok {
+		return nil, fmt.Errorf("cannot read /proc/self/stat: %w; mount /proc", os.ErrNotExist)
+	}
+	f := &family{self: self}
+	if unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != unix.ECHILD {
+		f.strangers = f.members()
+	}
+	return f, nil
+}
+
+// members returns the family, parents before their children: a shell that is killed after its
+// child would start its next command.
+//
+// A child of this process counts until it is reaped. It may have forked after /proc was listed,
+// so the caller must reap it and look again.
+func (f *family) members() []descendant {
+	entries, _ := os.ReadDir("/proc") // foundFamily has read there
+	children := map[int][]descendant{}
+	for _, entry := range entries {
+		if name := entry.Name(); name[0] >= '1' && name[0] <= '9' {
+			if d, ok := readStat(name); ok && !slices.ContainsFunc(f.strangers, d.is) {
+				children[d.parent] = append(children[d.parent], d)
+			}
+		}
+	}
+	found := children[f.self.pid]
+	delete(children, f.self.pid)
+	for i := 0; i < len(found); i++ {
+		pid := found[i].pid
+		found = append(found, children[pid]...)
+		delete(children, pid) // ids that were reused during the listing could form a loop
+	}
+	return slices.DeleteFunc(found, func(d descendant) bool { return d.exited && d.parent != f.self.pid })
+}
+
+// signal sends signals to the chosen members, and returns those.
+func (f *family) signal(chosen func(descendant) bool, signals ...syscall.Signal) []descendant {
+	members := slices.DeleteFunc(f.members(), func(d descendant) bool { return !chosen(d) })
+	for _, d := range members {
+		d.signal(signals...)
+	}
+	return members
+}
+
+func everybody(descendant) bool { return true }
+
+// inGroup reports whether a member is still in the caller's process group.
+func (f *family) inGroup(d descendant) bool { return d.group == f.self.group }
+
+// inSession reports whether a member is still in the caller's login session. A daemon is not.
+func (f *family) inSession(d descendant) bool { return d.session == f.self.session }
+
+// reap collects the children that have exited, and reports whether any child is left.
+func reap(exited func(pid int, status syscall.WaitStatus)) (left bool) {
+	for {
+		var status syscall.WaitStatus
+		switch pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG|syscall.WALL, nil); {
+		case err == syscall.EINTR:
+		case err != nil || pid == 0:
+			return err == nil
+		default:
+			exited(pid, status)
+		}
+	}
+}
+
+// idsOf returns the ids as ps -p takes them.
+func idsOf(members []descendant) string {
+	const most = 10
+	var ids []string
+	for _, d := range members[:min(len(members), most)] {
+		ids = append(ids, strconv.Itoa(d.pid))
+	}
+	return strings.Join(ids, ",")
+}

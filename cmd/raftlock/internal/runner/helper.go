@@ -1,0 +1,59 @@
+//go:build linux
+
+package runner
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// inheritedLine is the only descriptor that the witness and the keeper get from their parents,
+// besides the standard ones, which are /dev/null.
+const inheritedLine = 3
+
+// startHelper starts a program under another name, with line as its descriptor inheritedLine.
+// Nobody reads its output.
+func startHelper(name string, program []string, line *os.File, sys *syscall.SysProcAttr) (*os.Process, error) {
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer null.Close()
+	return os.StartProcess(program[0], append([]string{name}, program[1:]...), &os.ProcAttr{
+		Dir: "/", Files: []*os.File{null, null, null, line}, Sys: sys,
+	})
+}
+
+// socketPair returns the two ends of a connection. Closing an end interrupts a read from it.
+func socketPair() (near, far *os.File, err error) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil, fmt.Errorf("make a socket pair: %w", err)
+	}
+	return os.NewFile(uintptr(ends[0]), "near"), os.NewFile(uintptr(ends[1]), "far"), nil
+}
+
+// closeInherited closes the inherited descriptors except inheritedLine.
+// Otherwise a program that waits for the end of a pipe would also wait for this process.
+// Descriptors that this process has opened itself stay open: they are marked
+// close-on-exec, and closeInherited recognizes them by that.
+func closeInherited() error {
+	open, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		return err
+	}
+	for _, entry := range open {
+		fd, err := strconv.Atoi(entry.Name())
+		if err != nil || fd <= inheritedLine {
+			continue
+		}
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); err == nil && flags&unix.FD_CLOEXEC == 0 {
+			_ = unix.Close(fd)
+		}
+	}
+	return nil
+}

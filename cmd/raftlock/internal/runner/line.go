@@ -1,0 +1,55 @@
+//go:build linux
+
+package runner
+
+import (
+	"encoding/gob"
+	"os"
+	"sync"
+	"syscall"
+)
+
+// order is a message from the runner to the warden. The first message is the Config.
+type order struct {
+	// Joined: the runner has joined the session, or Failure says why it could not.
+	Joined  bool
+	Failure string
+	// Arrived is a signal that the runner has just got. Forward follows with the same signal when the
+	// runner knows whether it was sent to the whole process group.
+	Arrived, Forward syscall.Signal
+	SentToGroup      bool
+}
+
+// report is a message from the warden to the runner. There are at most two, so a suspended runner
+// never makes the warden wait.
+type report struct {
+	// Pass asks the runner to join the session. It is never put in an argument or an environment
+	// variable, because others can read those.
+	Pass string
+	// Done: the job is gone, and the warden exits. Code is the exit status and Error the message.
+	// Failed says that Code is not the command's own, even if the message is left out.
+	Done, Failed bool
+	Code         int
+	Error        string
+}
+
+// line is one end of the connection between runner and warden. It uses gob, because JSON would
+// change arguments that are not UTF-8.
+type line struct {
+	*gob.Decoder
+	file *os.File
+
+	mu      sync.Mutex // guards encoder
+	encoder *gob.Encoder
+}
+
+func newLine(file *os.File) *line {
+	return &line{Decoder: gob.NewDecoder(file), file: file, encoder: gob.NewEncoder(file)}
+}
+
+// send drops errors: if the other process is gone, the next read says so.
+func (l *line) send(message any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_ = l.encoder.Encode(message)
+}
