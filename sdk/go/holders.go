@@ -58,7 +58,7 @@ func (c *Client) AskReleaseWithin(ctx context.Context, lock, why string, within 
 		return false, fmt.Errorf("ask for %q: %w", lock, err)
 	}
 	if within <= 0 {
-		return false, fmt.Errorf("ask for %q: %w", lock, invalid("within must be positive, got %v", within))
+		return false, fmt.Errorf("ask for %q: %w", lock, invalid("within must be above 0, got %v", within))
 	}
 	why = strings.TrimSpace(fmt.Sprintf("%s (within %v)", why, within))
 	limited, end := context.WithCancelCause(ctx)

@@ -72,12 +72,12 @@ func TestBadArgumentsOfAClient(t *testing.T) {
 		"Permits must be 1 to 4096, got -1":            acquire(PlainAcquire{Permits: -1}),
 		"HoldAtLeast must be 0 to 24h, got -1s":        acquire(PlainAcquire{HoldAtLeast: -time.Second}),
 		`RequestID must be valid UTF-8, got "\xff"`:    acquire(PlainAcquire{RequestID: "\xff"}),
-		"Owner must not be empty":                      errorOf(c.Release(ctx, PlainRelease{Lock: "a"})),
+		"an owner's name is missing":                   errorOf(c.Release(ctx, PlainRelease{Lock: "a"})),
 		"Filter.Limit must be 0 to 2147483647, got -1": errorOf(c.List(ctx, Filter{Limit: -1})),
 		`Filter.Owner must be valid UTF-8, got "\xff"`: errorOf(c.List(ctx, Filter{Owner: "\xff"})),
-		`WatchFilter.After must be the Position`:       errorOf(watched(t, c, WatchFilter{After: "x"}, 1)),
+		`after: "x" is not a position`:                 errorOf(watched(t, c, WatchFilter{After: "x"}, 1)),
 		`why must be valid UTF-8, got "\xff"`:          errorOf(c.ForceRelease(ctx, "a", "\xff")),
-		"within must be positive, got 0s":              errorOf(c.AskReleaseWithin(ctx, "a", "", 0)),
+		"within must be above 0, got 0s":               errorOf(c.AskReleaseWithin(ctx, "a", "", 0)),
 	})
 }
 

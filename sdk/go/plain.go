@@ -323,7 +323,7 @@ func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) Plai
 
 func checkPlain(lock, owner string, ttl time.Duration) error {
 	if owner == "" {
-		return invalid("Owner must not be empty")
+		return invalid("an owner's name is missing")
 	}
 	return cmp.Or(checkName(lock), checkText("Owner", owner), checkTTL("TTL", cmp.Or(ttl, TTLMin)))
 }

@@ -214,7 +214,7 @@ func parsePosition(text string) (*raftlockv1.Position, error) {
 	i, err := strconv.ParseUint(index, 10, 64)
 	n, err2 := strconv.ParseUint(number, 10, 64)
 	if !ok || err != nil || err2 != nil {
-		return nil, invalid("WatchFilter.After must be the Position of a change, such as \"1042-3\", got %q", text)
+		return nil, invalid("after: %q is not a position: give the position of a change, such as \"1042-3\"", text)
 	}
 	return &raftlockv1.Position{Index: i, Number: n}, nil
 }
