@@ -275,7 +275,10 @@ func hasOtherUsers(t *testing.T) bool {
 // probe beside it must not fail because of that. Other users must be served too. And the
 // agent must not need much memory.
 func TestCrowdOfConnections(t *testing.T) {
-	const crowd, rssMax = 10_000, 256 << 10 // KiB
+	const rssMax = 256 << 10 // KiB
+	var files unix.Rlimit
+	must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &files))
+	crowd := min(10_000, files.Cur*3/4) // an ordinary user may not be able to open more
 	c := usual(t)
 	a := c.roles().others[0]
 	var other *syscall.Credential // nil without root: only root can become another user
