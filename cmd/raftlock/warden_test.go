@@ -23,10 +23,11 @@ func wardenOf(t *testing.T, p *program) int {
 	warden := helperOf(t, p, wardenVerb)
 	for until := time.Now().Add(patience); time.Now().Before(until); {
 		if session, _ := unix.Getsid(warden); session == warden {
-			break
+			return warden
 		}
 	}
-	return warden
+	t.Fatal("the warden stays in the caller's session")
+	return 0
 }
 
 // helperOf returns the child of a runner that runs a hidden command.

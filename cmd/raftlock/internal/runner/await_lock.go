@@ -33,7 +33,7 @@ func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lo
 	continued, began := catch(syscall.SIGCONT), time.Now()
 	go func() {
 		session, lock, err := w.acquire(ctx, began)
-		for errors.Is(err, raftlock.ErrSessionEnded) && wasSuspended(continued) {
+		for (errors.Is(err, raftlock.ErrSessionEnded) || errors.Is(err, raftlock.ErrLost)) && wasSuspended(continued) {
 			session, lock, err = w.acquire(ctx, began)
 		}
 		done <- outcome{session, lock, err}
@@ -75,7 +75,7 @@ func (o order) interruption(alive bool) int {
 }
 
 // wasSuspended reports whether this process was continued since the last call. A wait that is
-// suspended for longer than the TTL loses its session.
+// suspended for longer than the TTL loses its session, and a grant that came meanwhile.
 func wasSuspended(continued <-chan os.Signal) bool {
 	select {
 	case <-continued:
