@@ -58,7 +58,7 @@ var comparisons = []comparison{
 	{name: "KILL to the job", script: `set -m; lock sh -c "$idle" & await began; kill -KILL %1; wait $!; echo $?; lock echo free`, want: "began|137|free"},
 	{name: "INT to a script", script: `set -m; bash -c 'lock sh -c "$idle"; echo next' & await began; kill -INT %1; wait $!; echo $?`, want: "began|130"},
 	{name: "HUP to a script", script: `set -m; bash -c 'lock sh -c "$idle"; echo next' & await began; kill -HUP %1; wait $!; echo $?`, want: "began|129"},
-	{name: "TERM to a stopped job", script: `set -m; lock sh -c "$idle" & await began; kill -TSTP %1; state $! T; kill -- -$!; kill -CONT -- -$!; lock echo free`,
+	{name: "TERM to a stopped job", script: `set -m; lock sh -c "$idle" & await began; kill -TSTP %1; state $! T; kill -- -$!; kill -CONT -- -$! 2> /dev/null; lock echo free`,
 		want: "began|free"},
 
 	{name: "reads the terminal", terminal: true, script: `lock sh -c 'echo ready; read x; echo "got $x"'; read y; echo "shell got $y"`,
