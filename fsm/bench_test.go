@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // crowd returns a state in which n acquires wait for one lock. Each session has `each`
@@ -362,6 +363,7 @@ func heap() int {
 // TestMemory verifies the bounds on memory: less than 1 KiB for each held lock, and
 // less than 512 bytes for each waiter.
 func TestMemory(t *testing.T) {
+	needs.Long(t)
 	const n = 100_000
 	hold := func(each int) *State {
 		s := New()

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // draw returns a random number below n. All random choices here are made with a draw.
@@ -436,6 +437,7 @@ func TestModel(t *testing.T) {
 // TestModelLong applies long series of commands. They reach states that the short
 // series of rapid never reach.
 func TestModelLong(t *testing.T) {
+	needs.Long(t)
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		p := &pairing{t: t, s: New(), m: newModel()}

@@ -25,7 +25,7 @@ const (
 	// drawn for each story. RAFTLOCK_FRAMES=all takes every fault. With -short, only one in
 	// framesShort of all faults is taken.
 	framesSampled  = 100
-	framesShort    = 4
+	framesShort    = 20
 	framesAttempts = 5
 	framesRecords  = 5
 	framesHitsMin  = 90 // percent of the runs in which the frame of the fault must occur

@@ -4,11 +4,14 @@ import (
 	"strconv"
 	"testing"
 	"testing/synctest"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // TestReplacement runs clusters whose hosts are lost and replaced. It runs
 // RAFTLOCK_REPLACEMENTS clusters, one after the other. The first seed is RAFTLOCK_SEED.
 func TestReplacement(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	first := setting(t, "RAFTLOCK_SEED", 1)
 	for seed := first; seed < first+setting(t, "RAFTLOCK_REPLACEMENTS", 3); seed++ {

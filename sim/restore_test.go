@@ -4,12 +4,15 @@ import (
 	"strconv"
 	"testing"
 	"testing/synctest"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // TestRestores runs clusters whose disks are restored from older backups or copied to other
 // hosts. It runs RAFTLOCK_RESTORES clusters, one after the other. The first seed is
 // RAFTLOCK_SEED.
 func TestRestores(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	first := setting(t, "RAFTLOCK_SEED", 1)
 	for seed := first; seed < first+setting(t, "RAFTLOCK_RESTORES", 2); seed++ {

@@ -17,6 +17,7 @@ import (
 // systemd-socket-activate hands its socket to the program at the first
 // connection, as a socket unit does.
 func TestSocketActivate(t *testing.T) {
+	needs.Long(t)
 	needs.Programs(t, "systemd-socket-activate")
 	dir, bin := t.TempDir(), build(t)
 	path := filepath.Join(dir, "app.sock")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/internal/needs"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -20,6 +21,7 @@ import (
 // page, in a cluster of three voters and a fourth host. Each command must end with status 0,
 // and lead to the result that the page promises.
 func TestHostsComeAndGo(t *testing.T) {
+	needs.Long(t)
 	c := newHosts(t, 3)
 	c.start(4)
 	c.until(1, "host4 to be ready", func(s raftlock.Status) bool { return roleOf(s, "host4") == "standby" })

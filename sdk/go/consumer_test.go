@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 const ourModule = "github.com/raftlock/raftlock"
@@ -54,6 +56,7 @@ func main() {
 // the SDK. "go mod tidy" and the build must work, and the module must not get any part of
 // the agent.
 func TestConsumersModule(t *testing.T) {
+	needs.Long(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

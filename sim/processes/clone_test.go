@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 func (a *agent) data() string { return filepath.Join(a.dir, "data") }
@@ -25,6 +27,7 @@ func threeVoters(t *testing.T) (c *cluster, fourth *agent) {
 
 // A voter's machine is cloned, and the clone is started with another name and address.
 func TestClonedMachine(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	c, clone := threeVoters(t)
 	original := c.roles().voters[0]
@@ -62,6 +65,7 @@ func TestClonedMachine(t *testing.T) {
 // A voter's disk is restored from a snapshot, and no agent that runs remembers what the
 // disk has forgotten. Then two owners can hold the lock, but never with the same token.
 func TestRestoredMachine(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	c, _ := threeVoters(t)
 	r := c.roles()

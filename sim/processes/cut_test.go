@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // The leader is cut off from all other agents. After the cut it must not confirm any
@@ -122,6 +124,7 @@ func oneHistory(c *cluster, held string, token uint64, probes string) {
 // must not get a wrong answer: no read may miss what had happened before it was sent, and
 // no lock may be held twice.
 func TestLeaderStopped(t *testing.T) {
+	needs.Long(t)
 	c := usual(t)
 	for n := range trials(t, 1) {
 		stopLeader(c, n)
@@ -177,6 +180,7 @@ func stopLeader(c *cluster, n int) {
 // must say that there is no quorum, and whether the request may have been applied. After
 // it, all old handles are lost, and their locks can be taken again.
 func TestMajorityGone(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	c := formed(t, plan{agents: 7, expect: 5})
 	r := c.roles()

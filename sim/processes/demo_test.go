@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/internal/needs"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -25,6 +26,7 @@ import (
 // are. When it is interrupted, it ends all of them. If a holder in this cluster is
 // killed, its lock is free at once, as in any other.
 func TestDemo(t *testing.T) {
+	needs.Long(t)
 	dir := runPath("demo")
 	log, err := os.Create(runPath("demo.log"))
 	must(t, err)

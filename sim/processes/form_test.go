@@ -7,6 +7,7 @@ import (
 	// This import is for the cache of go test. The test runs an agent that is built from
 	// this package, so a cached result must not be used after the package has changed.
 	_ "github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // Nine new agents know only addresses and --expect 5. They must form one cluster with
@@ -36,6 +37,7 @@ func TestFreshAgentsFormOneCluster(t *testing.T) {
 // Standbys and forwarders restart while they are cut off from all voters. There are as
 // many of them as --expect says, but they must not form a new cluster.
 func TestOthersAloneFoundNothing(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	c := formed(t, plan{agents: 10, expect: 5, apart: true})
 	var cut []int

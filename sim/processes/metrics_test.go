@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // fixed are the names of metrics that design section 10 prescribes.
@@ -139,6 +141,7 @@ func (c *cluster) play(s story) {
 // voters and a forwarder. Counters change only at the agent whose application has done
 // something, so that their sums are right. Forwarders have no raft_* metrics.
 func TestMetricsOfACluster(t *testing.T) {
+	needs.Long(t)
 	c := formed(t, plan{agents: 4, expect: 3, forwarders: 1})
 	r := c.roles()
 	if len(r.others) != 1 {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // unread replaces the agent's log by a full pipe that nobody reads. The log driver of a
@@ -29,6 +31,7 @@ func (a *agent) unread() {
 // when the first is killed. A holder must keep its lock, and the agents must stop in
 // time.
 func TestVotersWhoseLogNobodyReads(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	p := plan{agents: 3, expect: 3}
 	c := newCluster(t, p)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/needs"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -22,6 +23,7 @@ const plannedPause = 1500 * time.Millisecond
 // long, whether or not its own agent is the one that restarts, and whichever agent leads.
 // The best of several rounds counts, because a busy machine causes pauses too.
 func TestPlannedRestartsPauseLittle(t *testing.T) {
+	needs.Long(t)
 	c := formed(t, plan{agents: 5, expect: 5})
 	stop, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
@@ -108,6 +110,7 @@ func (p *pace) pause() time.Duration {
 // and not wait for its heartbeats. On a busy machine they may notice too late, so one of several
 // rounds counts.
 func TestKilledLeaderIsReplacedAtOnce(t *testing.T) {
+	needs.Long(t)
 	c := formed(t, plan{agents: 6, expect: 5, forwarders: 1})
 	stop, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 const (
@@ -17,6 +19,7 @@ const (
 // log. Then some of their processes are stopped, and exactly the sessions of these
 // processes must end.
 func TestQuietRenewalsAndStoppedProcesses(t *testing.T) {
+	needs.Long(t)
 	sessions, few := number(t, "RAFTLOCK_SESSIONS", 100), 5
 	if sessions >= 1000 {
 		few = 50

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/sdk/go/guard"
 )
 
@@ -52,6 +53,7 @@ func (a *agent) plainly(lock, owner string) uint64 {
 // ones. In the end all five belong to the new cluster, which has the locks of the old one,
 // and no old token is accepted any more.
 func TestMajorityIsLost(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	c := formed(t, plan{agents: 5, expect: 5})
 	r := c.roles()

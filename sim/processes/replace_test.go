@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // Of twelve agents in three zones, voters die for good, one after another, under load.
@@ -12,6 +14,7 @@ import (
 // bear the next death. Nobody may lose a lock or wait for longer than an election takes,
 // and tokens must rise. With seven deaths, only five agents are left in the end.
 func TestDeadVotersAreReplaced(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	p := plan{agents: 12, expect: 5}
 	c := newCluster(t, p)

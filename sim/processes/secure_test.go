@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/trust"
 )
 
@@ -18,6 +19,7 @@ import (
 // request fails. Before the keys, the names of locks and their owners can be read on the
 // network. With keys they cannot.
 func TestFromPlaintextToKeys(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	const owner, plainLock = "owner-in-the-clear", "lock-in-the-clear"
 	p := plan{agents: 3, expect: 3, apart: true}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // A lock is held, three applications wait for it, and a worker locks and unlocks another
@@ -14,6 +16,7 @@ import (
 // restarted. The applications must not notice: no call fails, the held lock is not lost,
 // and the queue keeps its order.
 func TestVotersDieAndAgentsRestart(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	var pauses []time.Duration
 	for range trials(t, 1) {

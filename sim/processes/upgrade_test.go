@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/internal/needs"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -20,6 +21,7 @@ import (
 // to the last release and forward again. That works until the upgrade is finished. Shared locks
 // are refused until then, because the last release does not know them.
 func TestRollingUpgrade(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	p := plan{agents: 6, expect: 5}
 	c := newCluster(t, p)
@@ -70,6 +72,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 // The same for a cluster of 0.2.0, which has shared locks throughout.
 func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	p := plan{agents: 4, expect: 3}
 	c := newCluster(t, p)
@@ -98,6 +101,7 @@ func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
 // with its old program, which never notices that it was replaced. Its applications must be
 // served, and the voters must stay as they are.
 func TestReplacedVoterOfTheLastReleaseReturns(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	p := plan{agents: 4, expect: 3}
 	c := newCluster(t, p)

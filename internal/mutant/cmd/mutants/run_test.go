@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/mutant"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // rules are the rules of the module that the runner changes here, each with the test that
@@ -126,6 +127,7 @@ func TestSeek(t *testing.T) {
 
 // go names the test binaries of both packages "same.test".
 func TestPackagesWithTheSameName(t *testing.T) {
+	needs.Long(t)
 	r, mutants, out := newRunner(t, guardTest, "noticed")
 	for _, folder := range []string{"one/same", "two/same"} {
 		write(t, filepath.Join(r.root, folder, "x_test.go"), "package same\n\nimport \"testing\"\n\nfunc TestOf"+folder[:3]+"(*testing.T) {}\n")
