@@ -1,10 +1,10 @@
 package sqlguard
 
 import (
-	"cmp"
-	"os"
 	"os/exec"
 	"testing"
+
+	"github.com/raftlock/raftlock/internal/devagent"
 )
 
 // The module sqltest tests this package on real databases, but their drivers take minutes to
@@ -19,7 +19,7 @@ db.execute(schema)
 for resource, token in ("a", 7), ("a", 7), ("a", 9), ("a", 8), ("b", 8), ("a", 9):
     print(db.execute(accept, {"1": resource, "2": token}).rowcount, end=" ")
 `
-	python := cmp.Or(os.Getenv("RAFTLOCK_PYTHON"), "python3")
+	python, _ := devagent.Python(t, "../../../..")
 	out, err := exec.Command(python, "-c", script, Schema, Accept).CombinedOutput()
 	if want := "1 1 1 0 1 1 "; err != nil || string(out) != want {
 		t.Errorf("rows changed: %s, %v; want %s", out, err, want)
