@@ -961,7 +961,9 @@ type Beat struct {
 	Marked uint32 `protobuf:"varint,5,opt,name=marked,proto3" json:"marked,omitempty"`
 	// For how long the agent has been leaving. It says a day more once its administrator was
 	// told that it can be stopped.
-	LeavingNanos  uint64 `protobuf:"varint,6,opt,name=leaving_nanos,json=leavingNanos,proto3" json:"leaving_nanos,omitempty"`
+	LeavingNanos uint64 `protobuf:"varint,6,opt,name=leaving_nanos,json=leavingNanos,proto3" json:"leaving_nanos,omitempty"`
+	// A write to the agent's disk hangs.
+	Stalled       bool `protobuf:"varint,7,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1036,6 +1038,13 @@ func (x *Beat) GetLeavingNanos() uint64 {
 		return x.LeavingNanos
 	}
 	return 0
+}
+
+func (x *Beat) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
 }
 
 type Propose struct {
@@ -3608,8 +3617,12 @@ type RaftServer struct {
 	// Since when its agent is being drained, on the answering leader's clock. Compare it only
 	// with others in the same answer.
 	LeavingSinceNanos int64 `protobuf:"varint,10,opt,name=leaving_since_nanos,json=leavingSinceNanos,proto3" json:"leaving_since_nanos,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Its agent has told the answering leader that a write to its disk hangs.
+	Stalled bool `protobuf:"varint,11,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	// The answering leader gets no heartbeats from its agent.
+	Unlinked      bool `protobuf:"varint,12,opt,name=unlinked,proto3" json:"unlinked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftServer) Reset() {
@@ -3710,6 +3723,20 @@ func (x *RaftServer) GetLeavingSinceNanos() int64 {
 		return x.LeavingSinceNanos
 	}
 	return 0
+}
+
+func (x *RaftServer) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
+}
+
+func (x *RaftServer) GetUnlinked() bool {
+	if x != nil {
+		return x.Unlinked
+	}
+	return false
 }
 
 type Answer struct {
@@ -4641,14 +4668,15 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04beat\x18\x01 \x01(\v2\x16.raftlock.link.v1.BeatH\x00R\x04beat\x125\n" +
 	"\apropose\x18\x02 \x01(\v2\x19.raftlock.link.v1.ProposeH\x00R\apropose\x12/\n" +
 	"\x05query\x18\x03 \x01(\v2\x17.raftlock.link.v1.QueryH\x00R\x05queryB\a\n" +
-	"\x05frame\"\xa7\x01\n" +
+	"\x05frame\"\xc1\x01\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06except\x18\x02 \x03(\fR\x06except\x12\x18\n" +
 	"\aapplied\x18\x03 \x01(\x04R\aapplied\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x16\n" +
 	"\x06marked\x18\x05 \x01(\rR\x06marked\x12#\n" +
-	"\rleaving_nanos\x18\x06 \x01(\x04R\fleavingNanos\"\xbb\x01\n" +
+	"\rleaving_nanos\x18\x06 \x01(\x04R\fleavingNanos\x12\x18\n" +
+	"\astalled\x18\a \x01(\bR\astalled\"\xbb\x01\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -4863,7 +4891,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\rR\aversion\x12)\n" +
 	"\x10version_possible\x18\x04 \x01(\rR\x0fversionPossible\x12\x16\n" +
 	"\x06voters\x18\x05 \x01(\rR\x06voters\x124\n" +
-	"\x06others\x18\x06 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\x06others\"\x95\x02\n" +
+	"\x06others\x18\x06 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\x06others\"\xcb\x02\n" +
 	"\n" +
 	"RaftServer\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x18\n" +
@@ -4876,7 +4904,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\aleaving\x18\b \x01(\bR\aleaving\x12\x14\n" +
 	"\x05stays\x18\t \x01(\bR\x05stays\x12.\n" +
 	"\x13leaving_since_nanos\x18\n" +
-	" \x01(\x03R\x11leavingSinceNanos\"\xe3\x03\n" +
+	" \x01(\x03R\x11leavingSinceNanos\x12\x18\n" +
+	"\astalled\x18\v \x01(\bR\astalled\x12\x1a\n" +
+	"\bunlinked\x18\f \x01(\bR\bunlinked\"\xe3\x03\n" +
 	"\x06Answer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
