@@ -3354,7 +3354,9 @@ type Term struct {
 	Candidate *LogEnd `protobuf:"bytes,3,opt,name=candidate,proto3" json:"candidate,omitempty"`
 	// Set if the agent that asks has the Raft server id of the one that it asks:
 	// one data directory was copied, and each learns of the other.
-	Twin          *Twin `protobuf:"bytes,2,opt,name=twin,proto3" json:"twin,omitempty"`
+	Twin *Twin `protobuf:"bytes,2,opt,name=twin,proto3" json:"twin,omitempty"`
+	// Try to make a new connection to each other voter, and say which ones fail.
+	Connect       bool `protobuf:"varint,4,opt,name=connect,proto3" json:"connect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3408,6 +3410,13 @@ func (x *Term) GetTwin() *Twin {
 		return x.Twin
 	}
 	return nil
+}
+
+func (x *Term) GetConnect() bool {
+	if x != nil {
+		return x.Connect
+	}
+	return false
 }
 
 // Twin is an agent that asks another one of the same Raft server id.
@@ -3939,8 +3948,11 @@ type TermAnswer struct {
 	// this field are voters.
 	Standby bool `protobuf:"varint,9,opt,name=standby,proto3" json:"standby,omitempty"`
 	// Answers Term.election: the term, if the member has heard nothing from a leader for a
-	// heartbeat timeout. 0: it has, or the program is of before this field.
-	SilentIn      uint64 `protobuf:"varint,10,opt,name=silent_in,json=silentIn,proto3" json:"silent_in,omitempty"`
+	// heartbeat timeout, or has just found that the leader's process is gone. 0: neither, or
+	// the program is of before this field.
+	SilentIn uint64 `protobuf:"varint,10,opt,name=silent_in,json=silentIn,proto3" json:"silent_in,omitempty"`
+	// Answers Term.connect: the server ids of the voters whose hosts accept no connection.
+	Unreachable   []string `protobuf:"bytes,11,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4043,6 +4055,13 @@ func (x *TermAnswer) GetSilentIn() uint64 {
 		return x.SilentIn
 	}
 	return 0
+}
+
+func (x *TermAnswer) GetUnreachable() []string {
+	if x != nil {
+		return x.Unreachable
+	}
+	return nil
 }
 
 // LogEnd is the last entry of a Raft log. Of two logs the one whose last entry
@@ -4875,11 +4894,12 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"lastNumber\x12*\n" +
 	"\x11longest_ttl_nanos\x18\t \x01(\x04R\x0flongestTtlNanos\x12\x16\n" +
 	"\x06begins\x18\n" +
-	" \x01(\bR\x06begins\"\x86\x01\n" +
+	" \x01(\bR\x06begins\"\xa0\x01\n" +
 	"\x04Term\x12\x1a\n" +
 	"\belection\x18\x01 \x01(\bR\belection\x126\n" +
 	"\tcandidate\x18\x03 \x01(\v2\x18.raftlock.link.v1.LogEndR\tcandidate\x12*\n" +
-	"\x04twin\x18\x02 \x01(\v2\x16.raftlock.link.v1.TwinR\x04twin\"_\n" +
+	"\x04twin\x18\x02 \x01(\v2\x16.raftlock.link.v1.TwinR\x04twin\x12\x18\n" +
+	"\aconnect\x18\x04 \x01(\bR\aconnect\"_\n" +
 	"\x04Twin\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -4920,7 +4940,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\brecovery\x18\n" +
 	" \x01(\v2 .raftlock.link.v1.RecoveryAnswerH\x00R\brecovery\x12 \n" +
 	"\vincarnation\x18\b \x01(\x04R\vincarnationB\b\n" +
-	"\x06answer\"\xca\x02\n" +
+	"\x06answer\"\xec\x02\n" +
 	"\n" +
 	"TermAnswer\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1b\n" +
@@ -4933,7 +4953,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\alog_end\x18\b \x01(\v2\x18.raftlock.link.v1.LogEndR\x06logEnd\x12\x18\n" +
 	"\astandby\x18\t \x01(\bR\astandby\x12\x1b\n" +
 	"\tsilent_in\x18\n" +
-	" \x01(\x04R\bsilentIn\"2\n" +
+	" \x01(\x04R\bsilentIn\x12 \n" +
+	"\vunreachable\x18\v \x03(\tR\vunreachable\"2\n" +
 	"\x06LogEnd\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\xec\x01\n" +
