@@ -78,6 +78,7 @@ func newRun(g *global) *cobra.Command {
 			return &exitError{code: outcome.Code, err: outcome.Err, signal: outcome.Signal}
 		},
 	}
+	cmd.SetFlagErrorFunc(explainRunFlag)
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.BoolVarP(&cfg.Try, "try", "n", false, "do not wait if somebody else holds the lock")
@@ -87,7 +88,7 @@ func newRun(g *global) *cobra.Command {
 	f.IntVar(&cfg.FailureExit, "error-exit-code", notGiven, "exit status if raftlock fails: no agent, no quorum, lock lost (default: one for each)")
 	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report that the lock is held; -qq: report nothing")
 	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "how long the lock stays held if this host dies; at least 6s to survive a leader's crash")
-	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time between SIGTERM and SIGKILL (default: 2s, at most a quarter of the TTL), and for what the command leaves running (default: 5s)")
+	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time between SIGTERM and SIGKILL (default: 2s, at most a quarter of the TTL); also the time that leftover processes get to finish (default: 5s)")
 	f.Int32Var(&cfg.Priority, "priority", 0, "place in the queue: higher goes first")
 	f.BoolVar(&cfg.Terms.Shared, "shared", false, "hold the lock together with others who give --shared")
 	f.IntVar(&cfg.Terms.Permits, "permits", 0, "how many can hold the lock at once; RAFTLOCK_PERMIT has this one's number, from 0")
@@ -138,9 +139,20 @@ func lockAndCommand(cmd *cobra.Command, args []string) error {
 		dash, words = 1, words-1
 	}
 	if isDashed := dash == 0 && words > 0 && strings.HasPrefix(args[0], "-"); dash != 1 && !isDashed || words < 2 {
-		return errors.New("raftlock run takes one lock's name, then --, then a command: raftlock run nightly-report -- ./report.sh")
+		return errRunArguments
 	}
 	return nil
+}
+
+var errRunArguments = errors.New("raftlock run takes one lock's name, then --, then a command: raftlock run nightly-report -- ./report.sh")
+
+// explainRunFlag recognizes a command that was given without "--", as flock takes it. Its flags
+// are then parsed as ours.
+func explainRunFlag(cmd *cobra.Command, err error) error {
+	if cmd.Flags().NArg() > 1 {
+		return errRunArguments
+	}
+	return err
 }
 
 // wardenVerb is the hidden command that holds the lock and is the parent of the user's command (see
@@ -181,5 +193,5 @@ func internalOnly(err error) error {
 	if err == nil {
 		return nil
 	}
-	return exit(runner.ExitUsage, fmt.Errorf("%w; this verb is started by raftlock run alone", err))
+	return exit(runner.ExitUsage, fmt.Errorf("%w; only raftlock run may start this command", err))
 }

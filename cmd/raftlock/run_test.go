@@ -38,6 +38,7 @@ func TestRunExitStatus(t *testing.T) {
 		{"success", []string{"run", "a", "--", "true"}, 0, "", true},
 		{"the command's own", []string{"run", "a", "--", "sh", "-c", "exit 3"}, 3, "", true},
 		{"a signal", []string{"run", "a", "--", "sh", "-c", "kill -9 $$"}, 137, "", true},
+		{"no -- before a command with flags", []string{"run", "a", "ls", "-d"}, 64, "then --, then a command", false},
 		{"not found", []string{"run", "a", "--", "no-such-command"}, 127, "PATH", true},
 		{"a path not found", []string{"run", "a", "--", dir + "/nothing"}, 127, "nothing", true},
 		{"not executable", []string{"run", "a", "--", script}, 126, "permission denied", true},

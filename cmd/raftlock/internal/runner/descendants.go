@@ -81,16 +81,16 @@ func procIsOurs() bool {
 	return self == strconv.Itoa(os.Getpid())
 }
 
-// family is the descendants of this process. This process is their subreaper: it becomes the
-// parent of those whose parent exits, so none of them can get away.
+// family is the descendants of this process. This process is their subreaper: it adopts those
+// whose parent exits, so none of them can escape.
 type family struct {
-	self descendant // this process when the family was founded, with the caller's group and session
+	self descendant // this process as newFamily saw it, with the caller's group and session
 	// strangers are the children that this process had before. A shell leaves them to a program
 	// that it starts with exec. They and their descendants do not belong to the family.
 	strangers []descendant
 }
 
-func foundFamily() (*family, error) {
+func newFamily() (*family, error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("become the subreaper of the command's processes: %w", err)
 	}
@@ -111,7 +111,7 @@ func foundFamily() (*family, error) {
 // A child of this process counts until it is reaped. It may have forked after /proc was listed,
 // so the caller must reap it and look again.
 func (f *family) members() []descendant {
-	entries, _ := os.ReadDir("/proc") // foundFamily has read there
+	entries, _ := os.ReadDir("/proc") // newFamily has checked that /proc is readable
 	children := map[int][]descendant{}
 	for _, entry := range entries {
 		if name := entry.Name(); name[0] >= '1' && name[0] <= '9' {

@@ -21,21 +21,21 @@
 //
 // The command starts only after the lock was granted and the runner has joined the warden's
 // session. If the lock is not renewed, the whole job gets a SIGTERM and, after the stop timeout,
-// a SIGKILL. Both come before the holder's deadline (V). The lock is released when the job is
-// gone. Only the daemons of a command that has ended by itself are let go.
+// a SIGKILL. Both come before the holder's deadline. The lock is released when the job is gone.
+// Only daemons live on, and only if the command has ended by itself.
 //
 // If the runner dies, the warden kills the job and then releases the lock. If the warden dies, the
 // kernel kills the command's own process (PDEATHSIG), and the runner inherits and kills the rest.
 // The session ends only when the runner has exited too. If the warden is paused or delayed, a
-// timer that both share makes the runner kill the warden and the job before V.
+// timer that both share makes the runner kill the warden and the job before the deadline.
 //
 // # What it does not promise
 //
 // In the following cases only the token protects the resource. The command has the token in its
 // environment, and the resource should refuse lower ones.
 //
-//   - The host is frozen with all of its processes. After V, when it goes on, the job runs until
-//     the warden or the runner is scheduled.
+//   - The host is frozen with all of its processes. If it resumes after the deadline, the job runs
+//     until the warden or the runner is scheduled.
 //   - The warden is dead or paused, and so is the runner.
 //   - A process of the job belongs to another user, and cannot be killed. The lock is kept for as
 //     long as it can be renewed.
@@ -57,10 +57,11 @@
 // parent that the kernel watches (PDEATHSIG). Of the others:
 //
 //   - one reads the runner's orders, and one passes the warden's own signals to the runner; both
-//     end with the process, as does the one of the witness
+//     end with the process
 //   - during the wait for the lock, one acquires it and two report what it waits for
 //   - one finds out why the lock is not renewed
 //   - the Log writes to standard error, which may block
 //
-// Process.While has one, which waits for the end of the process.
+// The witness has one, which ends with its process. Process.While has one, which waits for the
+// watched process to exit.
 package runner

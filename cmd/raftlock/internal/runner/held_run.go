@@ -27,24 +27,24 @@ const lookMax = 100 * time.Millisecond
 // restarts and elections take less time.
 const silenceMax = 5 * time.Second
 
-// endingLook is the pause between two looks at processes that are expected to end.
-const endingLook = 20 * time.Millisecond
+// exitPoll is how often to check for processes that are expected to end.
+const exitPoll = 20 * time.Millisecond
 
-// daemonsAfter is how long after the command's end its daemons are let go. The command may have
-// ended because of a signal that the runner has yet to report.
+// daemonsAfter is how long the lock is kept after the command has ended, if only daemons are left.
+// A signal that the runner has not reported yet may have ended it, and then they must end too.
 const daemonsAfter = 100 * time.Millisecond
 
 // never is a time that the clock does not reach.
 const never = time.Duration(math.MaxInt64)
 
 var (
-	errNear     = errors.New("the lock was not renewed in time")
-	errRevoked  = errors.New("the lock was revoked")
-	errGone     = errors.New("the lock was lost")
-	errTooLong  = errors.New("the time of --hold-at-most is over")
-	errAsleep   = errors.New("the lock was not renewed in time, because raftlock run was paused or the host too busy")
-	errNoRunner = errors.New("raftlock run was killed")
-	errUndead   = errors.New("the command's processes were killed, but have not ended")
+	errNear       = errors.New("the lock was not renewed in time")
+	errRevoked    = errors.New("the lock was revoked")
+	errGone       = errors.New("the lock was lost")
+	errTooLong    = errors.New("the time of --hold-at-most is over")
+	errWardenLate = errors.New("the lock was not renewed in time, because raftlock run was paused or the host too busy")
+	errNoRunner   = errors.New("raftlock run was killed")
+	errUndead     = errors.New("the command's processes were killed, but have not ended")
 )
 
 func undeadError(left []descendant) error {
@@ -64,7 +64,7 @@ type heldRun struct {
 
 	cause          error          // why we told the command to stop; nil if we did not
 	interruptedBy  syscall.Signal // the last ending signal that the runner got
-	whole          bool           // the job was stopped or interrupted, so its daemons must end too
+	endDaemons     bool           // the job was stopped or interrupted, so its daemons must end too
 	killed         bool
 	undeadReported bool // the user was told that killed processes do not end
 	warned         bool // the user is told that the lock is not renewed
@@ -79,7 +79,7 @@ func (w *warden) hold(session *raftlock.Session, lock *raftlock.Lock) (int, erro
 	defer w.setAlarm(0)
 	code, err := h.start(session)
 	if h.job != nil {
-		w.worked = true
+		w.executed = true
 		code, err = h.outcome(h.supervise(exits))
 	}
 	if err != nil && code != ExitNotFound && code != ExitNotRunnable {
@@ -139,14 +139,13 @@ func (h *heldRun) environ(token uint64) []string {
 		runsVariable+"="+withRun(variable(os.Environ(), runsVariable), token))
 }
 
-// supervise looks after the lock and the job until the job is gone. exits tells of children that
-// have exited.
+// supervise looks after the lock and the job until the job is gone. exits receives SIGCHLD.
 func (h *heldRun) supervise(exits <-chan os.Signal) error {
 	defer func() { h.cancelWarning() }()
 	asked, revoked, lost, orders := h.lock.Asked(), h.lock.Revoked(), h.lock.Lost(), h.orders
 	for {
 		if clock() >= h.alarmAt { // the runner may have begun to kill the job
-			h.stop(errAsleep, clock())
+			h.stop(errWardenLate, clock())
 		}
 		h.moveAlarm()
 		if !h.job.reap() || h.job.ended && h.leftoversGone() {
@@ -161,7 +160,7 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 		case <-exits:
 		case o, alive := <-orders:
 			if !alive {
-				orders, h.whole = nil, true
+				orders, h.endDaemons = nil, true
 				h.cause, h.killAt = cmp.Or(h.cause, errNoRunner), min(h.killAt, clock())
 			}
 			h.obey(o)
@@ -171,7 +170,7 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 			h.printMessage("%q: %q asks for the lock%s; the command goes on", h.cfg.Lock, cmp.Or(by.By, "somebody"), whyText(by))
 		case <-revoked:
 			revoked = nil
-			// The V of a revoked hold no longer moves.
+			// The deadline of a revoked hold no longer moves.
 			h.stop(fmt.Errorf("%w%s", errRevoked, whyText(h.lock.Wanted())), h.lastKill())
 		case <-lost:
 			lost = nil
@@ -226,7 +225,7 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 		if h.undeadReported {
 			return lookMax, nil
 		}
-		return endingLook, nil
+		return exitPoll, nil
 	}
 	next := h.killAt
 	if next == never {
@@ -250,8 +249,8 @@ func (h *heldRun) warn(now, stopAt time.Duration) {
 		h.cancelWarning()
 	case !h.warned && now < stopAt:
 		h.warned = true
-		ctx, unwarn := context.WithCancel(context.Background())
-		h.cancelWarning = unwarn
+		ctx, cancel := context.WithCancel(context.Background())
+		h.cancelWarning = cancel
 		h.background.Go(func() {
 			what := cmp.Or(h.waiting().obstacle(ctx), "the agent reaches no leader, or is held up") // it has a time limit
 			if ctx.Err() != nil {
@@ -268,12 +267,12 @@ func (h *heldRun) stopAt() time.Duration {
 	return h.lock.Deadline() - h.cfg.stopReserve()
 }
 
-// lastKill returns the latest time at which the job is killed. It is before the current
-// V.
+// lastKill returns the latest time at which the job is killed. It is before the lock's
+// current deadline.
 func (h *heldRun) lastKill() time.Duration { return h.lock.Deadline() - h.cfg.killMargin() }
 
 // moveAlarm tells the runner when to kill the job: after the warden should have done it, and
-// before V.
+// before the lock's deadline.
 func (h *heldRun) moveAlarm() {
 	at := h.lastKill() + h.cfg.killMargin()/2
 	if h.killed { // the warden has done its part, and needs time to see the job end
@@ -294,9 +293,9 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 		return
 	}
 	if !h.job.ended {
-		h.cause, h.whole = cause, true
+		h.cause, h.endDaemons = cause, true
 	}
-	// A stopped process handles its SIGTERM only when it is continued.
+	// A suspended process handles its SIGTERM only when it is continued.
 	left := h.job.signal(h.mustEnd, syscall.SIGTERM, syscall.SIGCONT)
 	switch {
 	case h.job.ended && len(left) > 0:
@@ -308,7 +307,7 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 }
 
 // mustEnd reports whether a process of the job has to end before the lock is released.
-func (h *heldRun) mustEnd(d descendant) bool { return h.whole || h.job.inSession(d) }
+func (h *heldRun) mustEnd(d descendant) bool { return h.endDaemons || h.job.inSession(d) }
 
 // leftoversGone looks after the processes that the command has left behind, and reports whether
 // the lock can be released.
@@ -320,13 +319,13 @@ func (h *heldRun) leftoversGone() bool {
 			h.killAt = min(h.killAt, now+h.cfg.StopTimeout)
 		}
 	}
-	if !h.whole && (h.interruptedBy != 0 || h.job.status.Signaled()) {
-		h.whole = true
-		// Those that the signal has reached may be cleaning up, and a second one could cut that short.
+	if !h.endDaemons && (h.interruptedBy != 0 || h.job.status.Signaled()) {
+		h.endDaemons = true
+		// Skip the processes that the signal has reached: a second one could interrupt their clean-up.
 		by := cmp.Or(h.interruptedBy, h.job.status.Signal())
 		h.job.signal(func(d descendant) bool { return !h.job.inGroup(d) || d.ignores(by) }, syscall.SIGTERM, syscall.SIGCONT)
 	}
-	return !h.whole && now-h.endedAt >= daemonsAfter && !slices.ContainsFunc(h.job.members(), h.mustEnd)
+	return !h.endDaemons && now-h.endedAt >= daemonsAfter && !slices.ContainsFunc(h.job.members(), h.mustEnd)
 }
 
 // outcome returns the exit status and the error. If the command ended by itself, its own

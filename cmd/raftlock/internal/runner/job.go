@@ -30,14 +30,10 @@ type job struct {
 func startJob(command, env []string) (*job, int, error) {
 	program, err := lookup(command[0])
 	if err != nil {
-		next := "look at the command's name and at PATH"
-		if strings.ContainsAny(command[0], " |&;<>$") {
-			next = fmt.Sprintf("to run a line of shell, write sh -c %q", command[0])
-		}
-		return nil, statusOf(err), fmt.Errorf("%s: %w; %s", command[0], err, next)
+		return nil, statusOf(err), lookupError(command[0], err)
 	}
 	j := &job{group: unix.Getpgrp()}
-	if j.family, err = foundFamily(); err != nil {
+	if j.family, err = newFamily(); err != nil {
 		return nil, ExitNotRunnable, err
 	}
 	// The kernel sends Pdeathsig when the thread that forked ends, not when the process does. So
@@ -73,7 +69,7 @@ func (j *job) forward(s syscall.Signal, sentToGroup bool) {
 	}
 	var wake []syscall.Signal
 	if ends(s) {
-		wake = append(wake, syscall.SIGCONT) // a stopped process acts on a signal only when it is continued
+		wake = append(wake, syscall.SIGCONT) // a suspended process acts on a signal only when it is continued
 	}
 	all := append([]syscall.Signal{s}, wake...)
 	if group, err := unix.Getpgid(j.pid); !j.ended && err == nil && group != j.group {
@@ -108,6 +104,18 @@ func lookup(name string) (string, error) {
 		err = nil
 	}
 	return program, err
+}
+
+// lookupError explains why lookup has failed.
+func lookupError(name string, err error) error {
+	next := "check the command's name and PATH"
+	switch {
+	case statusOf(err) == ExitNotRunnable:
+		next = "give an executable file"
+	case strings.ContainsAny(name, " |&;<>$"):
+		next = fmt.Sprintf("to run a line of shell, write sh -c %q", name)
+	}
+	return fmt.Errorf("%s: %w; %s", name, errors.Unwrap(err), next) // an exec.Error repeats the name
 }
 
 // statusOf returns the exit status that shells use for a command that does not exist, or

@@ -56,7 +56,7 @@ func Keep(ctx context.Context, work string) (int, error) {
 	var k Keeping
 	err := errors.Join(json.Unmarshal([]byte(work), &k), closeInherited(), unix.SetNonblock(inheritedLine, true))
 	if err != nil {
-		return ExitUsage, fmt.Errorf("%w; this verb is started by raftlock hold alone", err)
+		return ExitUsage, fmt.Errorf("%w; only raftlock hold may start this command", err)
 	}
 	client, err := raftlock.NewClient(raftlock.WithSocket(k.Socket))
 	if err != nil {

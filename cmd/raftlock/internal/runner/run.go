@@ -49,7 +49,7 @@ func Run(ctx context.Context, cfg Config) Outcome {
 
 // supervise returns an error if the command was not started, and the warden has not said why.
 func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
-	family, err := foundFamily()
+	family, err := newFamily()
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -58,7 +58,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer witness.dismiss()
-	signals := catch(forwarded...) // only now, so that the witness gets every signal that is caught
+	signals := catch(forwarded...) // after the witness has started, so that it gets every signal that we catch
 	w, err := startWarden(cfg)
 	if err != nil {
 		return Outcome{}, fmt.Errorf("start the warden: %w", err)
@@ -123,12 +123,12 @@ func outcomeOf(r report, w *witness) Outcome {
 }
 
 // takeOver kills the job of a warden that has died, or has missed its time. It returns when
-// nothing of the job is left, and gives up only after late was closed: the lease is over then.
+// nothing of the job is left. It gives up only after late is closed, because the lease is over then.
 func takeOver(f *family, late <-chan struct{}) error {
 	cause := errNoWarden
 	select {
 	case <-late:
-		cause = errAsleep
+		cause = errWardenLate
 	default:
 	}
 	var giveUp <-chan time.Time
@@ -139,7 +139,7 @@ func takeOver(f *family, late <-chan struct{}) error {
 			return fmt.Errorf("%w; the command was killed, look at what it left unfinished", cause)
 		}
 		select {
-		case <-time.After(endingLook):
+		case <-time.After(exitPoll):
 		case <-late:
 			late, giveUp = nil, time.After(undeadMax)
 		case <-giveUp:
@@ -206,7 +206,7 @@ func startWarden(cfg *Config) (*wardenProcess, error) {
 		return nil, errors.Join(err, w.line.file.Close(), w.alarm.Close())
 	}
 	w.process, _ = os.FindProcess(pid) // it never fails on Linux
-	_ = far.Close()                    // or the next line could wait for ever for a warden that has died
+	_ = far.Close()                    // otherwise send could block for ever if the warden has died
 	w.line.send(cfg)
 	return w, nil
 }

@@ -71,7 +71,7 @@ type Config struct {
 	// Metadata is what other users can see about the holder, and about a run that waits.
 	Metadata map[string]string
 	// StopTimeout is the time between SIGTERM and SIGKILL if the command is stopped. The
-	// command is stopped that much earlier before V, so it is at most half of the TTL.
+	// SIGKILL must come before the lock's deadline, so this is at most half of the TTL.
 	StopTimeout time.Duration
 	// Linger is how long the processes that the command leaves behind may go on under the lock.
 	Linger time.Duration
@@ -84,8 +84,7 @@ type Config struct {
 	// Quiet says which messages Run leaves out. 1: that somebody else holds the lock, and
 	// what a run is waiting for. 2: all messages.
 	Quiet int
-	// Warden and Witness are the executable and the first arguments that start the functions
-	// of these names.
+	// Warden and Witness are the command lines of the processes that call Warden and Witness.
 	Warden, Witness []string
 }
 
@@ -150,14 +149,14 @@ func validName(lock string) error {
 	return nil
 }
 
-// killMargin is the time between the last SIGKILL and V. On a busy host, it takes a while
-// until a kill takes effect.
+// killMargin is the time between the last SIGKILL and the lock's deadline. On a busy host, it
+// takes a while until a kill takes effect.
 func (c *Config) killMargin() time.Duration {
 	return min(max(c.TTL/10, 20*time.Millisecond), time.Second)
 }
 
-// stopReserve is how long before V a command must be told to stop, so that it can be
-// killed in time.
+// stopReserve is how long before the lock's deadline a command must be told to stop, so that it
+// can be killed in time.
 func (c *Config) stopReserve() time.Duration { return c.StopTimeout + c.killMargin() }
 
 // failureStatus returns the exit status for a failure whose own status is code.

@@ -21,12 +21,12 @@ import (
 // warden is the state of a Warden.
 type warden struct {
 	*run
-	line   *line
-	orders chan order // closed when the runner is gone
-	alarm  int        // see wardenProcess.alarm
-	worked bool       // the command was executed, so its work may have begun
-	// early has the ending signals that this process gets while it is in the caller's process
-	// group. A job that is started after one of them would miss it.
+	line     *line
+	orders   chan order // closed when the runner is gone
+	alarm    int        // see wardenProcess.alarm
+	executed bool       // the command was executed, so its work may have begun
+	// early receives the ending signals that arrive before the job starts. The job would miss
+	// them, so it is not started.
 	early      chan os.Signal
 	background sync.WaitGroup // for warnings
 }
@@ -49,14 +49,14 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 	} else if err != nil {
 		return err
 	}
-	tell := func(s syscall.Signal) {
+	signalRunner := func(s syscall.Signal) {
 		if os.Getppid() == runner {
 			_ = unix.Kill(runner, s)
 		}
 	}
 	go func() {
 		for s := range own { // as from "kill $PPID" in the job
-			tell(s.(syscall.Signal))
+			signalRunner(s.(syscall.Signal))
 		}
 	}()
 	go w.readOrders()
@@ -66,7 +66,7 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 		r.Error = err.Error()
 	}
 	w.line.send(r)
-	tell(syscall.SIGCONT) // a suspended runner has nothing left to wait for
+	signalRunner(syscall.SIGCONT) // a suspended runner has nothing left to wait for
 	return nil
 }
 
@@ -116,9 +116,9 @@ func (w *warden) setAlarm(at time.Duration) {
 	_ = unix.TimerfdSettime(w.alarm, unix.TFD_TIMER_ABSTIME, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(at))}, nil)
 }
 
-// releaseLock releases the lock and ends the session. It waits for that only until V,
-// because then there is nothing left to release, and for givebackMax at most. If the
-// agent does not get the request, it notices when runner and warden end.
+// releaseLock releases the lock and ends the session. It waits for givebackMax at most, and not
+// past the lock's deadline. If the agent does not get the request, it notices when runner and
+// warden end.
 func (w *warden) releaseLock(ctx context.Context, session *raftlock.Session, lock *raftlock.Lock) error {
 	left := lock.Left()
 	if left == 0 {
@@ -126,9 +126,9 @@ func (w *warden) releaseLock(ctx context.Context, session *raftlock.Session, loc
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(left, givebackMax))
 	defer cancel()
-	if w.cfg.Terms.AtLeast > 0 && !w.worked {
-		// The lock must not be kept for its minimum time: nothing has to be kept from being done
-		// again. Unlock waits for the answer.
+	if w.cfg.Terms.AtLeast > 0 && !w.executed {
+		// The command never ran, so do not keep the lock for its minimum time. Unlock waits for
+		// the answer.
 		lock.Discard()
 	}
 	err := lock.Unlock(ctx)
