@@ -46,11 +46,6 @@ class Agent:
         except raftlock.RaftLockError as err:
             raise AssertionError(self.log.read_text()) from err
 
-    def wait_for_upgrade(self) -> None:
-        """Wait until the new cluster uses all that its agent knows. That takes some seconds."""
-        with raftlock.Client(self.socket) as client:
-            eventually(lambda: client.status().cluster_version >= 2)
-
     def stop(self, sig: int = signal.SIGTERM) -> None:
         if self.process is not None:
             self.process.send_signal(sig)
@@ -74,7 +69,6 @@ def own_address() -> str:
 def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
     it = Agent(tmp_path_factory.mktemp("agent"))
     it.start()
-    it.wait_for_upgrade()
     yield it
     it.stop()
 

@@ -172,7 +172,6 @@ def test_break(tmp_path, monkeypatch, request):
     policy.chmod(0o644)
     monkeypatch.setenv("RAFTLOCK_POLICY_FILE", str(policy))
     agent = request.getfixturevalue("own_agent")
-    agent.wait_for_upgrade()
     it = coordination.get_coordinator(f"raftlock://{agent.socket}?ttl=4", b"one")
     it.start()
     one, two = it.get_lock(b"tooz/break"), it.get_lock(b"tooz/break")

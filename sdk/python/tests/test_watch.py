@@ -245,7 +245,6 @@ def test_force_release(client, tmp_path, monkeypatch):
     agent.folder.mkdir()
     agent.start()
     try:
-        agent.wait_for_upgrade()
         with raftlock.Client(agent.socket) as other:
             held = other.lock("forced", timeout=30)
             assert other.force_release("forced", "broken")
