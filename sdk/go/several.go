@@ -11,8 +11,8 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Locks are several locks that were taken together (Session.LockAll), sorted by name. nil, which
-// a failed LockAll returns, is never valid.
+// Locks are several locks that were taken together (Session.LockAll), sorted by name. A failed
+// LockAll returns nil, which is never valid.
 type Locks []*Lock
 
 // firstPatience is how long LockAll keeps locks at first while it waits for another one.
@@ -23,9 +23,10 @@ const firstPatience = 500 * time.Millisecond
 // lock. The time of WithHoldAtMost begins when LockAll returns.
 //
 // LockAll waits in the queue of each lock that is held, in the order of the names. While it waits
-// for one lock, it keeps the earlier ones for half a second at most. Then it gives them back, so it
-// cannot deadlock with callers that take the locks in another order. Whenever that time was too
-// short, it is doubled, so LockAll gets its turn even if the locks are never free at the same time.
+// for one lock, it keeps the earlier ones for a limited time, up to half a second at first. Then it
+// gives them back, so it cannot deadlock with callers that take the locks in another order. It
+// doubles that time whenever it was too short, so it gets its turn even if the locks are never free
+// at the same time.
 //
 // Do not call LockAll while you hold one of the locks: it would wait for you. Errors are those
 // of Lock. ErrLost also means that one lock was lost while LockAll waited for another.
