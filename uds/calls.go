@@ -24,7 +24,7 @@ const userCallsMax = 20 << 10
 const (
 	// headerFieldBytes is what a field of a call's header needs in addition to its text.
 	headerFieldBytes = 64
-	// endedCallBytes is what a call needs whose handler has returned, until its status is written.
+	// endedCallBytes is what a call needs between its handler's return and the write of its status.
 	endedCallBytes = 4 << 10
 )
 
@@ -43,8 +43,8 @@ func newCalls(neverRefused []string) *calls {
 // callKey is the key of the meteredCall in the context of a gRPC call.
 type callKey struct{}
 
-// begin is called when the header of a call has arrived. It leaves a refusal to admit: if it returned
-// one itself, grpc-go would keep the call's timer until the deadline that the client chose.
+// begin is called when the header of a call has arrived. It only records a refusal, which admit
+// returns later. If begin returned it, grpc-go would keep the call's timer until the client's deadline.
 func (l *calls) begin(ctx context.Context, info *tap.Info) (context.Context, error) {
 	m := meterFrom(ctx)
 	c := m.newest // only this goroutine writes it
@@ -68,7 +68,7 @@ func (l *calls) begin(ctx context.Context, info *tap.Info) (context.Context, err
 	}
 	m.refused = err != nil
 	if err != nil && !slices.Contains(l.neverRefused, info.FullMethodName) {
-		c.refusal = tooMuch(err)
+		c.refusal = rateLimited(err)
 	}
 	return ctx, nil
 }
@@ -91,9 +91,9 @@ func (l *calls) leave(uid uint32) {
 	}
 }
 
-// tooMuch makes a refusal in the form that the API's refusals have. So an SDK knows that the request
+// rateLimited returns a RATE_LIMITED error in the API's format, so that an SDK knows that the request
 // was not applied.
-func tooMuch(why error) error {
+func rateLimited(why error) error {
 	st := status.New(codes.ResourceExhausted, why.Error())
 	if detailed, err := st.WithDetails(&errdetails.ErrorInfo{Reason: "RATE_LIMITED", Domain: "raftlock", Metadata: map[string]string{"applied": "no"}}); err == nil {
 		st = detailed
@@ -111,7 +111,7 @@ func admit(ctx context.Context) (*meteredCall, error) {
 	if !ok || stream.RecvCompress() == "" || stream.RecvCompress() == encoding.Identity {
 		return c, nil
 	}
-	// grpc-go decompresses a request before the codec can count it. So count the largest one.
+	// grpc-go decompresses a request before the codec can count it, so assume the maximum size.
 	c.compressed = true
 	if !c.add(MessageBytesMax) {
 		return nil, errHungUp

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// prefixBytes is the length of what precedes each gRPC message on the wire.
+	// prefixBytes is the size of the prefix of each gRPC message on the wire.
 	prefixBytes = 5
 	// fieldBytes is what one field of a request can need after it is decoded, in addition to its
 	// bytes. For example, two bytes on the wire can become an empty struct in a list.

@@ -33,8 +33,8 @@ type meter struct {
 	*conn
 	account *limit.Account
 
-	// grpc-go has no read buffer of its own. So when it begins a call, the last frame that
-	// the meter has seen belongs to that call.
+	// The server turns grpc-go's read buffer off. So when grpc-go begins a call, the last
+	// frame that the meter has seen belongs to that call.
 	reader  *bufio.Reader
 	read    frameScanner
 	refused bool // the last call was past a limit
@@ -59,7 +59,7 @@ type meteredCall struct {
 	compressed bool
 
 	ended   bool
-	bytes   int // everything, including the rest
+	bytes   int // the total, including decoded, in and out
 	decoded int // the last request
 	in, out backlog
 }
@@ -140,7 +140,7 @@ func (m *meter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// sent needs mu.
+// sent stops counting what a written frame frees. The caller holds mu.
 func (m *meter) sent(f http2.FrameHeader) {
 	switch c := m.calls[f.StreamID]; {
 	case c == nil:
@@ -157,7 +157,7 @@ func (m *meter) Close() error {
 	return m.conn.Close()
 }
 
-// disconnect closes the connection. Before that it tells the client why, if it need not wait for that.
+// disconnect closes the connection. First it sends the reason in a GOAWAY, unless that would block.
 func (m *meter) disconnect(reason string) {
 	if m.writing.TryLock() {
 		defer m.writing.Unlock()
@@ -171,8 +171,8 @@ func (m *meter) disconnect(reason string) {
 	_ = m.conn.Close()
 }
 
-// count adds n bytes to the call. It reports false if the call or its connection has ended. It
-// needs the meter's mutex.
+// count adds n bytes to the call. It reports false if the call or its connection has ended. The
+// caller holds the meter's mutex.
 func (c *meteredCall) count(n int) bool {
 	if c.ended {
 		return false
@@ -188,7 +188,7 @@ func (c *meteredCall) add(n int) bool {
 	return c.count(n)
 }
 
-// end forgets the call, and returns what is still counted for it. It needs the meter's mutex.
+// end forgets the call, and returns what is still counted for it. The caller holds the meter's mutex.
 func (c *meteredCall) end() int {
 	c.ended = true
 	delete(c.meter.calls, c.id)

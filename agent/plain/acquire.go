@@ -101,8 +101,8 @@ func (c *Client) Take(ctx context.Context, want *command.PlainAcquire, terms *co
 	return r, err
 }
 
-// acquire asks the log until the request is granted or refused. inQueue takes the place of whole while
-// the request is in the lock's queue.
+// acquire asks the log until the request is granted or refused. inQueue limits the time in the lock's
+// queue, and whole limits everything else.
 func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.Spans) (Reply, error) {
 	if no := invalid(take(w.want, w.terms)); no != nil {
 		return Reply{Result: no}, nil // checked with the caller's request id, which the log never sees

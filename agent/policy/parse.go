@@ -84,13 +84,13 @@ func (r *reader) document(text string) *yaml.Node {
 	return doc.Content[0]
 }
 
-// star matches a word that begins with "*", which is a sign of YAML's own.
+// star matches a word that begins with "*", which YAML reads as an alias.
 var star = regexp.MustCompile(`^[^#"']*(:|-|\[|,)\s*\*`)
 
 // invisibleSpace matches a no-break space or the like in the indentation, or around a key's colon.
 var invisibleSpace = regexp.MustCompile(`^[ -]*([\w-]+:?)?[\x{a0}\x{2000}-\x{200d}\x{202f}\x{2060}\x{3000}]`)
 
-// questionMark matches a list in brackets with a "?", which is such a sign there too.
+// questionMark matches an unquoted "?" in a list in brackets, where it is YAML syntax.
 var questionMark = regexp.MustCompile(`^[^#"']*\[[^#"']*\?`)
 
 // yamlLine matches the parser's own line number.

@@ -174,7 +174,7 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 		return err
 	}
 	unsent := errors.Is(err, plain.ErrNotSent) && !errors.Is(err, plain.ErrUnknown)
-	unanswered := !over.Waited && errors.Is(err, context.DeadlineExceeded) // its cancel would fare no better
+	unanswered := !over.Waited && errors.Is(err, context.DeadlineExceeded) // a cancel would get no answer either
 	if errors.Is(ctx.Err(), context.Canceled) || unsent || unanswered {
 		return s.refusal(err, changes)
 	}

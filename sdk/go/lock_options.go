@@ -95,8 +95,8 @@ type localOptions struct {
 	err    error         // of the first option whose value is not allowed
 }
 
-// applying maps each request to which options are being applied to its *localOptions. A LockOption
-// is only given the request, which has no fields for them.
+// applying holds the *localOptions of each request while applyOptions runs. The type LockOption
+// cannot change, and its only argument, the request, has no fields for them.
 var applying sync.Map
 
 func localOption(set func(*localOptions)) LockOption {

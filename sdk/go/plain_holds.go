@@ -18,9 +18,9 @@ type plainKey struct{ lock, owner string }
 
 // plainHolds has the last grant of each lock and owner that a client has taken or renewed.
 type plainHolds struct {
-	mu    sync.Mutex
-	last  map[plainKey]*plainHold
-	sweep int // expired grants are removed when last has this many
+	mu      sync.Mutex
+	last    map[plainKey]*plainHold
+	sweepAt int // expired grants are removed when last reaches this size
 }
 
 func (p *plainHolds) find(lock, owner string) *plainHold {
@@ -41,9 +41,9 @@ func (p *plainHolds) track(l PlainLock, before *plainHold, now time.Duration) *p
 			return h
 		}
 	}
-	if len(p.last) >= p.sweep {
+	if len(p.last) >= p.sweepAt {
 		maps.DeleteFunc(p.last, func(_ plainKey, h *plainHold) bool { return h.deadline <= now })
-		p.sweep = 2 * len(p.last)
+		p.sweepAt = 2 * len(p.last)
 	}
 	if p.last == nil {
 		p.last = map[plainKey]*plainHold{}

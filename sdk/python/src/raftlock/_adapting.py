@@ -76,10 +76,11 @@ class Holds(Generic[H]):
     def of(self, caller: Caller) -> H | None:
         """Return the hold that a call of this caller is about.
 
-        That is the last one that it took itself. A caller without one works for another caller: for
-        the oldest with block, if there is one, or else for whoever took the lock last. But a task that
-        takes the lock itself does not work for one that is still running. A thread can, because pools
-        reuse threads.
+        That is the last one that it took itself. A caller without one acts for another caller: the
+        one in the oldest open `with` block, or else the one that took the lock last.
+
+        Exception: a task that has ever taken the lock never acts for a caller that is still running.
+        Threads are exempt from that rule, because pools reuse them.
         """
         with to_take(self._mutex):
             last = dict(self._taken)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import threading
 import uuid
 from collections.abc import Iterator
@@ -53,13 +54,13 @@ __all__ = ["Attempt", "BaseLock", "LockError", "LockNotOwnedError", "Time"]
 Time = float | timedelta
 C = TypeVar("C", Client, AsyncClient)
 
-# How many seconds an agent lets a request wait that has no session.
+# The longest wait of a request without a session, in seconds.
 _WAIT_MAX = 24 * 3600.0
-# An agent raises the TTL of such a request to so many seconds, if it may wait.
+# If such a request may wait, the agent raises its TTL to at least this.
 _WAIT_TTL_MIN = 1.0
-# How many seconds to wait for an agent and a leader, if not for the lock.
+# The timeout for reaching an agent and a leader. It does not cover the wait for the lock.
 _ANSWER = 10.0
-# How many seconds to wait for an agent and a leader, to release a lock that the caller does not get.
+# The timeout for releasing a lock that a failed acquire may have taken.
 _UNDO = 1.0
 # Errors that mean that somebody else may hold the lock now.
 _NOT_OWNED = (
@@ -352,7 +353,7 @@ def _left(grant: PlainLock) -> float:
 
 def _seconds(parameter: str, time: Time) -> float:
     given = to_seconds(parameter, time)
-    if given != given:
+    if math.isnan(given):
         raise InvalidError(f"{parameter} must be a number of seconds, got {time!r}")
     return given
 

@@ -162,6 +162,9 @@ class _Run:
                 self._held.discard()
             self._held.__exit__(None if error is None else type(error), error, None)
 
+    def _raise_if_lost(self) -> None:
+        _ = self._held.token
+
     @contextlib.contextmanager
     def ending_on_error(self) -> Iterator[None]:
         try:
@@ -213,7 +216,7 @@ class _Run:
         resume: Callable[[], Any] = functools.partial(work.send, None)
         with self.ending_on_error(), contextlib.closing(work):
             while True:
-                _ = self._held.token
+                self._raise_if_lost()
                 try:
                     item = resume()
                 except StopIteration as stop:
@@ -246,13 +249,13 @@ class _Run:
 
     async def _step(self, start: Callable[[], Awaitable[Any]]) -> Any:
         """Await a part of the work. If the lock is lost meanwhile, cancel it and raise LostError."""
-        _ = self._held.token
+        self._raise_if_lost()
         block = _Block(self._held.lost)
         try:
             result = await start()
         except BaseException as err:
             if block.leave(type(err)):
-                _ = self._held.token
+                self._raise_if_lost()
             raise
         block.leave(None)
         return result
@@ -273,7 +276,7 @@ _WORK = (Coroutine, Generator, AsyncGenerator, asyncio.Future, concurrent.future
 
 
 class _NoWork(str):
-    """SKIPPED, for a caller that may await it or iterate over it: a coroutine or generator that is empty."""
+    """SKIPPED that also acts as an empty coroutine or generator, for callers that await or iterate."""
 
     def send(self, _: object = None) -> NoReturn:
         raise StopIteration(SKIPPED)
