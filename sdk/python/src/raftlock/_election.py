@@ -93,7 +93,7 @@ class Election:
 
     def proclaim(self, value: str, *, timeout: float | timedelta | None = GRACE) -> None:
         """Change the value of the leader. Raises NotHeldError before the first term, and as Lock.describe."""
-        _led(self._term, self._name).describe(_metadata(value), timeout=timeout)
+        _require_term(self._term, self._name).describe(_metadata(value), timeout=timeout)
 
     def resign(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """End this process's term, so that the next candidate leads. Does nothing if it does not lead."""
@@ -171,7 +171,7 @@ class AsyncElection:
 
     async def proclaim(self, value: str, *, timeout: float | timedelta | None = GRACE) -> None:
         """Change the value of the leader. See Election.proclaim."""
-        await _led(self._term, self._name).describe(_metadata(value), timeout=timeout)
+        await _require_term(self._term, self._name).describe(_metadata(value), timeout=timeout)
 
     async def resign(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """End this process's term, so that the next candidate leads. See Election.resign."""
@@ -216,7 +216,7 @@ def _at_least_one_try(left: float | None) -> float | None:
     return None if left is None else max(left, ONE_TRY)
 
 
-def _led(term: T | None, name: str) -> T:
+def _require_term(term: T | None, name: str) -> T:
     """Return the term, or raise the error for a process that has not led yet."""
     if term is None:
         raise NotHeldError(f"this process does not lead {name!r}; call campaign first")

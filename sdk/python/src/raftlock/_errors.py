@@ -281,7 +281,7 @@ def maybe_applied(err: BaseException) -> BaseException:
     return new
 
 
-def about(name: str, err: BaseException) -> BaseException:
+def with_lock_name(name: str, err: BaseException) -> BaseException:
     """Copy an error, as copy_of does, and let the copy name the lock."""
     new = copy_of(err)
     if isinstance(new, RaftLockError) and repr(name) not in new.detail:

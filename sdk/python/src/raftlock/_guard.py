@@ -43,8 +43,8 @@ class _Write:
 
 # The blocks around the code that runs now. Its thread alone does not tell: a pool can run other work
 # on a thread that has begun a block, as FastAPI does with dependencies.
-_around: contextvars.ContextVar[tuple[weakref.ref[_Write], ...]]
-_around = contextvars.ContextVar("raftlock writes", default=())
+_enclosing: contextvars.ContextVar[tuple[weakref.ref[_Write], ...]]
+_enclosing = contextvars.ContextVar("raftlock writes", default=())
 
 
 class _State:
@@ -121,15 +121,15 @@ class Guard:
     @contextlib.contextmanager
     def _writing(self, resource: str, token: int) -> Iterator[None]:
         state, write = self._state, _Write(self, threading.get_ident(), current_caller())
-        around = tuple(ref for ref in _around.get() if ref() is not None)
+        enclosing = tuple(ref for ref in _enclosing.get() if ref() is not None)
 
         def may_write() -> bool:
             other = state.writing.get(resource)
             if other is None or other.thread != write.thread:
                 return other is None
-            nested = any(ref() is other for ref in around)
-            beside = isinstance(other.caller, asyncio.Task) and other.caller is not write.caller
-            if nested and not beside and other.guard is not self:
+            nested = any(ref() is other for ref in enclosing)
+            other_task = isinstance(other.caller, asyncio.Task) and other.caller is not write.caller
+            if nested and not other_task and other.guard is not self:
                 return True  # in a block of another guard with the same file
             if nested or isinstance(write.caller, asyncio.Task):
                 raise RuntimeError(
@@ -141,7 +141,7 @@ class Guard:
             state.turns.wait_for(may_write)
             _check(self._db(state), resource, token)
             is_outer = state.writing.setdefault(resource, write) is write
-        _around.set((*around, weakref.ref(write)))
+        _enclosing.set((*enclosing, weakref.ref(write)))
         try:
             yield
         finally:

@@ -21,7 +21,7 @@ from raftlock._errors import (
     RaftLockError,
     ReleasedError,
     SessionEndedError,
-    about,
+    with_lock_name,
 )
 from raftlock._event import Event
 from raftlock._log import log
@@ -347,7 +347,7 @@ class Lock:
                 with session.mutex:
                     raise session.core.stream.timeout_error(doing, "unknown" if is_ours else "no")
         if change.err is not None:
-            raise about(self.name, change.err)
+            raise with_lock_name(self.name, change.err)
 
     def _obtained(self, span: Span) -> None:
         """Return if the lock is held. Otherwise undo the acquire and raise why it is not held."""
@@ -395,7 +395,7 @@ class Lock:
             raise late
         err = self._hold.err if request is None else request.err
         if err is not None:
-            raise about(self.name, err)
+            raise with_lock_name(self.name, err)
         span.set(outcome="released")
 
     def _grace(self) -> float:

@@ -18,10 +18,10 @@ from raftlock._errors import (
     ReleasedError,
     UnsupportedError,
     WaitTimeout,
-    about,
     copy_of,
     error_for,
     lost_error,
+    with_lock_name,
 )
 from raftlock._proto import session_pb2 as pb
 
@@ -91,7 +91,7 @@ class Locking:
         if hold.state is State.OVER:
             if hold.err is not None and isinstance(hold.err.__cause__, OSError):
                 raise copy_of(hold.err)  # it is about the socket, and not about this lock
-            raise about(hold.name, hold.err or ReleasedError())
+            raise with_lock_name(hold.name, hold.err or ReleasedError())
         request = self._requests.unanswered.get(hold.seq)
         doing = f"lock {hold.name!r}"
         err: RaftLockError
@@ -181,7 +181,7 @@ class Locking:
         if hold.state is State.HELD and entry in hold.entries:
             return hold.token
         if hold.state is State.OVER and hold.err is not None:
-            raise about(hold.name, hold.err)
+            raise with_lock_name(hold.name, hold.err)
         raise ReleasedError(f"this handle no longer holds lock {hold.name!r}")
 
     def deadline(self, hold: Hold) -> int:
