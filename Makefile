@@ -1,6 +1,6 @@
 # Everything that a person or a CI job runs by hand. It needs GNU make, bash, and
 # Go with its module proxy. A target that needs more checks for it first
-# (tools/host.sh), but for the tests: they leave out what this host cannot run.
+# (tools/host.sh). The tests do not: they leave out what this host cannot run.
 
 SHELL       := bash
 .SHELLFLAGS := -euo pipefail -c
