@@ -36,6 +36,7 @@ type Agent struct {
 	bootstrap *membership.Bootstrap
 	twins     *membership.Twins
 	names     *membership.Names
+	peers     *membership.Peers
 	recovery  *recovery.Recovery
 	raft      *replica.Server
 	member    *replica.Switch
@@ -103,13 +104,14 @@ func New(cfg Config) (*Agent, error) {
 	a.twins = membership.NewTwins(membership.TwinsConfig{
 		Self: self, Network: cfg.Network, Gossip: cfg.Gossip, Store: cfg.Store, Votes: func() bool { return a.Node() != nil }, Log: cfg.Log,
 	})
+	a.peers = a.newPeers(self)
 	a.member = replica.NewSwitch(replica.SwitchConfig{
 		Self: self, Server: a.raft, ClusterID: a.ClusterID, Members: a.membersNow, Twins: a.twins, Record: a.bootstrap, Log: cfg.Log,
 		TryDisk: a.tryDisk, Marked: a.sessions.BeatSoon,
 	})
 	if a.recovery, err = recovery.New(recovery.Config{
 		Self: self, Expect: cfg.Bootstrap.Expect, Forwarder: cfg.Bootstrap.Forwarder, ClusterID: a.bootstrap.ClusterID, Members: a.bootstrap.Members,
-		Reached: func() bool { return a.Reach() == api.Reason_REASON_OK }, Strangers: cfg.Bootstrap.Strangers,
+		Reached: func() bool { return a.Reach() == api.Reason_REASON_OK }, Strangers: cfg.Bootstrap.Strangers, Remembered: a.peers.Addresses,
 		LeaseLeft: func() time.Duration { return max(a.sessions.LeaseLeft(), a.plain.LeaseLeft()) },
 		Network:   cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Disk: cfg.Store,
 		Clock: cfg.Clock, Wall: cfg.Wall, Rand: cfg.Rand, Stop: func(err error) { a.stop(err) }, Log: cfg.Log,
@@ -215,6 +217,8 @@ func (a *Agent) Doing() string {
 			doing += " (list " + boot.List + " of " + boot.Founder + ")"
 		}
 		return doing
+	case a.isolated():
+		return seesNobody
 	case len(boot.Clusters) > 1:
 		return "sees more than one cluster in its gossip pool: " + strings.Join(boot.Clusters, " ")
 	}
@@ -322,6 +326,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	part("ticker", a.tick)
 	part("twins", a.twins.Watch)
 	part("names", a.names.Watch)
+	part("remember peers", a.peers.Remember)
+	part("search peers", a.peers.Search)
 	part("recovery", a.recovery.Watch)
 	part("membership", a.member.Run)
 	if a.cfg.Gone != nil {

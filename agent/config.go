@@ -32,6 +32,8 @@ type Gossip interface {
 	// Claims returns the peer addresses of other agents that say they are that Raft
 	// server. These are hints: an earlier run of this same agent may be among them.
 	Claims(serverID string) []string
+	// Join makes one pool of this agent's and that of the agent at a gossip address.
+	Join(ctx context.Context, gossipAddress string) error
 }
 
 // Config is what New needs to make an Agent. All fields are required unless their

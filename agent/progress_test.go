@@ -33,6 +33,8 @@ func (nobody) Publish(string, string)        {}
 func (nobody) Claims(string) []string        { return nil }
 func (nobody) Address(string) (string, bool) { return "", false }
 
+func (nobody) Join(context.Context, string) error { return nil }
+
 // slowStore is a data directory. While hold is not nil, its writes wait.
 type slowStore struct {
 	recovery.Disk // nil: nothing is recovered here

@@ -25,7 +25,7 @@
 //     that the old start is dead.
 //   - Agents find each other as long as one join target can be reached. This is true
 //     after a full outage, after a partition, and after all addresses have changed.
-//     Names are resolved again at each attempt.
+//     Names are resolved again at each attempt. Join adds an agent that is no target.
 //   - What unknown nodes say is limited in size and checked before it is returned or
 //     logged.
 //   - If there is a Guard, nobody takes part whom it does not accept. Until a connection

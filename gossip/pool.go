@@ -49,6 +49,8 @@ type Pool struct {
 	targets []target
 	ran     atomic.Bool
 	ready   chan struct{}
+	// serf is set before ready is closed.
+	serf *serf.Serf
 	// view is the current view. It is replaced only while mu is held, and read without
 	// mu.
 	view atomic.Pointer[view]
@@ -144,6 +146,21 @@ func (p *Pool) Claims(serverID string) []string {
 
 // Ready returns a channel that is closed as soon as others can join this agent.
 func (p *Pool) Ready() <-chan struct{} { return p.ready }
+
+// Join joins the agent at ip:port once, beside the join targets. That merges the two pools for
+// good, so the caller must know that the agent is the right one. ctx ends only the wait for Run;
+// the connection has its own timeout.
+func (p *Pool) Join(ctx context.Context, address string) error {
+	select {
+	case <-p.ready:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	// Serf's own Join would wait for the joiner, which needs seconds for each target that is
+	// powered off. What it adds matters only to nodes that come back under their old name.
+	_, err := p.serf.Memberlist().Join([]string{address})
+	return err
+}
 
 // GossipAddress returns the ip:port at which others reach this agent's gossip. It is
 // empty until Run has opened the port, which is before Ready is closed.
@@ -243,6 +260,7 @@ func (p *Pool) Run(ctx context.Context) error {
 	}
 	work.Go(func() { newJoiner(p, dial).run(ctx) })
 	work.Go(func() { newExchanger(p, dial).run(ctx) })
+	p.serf = s
 	close(p.ready)
 	work.Wait()
 	// Tell the others first. If an agent vanishes without a word, the others probe and

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -18,6 +19,9 @@ type Pool struct {
 	servers map[string]string  // the name of the host on which a Raft server runs, by the server's id
 	hidden  map[[2]string]bool // by the names of the viewer and of the hidden member
 	changed chan struct{}
+	// islands is nil while the join targets work. After that, an agent sees only those that have the
+	// same island: the name and incarnation of one of them. The keys are the names of the hosts.
+	islands map[string]string
 }
 
 func newPool() *Pool {
@@ -32,6 +36,16 @@ func (p *Pool) Hide(viewer, member *Host, hide bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hidden[[2]string{viewer.Name, member.Name}] = hide
+	p.stirLocked()
+}
+
+// LoseJoinTargets makes the agents' --join useless. From now on, an agent that starts sees nobody
+// until it joins another one by its address, or is joined. Only from now on does gossip show these
+// addresses, so only now do agents remember each other.
+func (p *Pool) LoseJoinTargets() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.islands = make(map[string]string)
 	p.stirLocked()
 }
 
@@ -52,6 +66,9 @@ func (p *Pool) of(h *Host, name string, incarnation uint64, forwarder bool) *sea
 	m := p.members[h.Name]
 	m.Name, m.Address, m.Incarnation, m.Forwarder, m.ClusterID = name, h.Addr(), incarnation, forwarder, ""
 	p.members[h.Name], p.hosts[h.Name] = m, h
+	if p.islands != nil {
+		p.islands[h.Name] = fmt.Sprint(h.Name, "#", incarnation)
+	}
 	p.stirLocked()
 	context.AfterFunc(h.Context(), func() { // the agent is gone
 		p.mu.Lock()
@@ -77,7 +94,10 @@ func (s *seat) Members() []membership.Member {
 	var out []membership.Member
 	for name, m := range s.p.members {
 		h := s.p.hosts[name]
-		if name == s.h.Name || h.Up() && !s.p.hidden[[2]string{s.h.Name, name}] {
+		if s.p.islands != nil {
+			m.GossipAddress = m.Address
+		}
+		if name == s.h.Name || h.Up() && !s.hiddenLocked(name) {
 			out = append(out, m)
 		}
 	}
@@ -97,7 +117,7 @@ func (s *seat) Address(serverID string) (string, bool) {
 	defer s.p.mu.Unlock()
 	name := s.p.servers[serverID]
 	m, known := s.p.members[name]
-	if !known || serverID == "" || m.ServerID != serverID || s.p.hidden[[2]string{s.h.Name, name}] {
+	if !known || serverID == "" || m.ServerID != serverID || s.hiddenLocked(name) {
 		return "", false
 	}
 	return m.Address, true
@@ -112,6 +132,31 @@ func (s *seat) Claims(serverID string) (out []string) {
 		}
 	}
 	return out
+}
+
+// Join merges the islands of this agent and of the one at the address.
+func (s *seat) Join(_ context.Context, address string) error {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	for name, m := range s.p.members {
+		if m.Address != address || !s.p.hosts[name].Up() {
+			continue
+		}
+		own, other := s.p.islands[s.h.Name], s.p.islands[name]
+		for host := range s.p.members {
+			if s.p.islands[host] == own {
+				s.p.islands[host] = other
+			}
+		}
+		s.p.stirLocked()
+		return nil
+	}
+	return ErrConnectionRefused
+}
+
+// hiddenLocked reports whether this agent cannot see the host with this name.
+func (s *seat) hiddenLocked(name string) bool {
+	return s.p.hidden[[2]string{s.h.Name, name}] || s.p.islands[s.h.Name] != s.p.islands[name]
 }
 
 func (s *seat) Changed() <-chan struct{} {

@@ -36,7 +36,7 @@ func (v poolView) Members() []membership.Member {
 			continue
 		}
 		out = append(out, membership.Member{
-			Name: m.Name, Address: m.Address, ServerID: m.ServerID, ClusterID: m.ClusterID,
+			Name: m.Name, Address: m.Address, GossipAddress: m.GossipAddress, ServerID: m.ServerID, ClusterID: m.ClusterID,
 			Forwarder: m.Forwarder, Dead: !m.Alive, Incarnation: m.Incarnation,
 		})
 	}

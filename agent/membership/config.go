@@ -46,6 +46,8 @@ type Member struct {
 	Name string
 	// Address is the address of its peer port.
 	Address string
+	// GossipAddress is the ip:port of its gossip; empty if that is not known.
+	GossipAddress string
 	// ServerID is the random id that is stored in its data directory.
 	ServerID string
 	// ClusterID is the cluster that it says it belongs to; empty if there is none.

@@ -1,6 +1,7 @@
 // Package membership decides to which cluster an agent belongs, and whether it may vote
 // there. [Bootstrap] does that at the agent's first start. [Twins] makes sure that no two
 // agents vote as the same Raft server, because one runs on a copy of the other's data.
+// [Peers] finds the cluster again when the hosts in --join are gone.
 //
 // # The first start
 //

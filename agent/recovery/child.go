@@ -116,13 +116,15 @@ func (r *Recovery) CheckVote(ctx context.Context) error {
 	return fmt.Errorf("%w: cluster %s", ErrHeldBack, child)
 }
 
-// askMembers asks the other members of Raft whether they belong to a child by now. It returns the
-// child, or "". Gossip alone would be too late if the lost hosts come back together and have only
-// each other as join targets: they would elect a leader before they see any other host.
+// askMembers asks the other members of Raft, and the remembered agents, whether they belong to a
+// child by now. It returns the child, or "". Gossip alone would be too late if the lost hosts come
+// back together and have only each other as join targets: they would elect a leader before they see
+// any other host.
 func (r *Recovery) askMembers(ctx context.Context) (child string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	children := membership.Each(r.memberPlaces(), func(place string) string {
+	places := append(r.memberPlaces(), r.cfg.Remembered()...)
+	children := membership.Each(slices.Compact(slices.Sorted(slices.Values(places))), func(place string) string {
 		a, err := r.ask(ctx, place, survey())
 		if err != nil || !r.isChild(a.ClusterId) {
 			return ""

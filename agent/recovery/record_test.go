@@ -206,7 +206,8 @@ const oldServer = "0123456789abcdef0123456789abcdef"
 func recoveryOn(t *testing.T, d Disk) *Recovery {
 	t.Helper()
 	r, err := New(Config{
-		Self: membership.Self{Name: "a", Address: "a:1", ServerID: oldServer}, Expect: 5,
+		Remembered: func() []string { return nil },
+		Self:       membership.Self{Name: "a", Address: "a:1", ServerID: oldServer}, Expect: 5,
 		ClusterID: func() string { return "old" }, Reached: func() bool { return false }, LeaseLeft: func() time.Duration { return 0 },
 		Network: alone{}, Gossip: alone{}, Raft: alone{}, Disk: d,
 		Clock: func() time.Duration { return 0 }, Wall: time.Now, Rand: rand.Reader,

@@ -36,6 +36,9 @@ type Config struct {
 	// Strangers returns the join targets that answer, but share no key with this agent, with
 	// the reasons. Nil: there are none.
 	Strangers func() (found []string, complete bool)
+	// Remembered returns the peer addresses at which other agents were seen, also before this
+	// agent's start.
+	Remembered func() []string
 
 	Network membership.Asker
 	Gossip  Gossip

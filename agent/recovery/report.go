@@ -126,8 +126,11 @@ func (r *Report) refusal(empty bool) error {
 		return refuse("this host may not vote (--role forwarder): run the command on another one")
 	case best == nil && empty:
 		return nil
+	case best == nil && len(r.Agents) == 1:
+		return refuse("this host sees no other agent of its cluster, which may work without it: check the network, and that --join names a host that runs")
 	case best == nil:
-		return refuse("no agent in reach has a copy of the state. Start a voter that still has its disk. If there is none, begin without locks: raftlock admin recover --empty")
+		return refuse("no agent in reach has a copy of the state, and the voters may work without these hosts: check the network, " +
+			"or start a voter that still has its disk. If you know that no such disk is left, see \"When the majority is lost\" in recover.md")
 	case empty:
 		return refuse("%s still has a copy of the state: run raftlock admin recover there, without --empty", best.Name)
 	case best.Here:

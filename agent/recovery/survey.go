@@ -79,7 +79,7 @@ func (r *Recovery) look(ctx context.Context) *Report {
 	return r.lookEverywhere(ctx)
 }
 
-// lookEverywhere asks all agents in view what is left of this agent's cluster.
+// lookEverywhere asks all agents that it knows of what is left of this agent's cluster.
 func (r *Recovery) lookEverywhere(ctx context.Context) *Report {
 	report := &Report{ClusterID: r.cfg.ClusterID(), forwarder: r.cfg.Forwarder}
 	if r.cfg.Strangers != nil {
@@ -89,7 +89,7 @@ func (r *Recovery) lookEverywhere(ctx context.Context) *Report {
 	}
 	members := r.cfg.Gossip.Members()
 	var voters []consensus.Server
-	var places []string
+	places := r.cfg.Remembered() // gossip may not have found them yet, or its port may be blocked
 	for _, m := range members {
 		places = append(places, m.Address)
 	}

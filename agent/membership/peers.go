@@ -1,0 +1,259 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/key"
+)
+
+const (
+	// peersKey is the key of the remembered agents in the store.
+	peersKey = "peers"
+	// peersMax is how many agents are remembered: all voters, and at least nine others.
+	peersMax = 16
+	// savePause is the shortest time between two writes.
+	savePause = time.Second
+	// votersAge is for how long the leader's list of voters is used before it is asked again.
+	votersAge = 30 * time.Second
+	// searchPause is the time between two attempts to find the remembered agents.
+	searchPause = 2 * time.Second
+)
+
+// PeersConfig is what NewPeers needs. All fields are required.
+type PeersConfig struct {
+	Self
+
+	// ClusterID returns the cluster to which this agent belongs, or "".
+	ClusterID func() string
+	// Leader returns the server id of the leader that this agent reaches, or "".
+	Leader func() string
+	// Voters returns the server ids of the voters, or none if it cannot find out. It may use
+	// the network.
+	Voters func(context.Context) []string
+
+	Network Asker
+	Gossip  interface {
+		View
+		// Join makes one gossip pool of this agent's and that of the agent at a gossip address.
+		Join(ctx context.Context, gossipAddress string) error
+	}
+	Store Store
+	Log   *slog.Logger
+}
+
+// Peers keeps the addresses of other agents on disk, and joins them when this agent has lost
+// its cluster. The hosts in --join may have been replaced long ago.
+type Peers struct {
+	cfg PeersConfig
+
+	mu    sync.Mutex // guards known; the slice itself never changes
+	known []remembered
+
+	// Only the goroutine that runs Remember uses the rest.
+	voters      []string
+	votersAsked time.Time
+	unsaved     bool // the last write failed
+}
+
+// remembered is another agent, as it is stored. Both addresses have the same host.
+type remembered struct {
+	ServerID string `json:"server_id"`
+	Address  string `json:"address"`
+	Gossip   string `json:"gossip"`
+}
+
+// NewPeers reads the remembered agents. They are only hints, so a file that cannot be used
+// costs a warning and nothing else.
+func NewPeers(cfg PeersConfig) *Peers {
+	known, err := loadPeers(cfg.Store)
+	if err != nil {
+		cfg.Log.Warn("the addresses of other agents cannot be read: only --join is tried", "file", peersKey, key.Error, err)
+	}
+	return &Peers{cfg: cfg, known: known}
+}
+
+func loadPeers(store Store) (known []remembered, err error) {
+	data, err := store.Load(peersKey)
+	if err != nil || data == nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(data, &known); err != nil {
+		return nil, err
+	}
+	for _, r := range known {
+		for _, address := range []string{r.Address, r.Gossip} {
+			if host, _, err := net.SplitHostPort(address); err != nil || host == "" {
+				return nil, fmt.Errorf("address %.60q is not host:port", address)
+			}
+		}
+	}
+	return known[:min(len(known), peersMax)], nil
+}
+
+func (p *Peers) list() []remembered {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.known
+}
+
+// Addresses returns the peer addresses of the remembered agents. Anybody may have such an
+// address today, so the caller must check who answers.
+func (p *Peers) Addresses() (addresses []string) {
+	for _, r := range p.list() {
+		addresses = append(addresses, r.Address)
+	}
+	return addresses
+}
+
+// Alone reports whether gossip shows no other living agent.
+func (p *Peers) Alone() bool { return len(p.living()) == 0 }
+
+// living returns the other agents that gossip shows as alive.
+func (p *Peers) living() []Member {
+	return slices.DeleteFunc(slices.Clone(p.cfg.Gossip.Members()), func(m Member) bool { return m.Dead || m.Address == p.cfg.Address })
+}
+
+// ours reports whether a cluster is this agent's, or was recovered from it.
+func (p *Peers) ours(clusterID string) bool {
+	own := p.cfg.ClusterID()
+	return own != "" && (clusterID == own || Descends(clusterID, own))
+}
+
+// Remember keeps the file up to date until ctx ends.
+func (p *Peers) Remember(ctx context.Context) error {
+	for ctx.Err() == nil {
+		changed := p.cfg.Gossip.Changed()
+		p.save(p.choose(ctx))
+		select {
+		case <-ctx.Done():
+		case <-time.After(savePause):
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-time.After(votersAge):
+		}
+	}
+	return nil
+}
+
+// choose returns the agents to remember: the voters, then the living agents whose server ids
+// follow this agent's, then those that were remembered before. So the agents of a large cluster
+// form a ring, and an agent that is away is forgotten only when its place is needed.
+func (p *Peers) choose(ctx context.Context) []remembered {
+	var next []remembered
+	for _, m := range p.living() {
+		// The peer address may be a name, and another host may get that name. Search asks one port
+		// and joins the other, so both have to be on one host.
+		host, _, err := net.SplitHostPort(m.GossipAddress)
+		_, port, _ := net.SplitHostPort(m.Address)
+		if err == nil && m.ServerID != "" && p.ours(m.ClusterID) {
+			next = append(next, remembered{ServerID: m.ServerID, Address: net.JoinHostPort(host, port), Gossip: m.GossipAddress})
+		}
+	}
+	slices.SortFunc(next, func(a, b remembered) int {
+		return cmp.Or(trueFirst(a.ServerID > p.cfg.ServerID, b.ServerID > p.cfg.ServerID), cmp.Compare(a.ServerID, b.ServerID))
+	})
+	known := p.list()
+	for _, old := range known {
+		if !slices.ContainsFunc(next, func(r remembered) bool { return r.ServerID == old.ServerID || r.Gossip == old.Gossip }) {
+			next = append(next, old)
+		}
+	}
+	if len(next) <= peersMax {
+		return next
+	}
+	if time.Since(p.votersAsked) >= votersAge {
+		if voters := p.cfg.Voters(ctx); len(voters) > 0 {
+			p.voters, p.votersAsked = voters, time.Now()
+		}
+	}
+	if len(p.voters) == 0 && len(known) > 0 {
+		return known // the voters are among them, and must not lose their places
+	}
+	slices.SortStableFunc(next, func(a, b remembered) int {
+		return trueFirst(slices.Contains(p.voters, a.ServerID), slices.Contains(p.voters, b.ServerID))
+	})
+	return next[:peersMax]
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// save writes the agents to disk, unless they are there already.
+func (p *Peers) save(next []remembered) {
+	if slices.Equal(next, p.list()) && !p.unsaved {
+		return
+	}
+	p.mu.Lock()
+	p.known = next
+	p.mu.Unlock()
+	data, err := json.Marshal(next)
+	if err == nil {
+		err = p.cfg.Store.Save(peersKey, data)
+	}
+	if err != nil && !p.unsaved {
+		p.cfg.Log.Warn("the addresses of other agents cannot be saved", "file", peersKey, key.Error, err)
+	}
+	p.unsaved = err != nil
+}
+
+// Search joins the remembered agents that are not in view, until ctx ends. It rests while this
+// agent reaches a leader and gossip shows that leader: if all agents do, they are in one pool.
+func (p *Peers) Search(ctx context.Context) error {
+	for ctx.Err() == nil {
+		if !p.seesLeader() {
+			Each(p.list(), func(r remembered) bool { return p.join(ctx, r) })
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(searchPause):
+		}
+	}
+	return nil
+}
+
+func (p *Peers) seesLeader() bool {
+	leader := p.cfg.Leader()
+	return leader == p.cfg.ServerID || leader != "" && slices.ContainsFunc(p.living(), func(m Member) bool { return m.ServerID == leader })
+}
+
+// join joins one agent, and reports whether it did. The address may belong to another cluster
+// with the same key by now. Gossip would merge the two pools for good, and new hosts would join
+// neither cluster. So the agent is first asked to which cluster it belongs.
+func (p *Peers) join(ctx context.Context, r remembered) bool {
+	if slices.ContainsFunc(p.cfg.Gossip.Members(), func(m Member) bool { return !m.Dead && m.GossipAddress == r.Gossip }) {
+		return false
+	}
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	// This answer names the cluster even while the agent waits before it starts Raft.
+	a, err := p.cfg.Network.Ask(asking, r.Address, &linkpb.Question{
+		From: p.cfg.Name, Question: &linkpb.Question_Founding{Founding: inquireMessage(p.cfg.ClusterID(), "")},
+	})
+	if err != nil || !p.ours(a.GetFounding().GetMemberOf()) {
+		return false
+	}
+	if err := p.cfg.Gossip.Join(ctx, r.Gossip); err != nil {
+		p.cfg.Log.Debug("a remembered agent cannot be joined", key.Address, r.Gossip, key.Error, err)
+		return false
+	}
+	p.cfg.Log.Info("joined a remembered agent", key.Address, r.Gossip)
+	return true
+}

@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/raftlock/raftlock/agent/membership"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// seesNobody is the status of an agent that is cut off, or is the last one. It cannot tell which,
+// so it advises no recovery.
+const seesNobody = "sees no other agent, and the cluster may work without this host: " +
+	"check the network, and that --join names a host that runs"
+
+// newPeers makes the part that remembers the addresses of other agents.
+func (a *Agent) newPeers(self membership.Self) *membership.Peers {
+	return membership.NewPeers(membership.PeersConfig{
+		Self: self, ClusterID: a.bootstrap.ClusterID, Leader: a.leaderReached, Voters: a.voters,
+		Network: a.cfg.Network, Gossip: a.cfg.Gossip, Store: a.cfg.Store, Log: a.cfg.Log,
+	})
+}
+
+// leaderReached returns the server id of the leader, or "" if this agent reaches none.
+func (a *Agent) leaderReached() string {
+	if a.Reach() != api.Reason_REASON_OK {
+		return ""
+	}
+	return a.router.Link().ServerID
+}
+
+// voters returns the server ids of the voters. It returns none if this agent is a forwarder and
+// the leader does not answer.
+func (a *Agent) voters(ctx context.Context) (ids []string) {
+	for _, s := range a.Members(ctx, a.router.Link().Address).GetServers() {
+		if s.Voter {
+			ids = append(ids, s.ServerId)
+		}
+	}
+	return ids
+}
+
+// isolated reports whether this agent needs others, and neither sees one nor reaches a leader.
+func (a *Agent) isolated() bool {
+	return a.leaderReached() == "" && a.peers.Alone() && len(a.raft.Servers()) != 1
+}
