@@ -141,7 +141,7 @@ func (a *Agent) report(b *linkpb.Beat) {
 	if node := a.Node(); node != nil {
 		b.Applied = node.AppliedIndex()
 	}
-	b.Marked = a.bootstrap.Marked()
+	b.Marked, b.Stalled = a.bootstrap.Marked(), a.diskHangs()
 }
 
 // answered takes the answer to a heartbeat.
@@ -155,6 +155,9 @@ func (a *Agent) nameOf(serverID string) string {
 		if m.ServerID == serverID {
 			return m.Name
 		}
+	}
+	if a.cfg.NameOfStopped != nil {
+		return a.cfg.NameOfStopped(serverID)
 	}
 	return ""
 }

@@ -94,6 +94,13 @@ type Config struct {
 	// Limits describes what Admit allows, for the text of errors.
 	Limits string
 
+	// DiskHangs reports whether a write to the data directory hangs. UDPProblem says for people
+	// that gossip's packets are blocked, or is empty. NameOfStopped returns the name of an agent
+	// that has left the gossip, or "". Each may be nil, and must be quick.
+	DiskHangs     func() bool
+	UDPProblem    func() string
+	NameOfStopped func(serverID string) string
+
 	// TracerProvider makes the spans of requests and of commits. If it is nil, this
 	// agent makes no spans, but still passes on the trace contexts of others.
 	TracerProvider trace.TracerProvider

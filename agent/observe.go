@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/session"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -33,10 +34,27 @@ func (c *census) of(count func() session.Census) session.Census {
 // look at every session may be up to 100 ms old.
 func (a *Agent) observed() telemetry.State {
 	c := a.census.of(a.count)
-	return telemetry.State{
+	_, draining := a.sessions.Draining()
+	s := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions,
-		Role: a.role(), Raft: a.raft.Measured(),
+		Role: a.role(), Raft: a.raft.Measured(), ClusterID: a.ClusterID(),
+		Serving: a.Reach() == api.Reason_REASON_OK && !draining,
+		Problems: map[string]bool{
+			telemetry.ProblemDraining: draining, telemetry.ProblemDisk: a.diskHangs(),
+			telemetry.ProblemGossip: a.gossipProblem() != "", telemetry.ProblemOther: a.Doing() != "",
+		},
 	}
+	if a.Leading() {
+		members := a.raft.Members()
+		s.Serving = s.Serving && a.diskObstacle(members, a.ServerID()) == ""
+		s.Missing = make(map[string]bool)
+		for _, m := range members.Servers {
+			if name := a.nameOfMember(m); m.Voter { // a wiped host may have the name of its former server
+				s.Missing[name] = s.Missing[name] || m.Silent || m.Stalled || m.Unlinked
+			}
+		}
+	}
+	return s
 }
 
 // count counts the sessions, waits and holds of this host's applications.

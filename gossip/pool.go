@@ -57,6 +57,7 @@ type Pool struct {
 	// membersChanged and published each wake one goroutine. One waiting signal is
 	// enough for any number of changes, because the goroutine then reads all of them.
 	membersChanged, published chan struct{}
+	udp                       udpWatch
 
 	// mu guards the data from which the next view is made. Serf must not be called
 	// while mu is held.
@@ -66,6 +67,9 @@ type Pool struct {
 	// reachable has the addresses of all living nodes, read from Serf together with
 	// seen.
 	reachable map[netip.AddrPort]bool
+	// stopped has the names of the agents that have left, by server id, as long as Serf
+	// keeps them.
+	stopped map[string]string
 	// strangers maps the addresses of join targets that are strangers to the reasons.
 	// targetsTried: every target was tried once.
 	strangers    map[netip.AddrPort]string
@@ -142,6 +146,14 @@ func (p *Pool) Address(serverID string) (string, bool) {
 // seconds.
 func (p *Pool) Claims(serverID string) []string {
 	return slices.Clone(p.view.Load().claims[serverID])
+}
+
+// NameOfStopped returns the name of the agent that had a Raft server and has left within the last
+// hour, or "". Such an agent is not in Members.
+func (p *Pool) NameOfStopped(serverID string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stopped[serverID]
 }
 
 // Ready returns a channel that is closed as soon as others can join this agent.
@@ -316,10 +328,13 @@ func (p *Pool) watchMembers(ctx context.Context, s *serf.Serf) {
 func (p *Pool) updateView(members []serf.Member, unreadable *unreadableCards) {
 	own := p.card().node()
 	var seen []sighting
-	reachable := make(map[netip.AddrPort]bool)
+	reachable, stopped := make(map[netip.AddrPort]bool), make(map[string]string)
 	for i := range members {
 		m := &members[i]
 		if m.Status != serf.StatusFailed && !isAlive(m) {
+			if c, err := readCard(m); err == nil {
+				stopped[c.serverID] = c.name
+			}
 			continue
 		}
 		if isAlive(m) {
@@ -336,7 +351,7 @@ func (p *Pool) updateView(members []serf.Member, unreadable *unreadableCards) {
 		seen = append(seen, sighting{card: c, gossip: addressOf(m), alive: isAlive(m)})
 	}
 	p.mu.Lock()
-	p.seen, p.reachable = seen, reachable
+	p.seen, p.reachable, p.stopped = seen, reachable, stopped
 	report := p.updateViewLocked()
 	p.mu.Unlock()
 	report()

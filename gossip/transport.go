@@ -64,8 +64,10 @@ type transport struct {
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// listen opens the UDP and the TCP socket. Port 0 takes any free port.
+// listen opens the UDP and the TCP socket. Port 0 takes any free port. From then on, p watches
+// the lines of logger for failures of UDP.
 func listen(running context.Context, bind string, port int, p *Pool, logger *log.Logger) (*transport, error) {
+	logger.SetOutput(udpFilter{p, logger.Writer()})
 	tries := 1
 	if port == 0 {
 		tries = bindTries

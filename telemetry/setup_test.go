@@ -173,7 +173,10 @@ func something(t *testing.T, i *Instruments) {
 	i.Committed(time.Millisecond)
 	i.Called(t.Context(), "raftlock.v1.RaftLock/Get", codes.OK.String(), time.Millisecond)
 	stop, err := i.Observe(func() State {
-		return State{Active: 2, Waiters: 3, Sessions: 4, Role: Voter, Raft: &Raft{Term: 5, CommitIndex: 6, Elections: 7, State: 2}}
+		return State{
+			Active: 2, Waiters: 3, Sessions: 4, Role: Voter, Raft: &Raft{Term: 5, CommitIndex: 6, Elections: 7, State: 2},
+			ClusterID: "c", Serving: true, Missing: map[string]bool{"n1": false, "n2": true},
+		}
 	})
 	if err != nil {
 		t.Fatal(err)

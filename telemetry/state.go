@@ -3,6 +3,7 @@ package telemetry
 import (
 	"context"
 
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 )
 
@@ -16,6 +17,15 @@ type State struct {
 	Role string
 	// Raft is nil if this agent is not a member of Raft.
 	Raft *Raft
+	// ClusterID is empty while the agent belongs to no cluster.
+	ClusterID string
+	// Serving says whether this host's applications can get a lock.
+	Serving bool
+	// Problems says for ProblemDraining and the others whether the agent has it.
+	Problems map[string]bool
+	// Missing says for the name of each voter whether the leader misses it. It is nil if this
+	// agent does not lead.
+	Missing map[string]bool
 }
 
 // Raft describes a member of Raft.
@@ -27,10 +37,11 @@ type Raft struct {
 
 // stateGauges has the gauges whose values are read at each scrape.
 type stateGauges struct {
-	meter                            metric.Meter
-	active, waiters, sessions, role  metric.Int64ObservableGauge
-	term, raft, committed, elections metric.Int64ObservableGauge
-	roles                            map[string][]metric.ObserveOption
+	meter                              metric.Meter
+	active, waiters, sessions, role    metric.Int64ObservableGauge
+	term, raft, committed, elections   metric.Int64ObservableGauge
+	serving, problem, missing, cluster metric.Int64ObservableGauge
+	roles                              map[string][]metric.ObserveOption
 }
 
 func (b *builder) stateGauges() stateGauges {
@@ -38,6 +49,7 @@ func (b *builder) stateGauges() stateGauges {
 	for name, to := range map[string]*metric.Int64ObservableGauge{
 		activeCount: &o.active, waitersNow: &o.waiters, sessionsNow: &o.sessions, roleNow: &o.role,
 		raftTerm: &o.term, raftState: &o.raft, raftCommit: &o.committed, raftElections: &o.elections,
+		servingNow: &o.serving, problemNow: &o.problem, voterMissing: &o.missing, clusterInfo: &o.cluster,
 	} {
 		g, err := b.meter.Int64ObservableGauge(name, metric.WithDescription(tableRow(name).Help))
 		b.addError(err)
@@ -59,11 +71,23 @@ func (i *Instruments) Observe(look func() State) (stop func(), err error) {
 	r, err := o.meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
 		o.observe(to, look())
 		return nil
-	}, o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections)
+	}, o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections, o.serving, o.problem, o.missing, o.cluster)
 	if err != nil {
 		return nil, err
 	}
 	return func() { _ = r.Unregister() }, nil // it fails only if it is called twice
+}
+
+func oneIf(is bool) int64 {
+	if is {
+		return 1
+	}
+	return 0
+}
+
+// labelled gives the only label of a metric its value.
+func labelled(name, value string) metric.ObserveOption {
+	return metric.WithAttributes(attribute.String(tableRow(name).Labels[0].Name, value))
 }
 
 func (o stateGauges) observe(to metric.Observer, s State) {
@@ -71,11 +95,17 @@ func (o stateGauges) observe(to metric.Observer, s State) {
 	to.ObserveInt64(o.waiters, int64(s.Waiters))
 	to.ObserveInt64(o.sessions, int64(s.Sessions))
 	for role, option := range o.roles {
-		var is int64
-		if role == s.Role {
-			is = 1
-		}
-		to.ObserveInt64(o.role, is, option...)
+		to.ObserveInt64(o.role, oneIf(role == s.Role), option...)
+	}
+	to.ObserveInt64(o.serving, oneIf(s.Serving))
+	for _, problem := range problems {
+		to.ObserveInt64(o.problem, oneIf(s.Problems[problem]), labelled(problemNow, problem))
+	}
+	for voter, missing := range s.Missing {
+		to.ObserveInt64(o.missing, oneIf(missing), labelled(voterMissing, voter))
+	}
+	if s.ClusterID != "" {
+		to.ObserveInt64(o.cluster, 1, labelled(clusterInfo, s.ClusterID))
 	}
 	if s.Raft == nil {
 		return

@@ -17,7 +17,7 @@ const (
 )
 
 // Label is one label of a metric, with all its possible values. Values is empty for
-// labels with names of RPCs and codes: their number is bounded, but they are not listed
+// labels with names of RPCs, codes, voters and clusters: their number is bounded, but they are not listed
 // here.
 type Label struct {
 	Name   string
@@ -43,7 +43,16 @@ const (
 	Fresh     = "fresh"
 )
 
+// What can be wrong with an agent: values of the label problem.
+const (
+	ProblemDraining = "draining"
+	ProblemDisk     = "disk"
+	ProblemGossip   = "gossip"
+	ProblemOther    = "other"
+)
+
 var (
+	problems = []string{ProblemDraining, ProblemDisk, ProblemGossip, ProblemOther}
 	outcomes = []string{measure.Granted, measure.Held, measure.Cancelled, measure.Refused, measure.Ended, measure.Failed}
 	answers  = []string{measure.Granted, measure.Queued, measure.Held, measure.Cancelled, measure.Refused, measure.Ended, measure.Failed}
 	hows     = []string{measure.Released, measure.Lost, measure.Revoked, measure.SessionEnded}
@@ -75,6 +84,10 @@ const (
 	waitersNow     = "raftlock_waiters"
 	sessionsNow    = "raftlock_sessions"
 	roleNow        = "raftlock_role"
+	servingNow     = "raftlock_serving"
+	problemNow     = "raftlock_problem"
+	voterMissing   = "raftlock_voter_missing"
+	clusterInfo    = "raftlock_cluster_info"
 	rpcTotal       = "raftlock_rpc_total"
 	rpcSeconds     = "raftlock_rpc_duration_seconds"
 
@@ -88,7 +101,8 @@ var table = []Metric{
 	{acquireTotal, Counter, "", []Label{{"outcome", outcomes}},
 		"Finished acquires of this agent's applications, by outcome; granted counts the locks they got. " +
 			"An acquire is counted once, when the application gets the answer, however often it was repeated on the way. " +
-			"An acquire by the owner that already holds the lock counts as a renewal, not here."},
+			"An acquire by the owner that already holds the lock counts as a renewal, not here. " +
+			"One that is given up while this agent reaches no leader counts as error, not as cancelled."},
 	{releaseTotal, Counter, "", []Label{{"how", hows}},
 		"Holds of this agent's applications that ended, by cause. " +
 			"For sessions, granted acquires minus releases are the active holds, except for those from before the agent's start. " +
@@ -124,6 +138,16 @@ var table = []Metric{
 		"Sessions that are attached to this agent now. Plain requests have none."},
 	{roleNow, Gauge, "", []Label{{"role", roles}},
 		"1 for this agent's role, 0 for the others. An agent that belongs to no cluster yet is fresh."},
+	{servingNow, Gauge, "", nil,
+		"1 if this host's applications can get a lock, whether or not one asks: the leader answers this agent's heartbeats, and the agent is not being drained. " +
+			"At the leader it is also 0 if its own disk hangs, or those of too many voters."},
+	{problemNow, Gauge, "", []Label{{"problem", problems}},
+		"1 for each problem that this agent has: it is being drained; a write to its disk has hung for 2 s (voters and standbys only); " +
+			"UDP is blocked, or gossip does not hear the leader; or another one, which the first line of raftlock status names."},
+	{voterMissing, Gauge, "", []Label{{Name: "voter"}},
+		"At the leader, for each voter by name: 1 if it does not answer, sends no heartbeats, or its disk hangs; otherwise 0."},
+	{clusterInfo, Gauge, "", []Label{{Name: "cluster_id"}},
+		"Always 1. The label says to which cluster this agent belongs. Absent while it belongs to none."},
 	{rpcTotal, Counter, "", []Label{{Name: "rpc"}, {Name: "code"}},
 		"Finished calls at this agent's sockets: gRPC methods with the name of their code, HTTP routes with their status. " +
 			"A session's stream counts as one call, and so does each request on it (Session/Acquire, Session/Release, Session/SetTTL), with its reason."},

@@ -45,6 +45,7 @@ type Daemon struct {
 	data   *dataDir
 	member bool          // it ran Raft before this start
 	stores *hraft.Stores // a member's, until the agent takes them
+	disk   diskProbe
 	kernel *kernel
 	trust  *trust.Guard
 	peer   net.Listener
@@ -174,6 +175,7 @@ func (d *Daemon) openAgent() error {
 		Network: d.client, Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
 		Open: d.openStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
+		DiskHangs: d.disk.hangs, UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
 		Gone: d.kernel.gone, Log: d.log,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
@@ -359,7 +361,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		core = append(core, begin("HTTP", d.http.run))
 		d.log.Info("serving HTTP", key.Address, d.http.listener.Addr().String(), "writes", d.opt.HTTPWrites)
 	}
-	telling := []*part{begin("health", d.report), begin("watchdog", d.guard), begin("status", d.show), begin("data directory", d.watchData)}
+	telling := []*part{begin("health", d.report), begin("watchdog", d.guard), begin("status", d.show), begin("data directory", d.watchData), begin("disk", d.watchDisk)}
 	d.log.Info("started", "name", d.opt.Name, "version", d.opt.Version, "socket", d.app.Addr(),
 		"peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
 	d.tell("READY=1")

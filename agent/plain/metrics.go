@@ -131,10 +131,13 @@ func (c *Client) measureQueued(w *wait) {
 // measureAcquire measures the outcome of an acquire. If the owner held the lock already, it
 // counts as a renewal.
 func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error) {
+	outcome := outcomeOf(ctx, r, err)
+	if outcome == measure.Cancelled {
+		outcome = reason.OutcomeAt(outcome, c.cfg.Reach())
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Clock()
-	outcome := outcomeOf(ctx, r, err)
 	if outcome == measure.Granted && !c.noteHold(ctx, w.want, r, now) {
 		c.cfg.Metrics.Renewed(1)
 		return
@@ -148,8 +151,9 @@ func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error
 }
 
 func outcomeOf(ctx context.Context, r Reply, err error) string {
+	var over *WaitOver // if it never waited in the queue, the cluster has not answered in time
 	switch {
-	case errors.As(err, new(*WaitOver)), err != nil && errors.Is(ctx.Err(), context.Canceled):
+	case errors.As(err, &over) && over.Waited, err != nil && errors.Is(ctx.Err(), context.Canceled):
 		return measure.Cancelled
 	case errors.Is(err, ErrQueueFull), errors.Is(err, ErrTooMany):
 		return measure.Refused

@@ -21,6 +21,15 @@ func Outcome(why api.Reason) string {
 	return measure.Failed
 }
 
+// OutcomeAt returns the outcome to count for an acquire that ended while the agent had this reach.
+// A caller that gives up because no leader answers has met a failure of the service.
+func OutcomeAt(outcome string, reach api.Reason) string {
+	if reach != api.Reason_REASON_OK && (outcome == measure.Cancelled || outcome == measure.Ended) {
+		return measure.Failed
+	}
+	return outcome
+}
+
 // OutcomeOfWait returns the outcome to count for an acquire that was in the queue. Such an
 // acquire can neither be answered HELD nor be refused. If it happens all the same, it
 // counts as an error.

@@ -107,6 +107,7 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 	}
 	if l := s.leadingNow(); l != nil {
 		l.keeper.Describe(out)
+		l.MarkTroubles(out.Servers)
 	}
 	return out
 }

@@ -60,6 +60,9 @@ type Agent interface {
 	// Members returns the Raft configuration, and what the leader at this address is going to
 	// change. If that leader does not answer, it returns what this agent itself knows.
 	Members(ctx context.Context, leader string) *linkpb.MembersAnswer
+	// Survey is Members with names, and with the causes of what is wrong. If obstacle is not empty,
+	// it says why this host's programs get no lock.
+	Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
 	// Order gives the leader an order of an administrator.
 	Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer, error)
 	// HasReplica reports whether the agent itself has the locks' state. ReadStale reads from

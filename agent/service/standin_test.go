@@ -27,6 +27,8 @@ func (*standIn) Order(context.Context, *linkpb.Order) (*linkpb.OrderAnswer, erro
 	return nil, plain.ErrNotSent
 }
 
+func (*standIn) Survey(context.Context, string) (*linkpb.MembersAnswer, string) { return nil, "" }
+
 func (*standIn) HasReplica() bool           { return false }
 func (*standIn) ForgetFounder(string) error { return nil }
 

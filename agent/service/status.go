@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -43,6 +44,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 		return nil, s.refusal(err, reads)
 	}
 	out.LeaderId, out.Term, out.HasQuorum = c.leaderID, c.term, c.hasQuorum
+	out.Doing = cmp.Or(out.Doing, c.obstacle)
 	out.QuorumSize = quorum(c.members.GetServers())
 	out.Outlook, out.VotersWanted = c.members.GetOutlook(), c.members.GetVoters()
 	out.ClusterVersion, out.ClusterVersionPossible = c.members.GetVersion(), c.members.GetVersionPossible()
@@ -60,14 +62,15 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 }
 
 // cluster is what the leader says about the cluster. Without a link to a leader, only
-// members is set.
+// members and obstacle are set.
 type cluster struct {
 	done chan struct{} // closed when the rest is set
 
 	leaderID  string
 	term      uint64
-	hasQuorum bool // the leader has just proved that it still leads
+	hasQuorum bool // the leader has just proved that it still leads, and a majority can write
 	members   *linkpb.MembersAnswer
+	obstacle  string // see Agent.Survey
 }
 
 // clusterNow asks the leader about the cluster. Callers that come while another one asks
@@ -101,11 +104,11 @@ func (s *API) askAboutCluster(ctx context.Context, c *cluster) {
 		close(c.done)
 	}()
 	leaderID, address, term, linked := s.a.LeaderLink()
-	if linked {
-		c.leaderID, c.term = leaderID, term
-		c.hasQuorum = s.proven(ctx)
-	}
-	c.members = s.a.Members(ctx, address)
+	var survey sync.WaitGroup
+	survey.Go(func() { c.members, c.obstacle = s.a.Survey(ctx, address) })
+	proven := linked && s.proven(ctx)
+	survey.Wait()
+	c.leaderID, c.term, c.hasQuorum = leaderID, term, proven && c.obstacle == ""
 }
 
 // proven reports whether the leader has just proved that it still leads.
@@ -149,8 +152,8 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		if n.Version == "" && old[a.Name] {
 			n.Version = versionOlder
 		}
-		if raft[a.ServerID].GetSilent() {
-			n.Alive = false // the leader notices a dead server sooner than gossip does
+		if m := raft[a.ServerID]; m.GetSilent() || m.GetStalled() || m.GetUnlinked() {
+			n.Alive = false // gossip notices a dead server later, and a useless one never
 		}
 		switch m := raft[a.ServerID]; {
 		case m.GetVoter():

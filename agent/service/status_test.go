@@ -114,9 +114,9 @@ func (a *silentLeader) Plain() *plain.Client { return a.client }
 
 func (*silentLeader) LeaderLink() (string, string, uint64, bool) { return "2", "b", 7, true }
 
-func (a *silentLeader) Members(context.Context, string) *linkpb.MembersAnswer {
+func (a *silentLeader) Survey(context.Context, string) (*linkpb.MembersAnswer, string) {
 	a.Send(nil)
-	return nil
+	return nil, ""
 }
 
 func (a *silentLeader) Send(*link.Up) {

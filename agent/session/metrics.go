@@ -65,6 +65,7 @@ func (t meter) finished(e *entry, outcome string) {
 		return
 	}
 	m.out = true
+	outcome = reason.OutcomeAt(outcome, t.s.host.reach)
 	t.cfg.Metrics.Acquired(outcome)
 	switch {
 	case m.queued != 0:
@@ -96,6 +97,15 @@ func (t meter) ended(e *entry, how, outcome string) {
 	t.cfg.Metrics.Released(how)
 	if m.granted != 0 {
 		t.cfg.Metrics.HeldFor(how, t.s.host.now-m.granted)
+	}
+}
+
+// hungUp measures that the application has closed its stream. The SDKs open a session for their
+// first acquire, and send that only after the answer. So an open that is given up for lack of a
+// leader counts as an acquire that failed.
+func (t meter) hungUp() {
+	if s := t.s; s.attaching.GetOpen() != nil && len(s.entries) == 0 && s.host.reach != api.Reason_REASON_OK {
+		t.cfg.Metrics.Acquired(measure.Failed)
 	}
 }
 

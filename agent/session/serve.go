@@ -74,6 +74,7 @@ func (h *Host) streamEnded(at *streamOwner, str *stream) {
 	was := at.s.stream == str
 	if was {
 		at.s.stream, at.s.listPart = nil, nil
+		at.s.meter.hungUp()
 	}
 	str.forgetList()
 	if at.p.stream == str {

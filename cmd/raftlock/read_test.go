@@ -116,8 +116,17 @@ func TestStatus(t *testing.T) {
 		{"it catches up", func(s *raftlockv1.StatusResponse) { s.Behind = 4711 }, 1, []string{"degraded: this voter catches up, and lacks 4711 entries"}, 1},
 		{"no quorum", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.Outlook = raftlockv1.Reason_REASON_NO_QUORUM, false, []string{"no connection to n3: no key in common"}
-		}, 1, []string{"no: no quorum", "2 needed\n",
-			"1 wait\noutlook:  no connection to n3: no key in common\nrecovery: if most voters have lost their disks for good, run raftlock admin recover\n"}, 1},
+			s.Nodes = append(nodes("+--"), &raftlockv1.Node{Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER})
+		}, 1, []string{"no: no quorum, bring voters back (missing: n2, n3)", "2 needed\n",
+			"1 wait\noutlook:  no connection to n3: no key in common\nrecovery: the missing voters may still run"}, 1},
+		{"it sees nobody, so nothing is said of a recovery", func(s *raftlockv1.StatusResponse) {
+			s.Reach, s.HasQuorum, s.Nodes = raftlockv1.Reason_REASON_NO_QUORUM, false, nodes("+--")
+		}, 1, []string{"no: no quorum", "1 wait\n\nNODE  "}, 1},
+		{"short-lived hosts have died", func(s *raftlockv1.StatusResponse) {
+			for range 30 {
+				s.Nodes = append(s.Nodes, &raftlockv1.Node{Name: "job", Role: raftlockv1.Node_ROLE_FORWARDER})
+			}
+		}, 0, []string{"healthy:  yes\n", "-\nand 30 dead agents: see raftlock members\n"}, 0},
 		{"fewer voters than wanted", func(s *raftlockv1.StatusResponse) { s.VotersWanted = 5 }, 1, []string{"degraded: only 3 of 5 voters\n"}, 0},
 		{"a host alone", func(s *raftlockv1.StatusResponse) { s.VotersWanted, s.Nodes = 1, nodes("+") }, 0, []string{"healthy:  yes\n"}, 0},
 		{"no leader", func(s *raftlockv1.StatusResponse) { s.HasQuorum, s.LeaderName = false, "" }, 1, []string{"no: no leader", "none known"}, 1},
@@ -155,7 +164,7 @@ func TestStatus(t *testing.T) {
 		{"plaintext on one host", func(s *raftlockv1.StatusResponse) {
 			s.Plaintext, s.Nodes[0].Address = true, "127.0.0.1:7950"
 		}, 0, []string{"1 wait\n\nNODE"}, 0},
-		{"a drain", func(s *raftlockv1.StatusResponse) { s.Draining = true }, 0, []string{"version 1, being drained"}, 0},
+		{"a drain", func(s *raftlockv1.StatusResponse) { s.Draining = true }, 1, []string{"no: this agent is being drained", "version 1, being drained"}, 1},
 		{"a name that plays with terminals", func(s *raftlockv1.StatusResponse) { s.LeaderName = "\x1b[2J" }, 0, []string{"\uFFFD[2J"}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -30,12 +30,13 @@ func newStatus(g *global) *cobra.Command {
 		Short: "Show this agent and its cluster",
 		Long: `Show whether the cluster is healthy, the leader, this agent and its role, how
 many more voters may fail, the sessions on this host, the keys that protect the traffic
-between hosts, and all agents. While voters or keys are being replaced, or an upgrade
-is not finished, it also says what is still needed.
+between hosts, and the agents. While voters or keys are being replaced, or an upgrade
+is not finished, it also says what is still needed. Dead agents that are neither voters
+nor standbys are only counted: raftlock members and --json list them.
 
 Exit status: 0 healthy; 1 degraded (there are fewer voters than the cluster is to
-have, or one is missing or catching up) or no quorum; 2 unknown: no agent answers, or
-this user may not ask.
+have, or one is missing or catching up), or this host's programs get no lock; 2 unknown:
+no agent answers, or this user may not ask.
 
 In a liveness probe use --want alive. Otherwise one missing voter makes the probe
 restart all the others.`,
@@ -95,7 +96,7 @@ func agentAnswered(err error) bool {
 // exitStatus returns the exit status for a value of --want.
 func (v health) exitStatus(want string, s raftlock.Status) int {
 	switch {
-	case want == wantAlive, want == wantServing && s.HasQuorum && s.Reach == "OK" && s.Behind == 0:
+	case want == wantAlive, want == wantServing && s.HasQuorum && s.Reach == "OK" && s.Behind == 0 && !s.Draining:
 		return 0
 	}
 	return v.code
@@ -108,7 +109,7 @@ type health struct {
 	voters int
 	alive  int
 	gone   []string // voters that are missing
-	lost   bool     // too many are missing, perhaps for good
+	lost   bool     // too many are missing, perhaps for good, and this agent is not alone
 	role   string   // of the agent that was asked
 }
 
@@ -128,16 +129,22 @@ func assessHealth(s raftlock.Status) health {
 			v.gone = append(v.gone, n.Name)
 		}
 	}
+	missing := ""
+	if len(v.gone) > 0 {
+		missing = " (missing: " + strings.Join(v.gone, ", ") + ")"
+	}
 	switch {
 	case s.ClusterID == "":
 		v.code, v.text = exitDegraded, "no: "+cmp.Or(s.Doing, "this agent belongs to no cluster yet")
 	case s.Doing != "":
 		v.code, v.text = exitDegraded, "no: "+s.Doing
 	case s.Reach == "NO_QUORUM":
-		v.code, v.text = exitDegraded, "no: no quorum, bring voters back; holds stay valid to their deadlines"
-		v.lost = true
+		v.code, v.text = exitDegraded, "no: no quorum, bring voters back"+missing+"; holds stay valid to their deadlines"
+		v.lost = len(v.gone) > 0 && slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent })
 	case !s.HasQuorum || s.Reach == "NO_LEADER":
-		v.code, v.text = exitDegraded, "no: no leader at the moment"
+		v.code, v.text = exitDegraded, "no: no leader at the moment"+missing
+	case s.Draining:
+		v.code, v.text = exitDegraded, "no: this agent is being drained; raftlock admin drain --cancel ends that"
 	case s.Behind > 0:
 		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
 	case v.alive < v.voters:
@@ -220,7 +227,8 @@ func changes(s raftlock.Status, v health) string {
 		title = ""
 	}
 	if v.lost { // last, because the lines above may name a reason that is easier to remove
-		b.WriteString("recovery: if most voters have lost their disks for good, run raftlock admin recover\n")
+		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they are off for good, " +
+			"see \"When the majority is lost\" in recover.md\n")
 	}
 	return b.String()
 }
@@ -302,7 +310,10 @@ func printColumns(w io.Writer, all []column, n *raftlock.Node) {
 	fmt.Fprintln(w)
 }
 
-func printNodes(w io.Writer, nodes []raftlock.Node) error {
+// printNodes prints the table of agents. Dead ones that have no part in Raft are only counted,
+// because gossip remembers short-lived hosts for a day.
+func printNodes(w io.Writer, all []raftlock.Node) error {
+	nodes := slices.DeleteFunc(slices.Clone(all), func(n raftlock.Node) bool { return !n.Alive && n.Role != "voter" && n.Role != "standby" })
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	more := columns(nodes)
 	fmt.Fprint(t, "NODE\tROLE\tALIVE\tADDRESS\tID")
@@ -317,6 +328,9 @@ func printNodes(w io.Writer, nodes []raftlock.Node) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s", plain(n.Name), role, alive, plain(n.Address), cmp.Or(plain(n.ServerID), "-"))
 		printColumns(t, more, &n)
+	}
+	if dead := len(all) - len(nodes); dead > 0 {
+		fmt.Fprintf(t, "and %s: see raftlock members\n", counted(dead, "dead agent", "dead agents"))
 	}
 	return t.Flush()
 }

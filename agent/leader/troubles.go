@@ -1,0 +1,29 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// unlinkedAfter is how old the last heartbeat of an agent may be before its link counts as
+// broken. Agents send one every second or more often.
+const unlinkedAfter = 5 * time.Second
+
+// MarkTroubles marks the servers whose agents have no working link, or say that their disk hangs.
+func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.clock()
+	stalled := make(map[string]bool) // has every server with a working link
+	for _, d := range l.links {
+		if id := d.hello.Server.GetId(); now-d.heardAt < unlinkedAfter {
+			stalled[id] = stalled[id] || d.heard.GetStalled()
+		}
+	}
+	_, anonymous := stalled[""] // agents of 0.1.0 do not say which server they are
+	for _, m := range servers {
+		hangs, linked := stalled[m.ServerId]
+		m.Stalled, m.Unlinked = hangs, !linked && !anonymous
+	}
+}

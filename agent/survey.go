@@ -1,0 +1,162 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/raftlock/raftlock/agent/membership"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// namedMax is how many agents one sentence names.
+const namedMax = 7
+
+// Survey is Members for people. It names the members, and adds to the outlook why those that run
+// are of no use. If no leader is reached, it asks the voters itself, and marks those as silent that
+// do not answer. obstacle says why this host's programs get no lock, if Reach does not explain it.
+func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string) {
+	members = a.Members(ctx, leader)
+	if members == nil {
+		members = &linkpb.MembersAnswer{}
+	}
+	var causes []string
+	if a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK {
+		causes, obstacle = a.askVoters(ctx, members)
+	} else {
+		causes, obstacle = a.leadersView(members), a.diskObstacle(members, a.router.Link().ServerID)
+	}
+	for _, m := range members.Servers {
+		m.Name = a.nameOfMember(m)
+		if m.Stalled = m.Stalled || m.ServerId == a.ServerID() && a.diskHangs(); m.Stalled {
+			causes = append(causes, "the disk of "+m.Name+" hangs")
+		}
+	}
+	if problem := a.gossipProblem(); problem != "" {
+		causes = append(causes, problem)
+	}
+	members.Outlook = append(causes, members.Outlook...)
+	return members, obstacle
+}
+
+// leadersView explains what the leader has said of the members that gossip still hears.
+func (a *Agent) leadersView(members *linkpb.MembersAnswer) (causes []string) {
+	for _, m := range members.Servers {
+		switch name := a.nameOfMember(m); {
+		case !a.hears(m.ServerId):
+		case m.Silent:
+			causes = append(causes, fmt.Sprintf("the leader gets no answer from %s at %s%s", name, m.Address, checkPort))
+		case m.Unlinked:
+			causes = append(causes, name+" answers the leader, but has no connection to it"+checkPort)
+		}
+	}
+	return causes
+}
+
+// checkPort ends a sentence about a host that gossip hears. Gossip needs some seconds to notice
+// that a host has died.
+const checkPort = "; if that stays, check the firewall (TCP, the peer port)"
+
+// askVoters asks all agents that may vote who leads. It marks the members that do not answer. If
+// this agent has no list of the members, it takes that of another one.
+func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (causes []string, obstacle string) {
+	asking, cancel := context.WithTimeout(ctx, membersTimeout)
+	defer cancel()
+	places := a.router.Voters()
+	answers := membership.Each(places, func(at string) *linkpb.Answer {
+		r, _ := a.cfg.Network.Ask(asking, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}})
+		return r // nil after an error
+	})
+	answered, newest, informed := map[string]bool{a.ServerID(): true}, a.raft.Term(), ""
+	for i, r := range answers {
+		if r.GetClusterId() != a.ClusterID() {
+			continue
+		}
+		answered[r.ServerId] = true
+		if t := r.GetTerm(); t.GetMember() && (t.Term > newest.Term || t.Term == newest.Term && t.LeaderId != "") {
+			newest, informed = t, places[i]
+		}
+	}
+	if len(members.Servers) == 0 && informed != "" {
+		theirs, _ := a.askMembers(ctx, informed) // if it fails, the members stay unknown
+		members.Servers = theirs.GetServers()
+	}
+	for _, m := range members.Servers {
+		m.Silent = !answered[m.ServerId]
+	}
+	var blocked []string
+	for _, m := range a.cfg.Gossip.Members() {
+		if !m.Dead && m.ClusterID == a.ClusterID() && !answered[m.ServerID] && slices.Contains(places, m.Address) {
+			blocked = append(blocked, m.Name+" at "+m.Address)
+		}
+	}
+	if len(blocked) > 0 {
+		causes = append(causes, "this agent gets no answer from "+someOf(blocked)+checkPort)
+	}
+	if id := newest.LeaderId; id != "" && !answered[id] {
+		obstacle = fmt.Sprintf("cannot connect to the leader %s at %s", cmp.Or(a.nameOf(id), id), newest.LeaderAddress)
+	}
+	return causes, obstacle
+}
+
+// diskObstacle says whose disks keep the leader from granting locks. It is empty if the leader's
+// own disk and those of a majority work.
+func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) string {
+	var stalled []string
+	voters, working := 0, 0
+	for _, m := range members.GetServers() {
+		switch {
+		case !m.Voter:
+			continue
+		case m.Stalled && m.ServerId == leader:
+			return "the disk of the leader " + a.nameOfMember(m) + " hangs"
+		case m.Stalled:
+			stalled = append(stalled, a.nameOfMember(m))
+		case !m.Silent:
+			working++
+		}
+		voters++
+	}
+	if len(stalled) == 0 || working > voters/2 {
+		return ""
+	}
+	return "too few voters can write, because the disk hangs on " + someOf(stalled)
+}
+
+// gossipProblem says what keeps gossip from working. It is empty if nothing is known to.
+func (a *Agent) gossipProblem() string {
+	if a.cfg.UDPProblem != nil {
+		if problem := a.cfg.UDPProblem(); problem != "" {
+			return problem
+		}
+	}
+	if id := a.router.Link().ServerID; id != "" && id != a.ServerID() && a.Reach() == api.Reason_REASON_OK && !a.hears(id) {
+		return "the leader " + cmp.Or(a.nameOf(id), id) + " answers, but gossip does not hear it; if that stays, check the firewall (UDP and TCP, the gossip port)"
+	}
+	return ""
+}
+
+// hears reports whether gossip takes the agent of a Raft server for alive.
+func (a *Agent) hears(serverID string) bool {
+	return slices.ContainsFunc(a.cfg.Gossip.Members(), func(m membership.Member) bool { return m.ServerID == serverID && !m.Dead })
+}
+
+func (a *Agent) diskHangs() bool { return a.cfg.DiskHangs != nil && a.cfg.DiskHangs() }
+
+// nameOfMember returns the name of a member's agent, or its server id if nobody knows the name.
+func (a *Agent) nameOfMember(m *linkpb.RaftServer) string {
+	if m.Name != "" {
+		return m.Name
+	}
+	return cmp.Or(a.nameOf(m.ServerId), m.ServerId)
+}
+
+func someOf(names []string) string {
+	if len(names) > namedMax {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedMax], ", "), len(names)-namedMax)
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,89 @@
+package gossip
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// udpFailuresMin is how many failures in a row show that UDP is blocked. Single packets
+	// get lost in every network.
+	udpFailuresMin = 3
+	// udpQuiet is the time without a failure that ends such a row. memberlist probes at least
+	// every 8 seconds.
+	udpQuiet = 20 * time.Second
+	// udpNamesMax is how many agents a message names.
+	udpNamesMax = 5
+)
+
+// udpFailure matches the lines in which memberlist says that a node answered over TCP only, or
+// that a packet could not be sent. It reports these in no other way. The group is the node's agent.
+var udpFailure = regexp.MustCompile(`^\[\w+\] memberlist: (?:Was able to connect to (.+)#\w+ over TCP but UDP probes failed|.*write udp .*: operation not permitted)`)
+
+// udpWatch finds out from memberlist's log that UDP is blocked, and logs that once in place of a
+// line for each packet. It may be used from any goroutine.
+type udpWatch struct {
+	mu       sync.Mutex // guards the rest
+	last     time.Time  // of the last failure
+	failures int
+	agents   []string // those that answered over TCP only
+}
+
+// udpFilter passes the library's log on, with the failures of UDP at level debug.
+type udpFilter struct {
+	pool *Pool
+	next io.Writer
+}
+
+func (f udpFilter) Write(line []byte) (int, error) {
+	match := udpFailure.FindSubmatch(line)
+	if match == nil {
+		return f.next.Write(line)
+	}
+	if f.pool.udp.failed(string(match[1])) {
+		f.pool.log.Warn("UDP is blocked", slog.String("detail", f.pool.UDPProblem()))
+	}
+	_, rest, _ := bytes.Cut(line, []byte("]"))
+	_, err := f.next.Write(append([]byte("[DEBUG]"), rest...))
+	return len(line), err
+}
+
+// failed counts a failure, and reports whether it is the one that shows that UDP is blocked.
+// agent is empty if the packet did not leave this host.
+func (w *udpWatch) failed(agent string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.last) >= udpQuiet {
+		w.failures, w.agents = 0, nil
+	}
+	w.last = time.Now()
+	w.failures++
+	if agent != "" && len(agent) <= nameBytesMax && len(w.agents) < udpNamesMax && !slices.Contains(w.agents, agent) {
+		w.agents = append(w.agents, agent)
+		slices.Sort(w.agents)
+	}
+	return w.failures == udpFailuresMin
+}
+
+// UDPProblem says for people that UDP is blocked, and what to do. It is empty if UDP works.
+func (p *Pool) UDPProblem() string {
+	port := p.gossipAddress().Port()
+	w := &p.udp
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.failures < udpFailuresMin || time.Since(w.last) >= udpQuiet {
+		return ""
+	}
+	cause := "this host's firewall does not let gossip send UDP"
+	if len(w.agents) > 0 {
+		cause = "gossip reaches " + strings.Join(w.agents, ", ") + " over TCP, but not over UDP"
+	}
+	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, news of hosts spread slowly", cause, port)
+}
