@@ -157,7 +157,7 @@ func explainRunFlag(cmd *cobra.Command, err error) error {
 
 // wardenVerb is the hidden command that holds the lock and is the parent of the user's command (see
 // internal/runner).
-const wardenVerb = "__warden"
+const wardenVerb = runner.WardenVerb
 
 func newWarden() *cobra.Command {
 	return &cobra.Command{

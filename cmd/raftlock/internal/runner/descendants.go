@@ -49,15 +49,55 @@ func readStat(name string) (descendant, bool) {
 	return parseStat(string(stat))
 }
 
+// listings is how often allProcesses lists /proc.
+const listings = 3
+
+// allProcesses returns the processes in /proc. On a big host, reading them takes longer than a
+// short-lived process lives, so a script that keeps starting its successor would never be caught.
+// Each further listing reads only the processes that have started since the one before.
+func allProcesses() (all []descendant) {
+	seen := map[string]bool{}
+	for range listings {
+		dir, err := os.Open("/proc")
+		if err != nil {
+			break // newFamily has checked that it is readable
+		}
+		names, _ := dir.Readdirnames(0)
+		_ = dir.Close()
+		for _, name := range names {
+			if name[0] < '1' || name[0] > '9' || seen[name] {
+				continue
+			}
+			seen[name] = true
+			if d, ok := readStat(name); ok {
+				all = append(all, d)
+			}
+		}
+	}
+	return all
+}
+
 func (d descendant) is(other descendant) bool {
 	return d.pid == other.pid && d.started == other.started
 }
 
 func (d descendant) ignores(s syscall.Signal) bool { return s > 0 && d.ignored&(1<<(s-1)) != 0 }
 
+// isWarden reports whether the process is the warden of a run, and has started its job.
+func (d descendant) isWarden() bool {
+	if d.session != d.pid {
+		return false
+	}
+	args, _ := os.ReadFile("/proc/" + strconv.Itoa(d.pid) + "/cmdline")
+	return strings.HasPrefix(string(args), "raftlock\x00"+WardenVerb+"\x00")
+}
+
 // signal sends signals to the process, and never to a later one with the same id. Errors are
 // dropped: the process is gone or belongs to another user, and the next look shows which.
 func (d descendant) signal(signals ...syscall.Signal) {
+	if d.exited {
+		return
+	}
 	name := strconv.Itoa(d.pid)
 	dir, err := unix.Open("/proc/"+name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -111,13 +151,10 @@ func newFamily() (*family, error) {
 // A child of this process counts until it is reaped. It may have forked after /proc was listed,
 // so the caller must reap it and look again.
 func (f *family) members() []descendant {
-	entries, _ := os.ReadDir("/proc") // newFamily has checked that /proc is readable
 	children := map[int][]descendant{}
-	for _, entry := range entries {
-		if name := entry.Name(); name[0] >= '1' && name[0] <= '9' {
-			if d, ok := readStat(name); ok && !slices.ContainsFunc(f.strangers, d.is) {
-				children[d.parent] = append(children[d.parent], d)
-			}
+	for _, d := range allProcesses() {
+		if !slices.ContainsFunc(f.strangers, d.is) {
+			children[d.parent] = append(children[d.parent], d)
 		}
 	}
 	found := children[f.self.pid]
@@ -137,6 +174,25 @@ func (f *family) signal(chosen func(descendant) bool, signals ...syscall.Signal)
 		d.signal(signals...)
 	}
 	return members
+}
+
+// kill kills the chosen members, and returns those. The caller repeats it until none is left. The
+// warden of an inner run is spared while it has children, because its death would free its lock.
+func (f *family) kill(chosen func(descendant) bool) (left []descendant) {
+	members, parents := f.members(), map[int]bool{}
+	for _, d := range members {
+		parents[d.parent] = true
+	}
+	for _, d := range members {
+		if !chosen(d) {
+			continue
+		}
+		left = append(left, d)
+		if !parents[d.pid] || !d.isWarden() {
+			d.signal(syscall.SIGKILL)
+		}
+	}
+	return left
 }
 
 func everybody(descendant) bool { return true }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"bufio"
 	"os"
 	"os/exec"
 	"strconv"
@@ -65,5 +66,30 @@ func TestSignalSparesALaterProcess(t *testing.T) {
 	_ = cmd.Wait()
 	if got := cmd.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != syscall.SIGTERM {
 		t.Errorf("it died of %v", got)
+	}
+}
+
+// The death of an inner run's warden frees its lock, so it must outlive its job.
+func TestInnerWardenIsKilledLast(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/"+WardenVerb, []byte("sleep 60 & echo began; wait; exit 7"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	inner := exec.CommandContext(t.Context(), "sh", WardenVerb)
+	inner.Args[0], inner.Dir, inner.SysProcAttr = "raftlock", dir, &syscall.SysProcAttr{Setsid: true}
+	out, err := inner.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := inner.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Fatal(err)
+	}
+	self, _ := readStat("self")
+	(&family{self: self}).kill(func(d descendant) bool { return d.session == inner.Process.Pid })
+	if err := inner.Wait(); inner.ProcessState.ExitCode() != 7 {
+		t.Errorf("the warden did not see its job end: %v", err)
 	}
 }

@@ -214,7 +214,7 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 	}
 	if now >= h.killAt {
 		h.killed = true
-		left := h.job.signal(h.mustEnd, syscall.SIGKILL)
+		left := h.job.kill(h.mustEnd)
 		h.moveAlarm()
 		if late := now >= h.killAt+undeadMax; late && !h.lock.Valid() {
 			return 0, undeadError(left)
@@ -322,8 +322,10 @@ func (h *heldRun) leftoversGone() bool {
 	if !h.endDaemons && (h.interruptedBy != 0 || h.job.status.Signaled()) {
 		h.endDaemons = true
 		// Skip the processes that the signal has reached: a second one could interrupt their clean-up.
+		// The warden of an inner run would pass it on to them.
 		by := cmp.Or(h.interruptedBy, h.job.status.Signal())
-		h.job.signal(func(d descendant) bool { return !h.job.inGroup(d) || d.ignores(by) }, syscall.SIGTERM, syscall.SIGCONT)
+		unreached := func(d descendant) bool { return (!h.job.inGroup(d) || d.ignores(by)) && !d.isWarden() }
+		h.job.signal(unreached, syscall.SIGTERM, syscall.SIGCONT)
 	}
 	return !h.endDaemons && now-h.endedAt >= daemonsAfter && !slices.ContainsFunc(h.job.members(), h.mustEnd)
 }

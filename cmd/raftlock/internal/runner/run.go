@@ -134,7 +134,7 @@ func takeOver(f *family, late <-chan struct{}) error {
 	var giveUp <-chan time.Time
 	for {
 		reap(func(int, syscall.WaitStatus) {})
-		left := f.signal(everybody, syscall.SIGKILL)
+		left := f.kill(everybody)
 		if len(left) == 0 {
 			return fmt.Errorf("%w; the command was killed, look at what it left unfinished", cause)
 		}

@@ -18,6 +18,9 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
+// WardenVerb is the hidden command that calls Warden. A run recognizes the wardens of inner runs by it.
+const WardenVerb = "__warden"
+
 // warden is the state of a Warden.
 type warden struct {
 	*run
