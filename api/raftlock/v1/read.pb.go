@@ -1139,8 +1139,11 @@ type StatusResponse struct {
 	Plaintext bool `protobuf:"varint,23,opt,name=plaintext,proto3" json:"plaintext,omitempty"`
 	// When this agent's certificate expires. 0: it has none.
 	CertificateExpiresUnixNanos int64 `protobuf:"varint,24,opt,name=certificate_expires_unix_nanos,json=certificateExpiresUnixNanos,proto3" json:"certificate_expires_unix_nanos,omitempty"`
-	unknownFields               protoimpl.UnknownFields
-	sizeCache                   protoimpl.SizeCache
+	// What this agent waits for before it is ready for the first time, for people. Locks work
+	// meanwhile, but no other agent should be stopped. Empty once it has been ready.
+	Starting      string `protobuf:"bytes,25,opt,name=starting,proto3" json:"starting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1339,6 +1342,13 @@ func (x *StatusResponse) GetCertificateExpiresUnixNanos() int64 {
 		return x.CertificateExpiresUnixNanos
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetStarting() string {
+	if x != nil {
+		return x.Starting
+	}
+	return ""
 }
 
 // Key says which agents have one of the keys that agents prove themselves with.
@@ -1951,7 +1961,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\x9f\x06\n" +
+	"\rStatusRequest\"\xbb\x06\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -1981,7 +1991,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\bdraining\x18\x15 \x01(\bR\bdraining\x12$\n" +
 	"\x04keys\x18\x16 \x03(\v2\x10.raftlock.v1.KeyR\x04keys\x12\x1c\n" +
 	"\tplaintext\x18\x17 \x01(\bR\tplaintext\x12C\n" +
-	"\x1ecertificate_expires_unix_nanos\x18\x18 \x01(\x03R\x1bcertificateExpiresUnixNanos\"/\n" +
+	"\x1ecertificate_expires_unix_nanos\x18\x18 \x01(\x03R\x1bcertificateExpiresUnixNanos\x12\x1a\n" +
+	"\bstarting\x18\x19 \x01(\tR\bstarting\"/\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\"\xbd\x02\n" +
