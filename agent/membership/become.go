@@ -16,13 +16,26 @@ type Identity struct {
 	// Version is the lowest cluster version that a program must know to use the data. See
 	// Bootstrap.Mark.
 	Version uint32 `json:"version"`
+	// VersionFirst is Bootstrap.VersionFirst of the former identity. With it, a recovery or a
+	// restore does not finish an upgrade.
+	VersionFirst uint32 `json:"version_first,omitempty"`
+}
+
+// VersionFirstOf returns what Bootstrap.VersionFirst would for this store, or 0 if the store has
+// no readable record.
+func VersionFirstOf(store Store) uint32 {
+	var r record
+	if data, err := store.Load(recordKey); err != nil || json.Unmarshal(data, &r) != nil {
+		return 0
+	}
+	return r.VersionFirst
 }
 
 // Become gives the agent that owns a store a new identity. The agent must not be running.
 // Become is safe to repeat, and has to be repeated after an error.
 func Become(store Store, id Identity) error {
 	record, err := json.Marshal(record{
-		Version: int(max(id.Version, command.VersionFirst)), VersionFirst: command.VersionNewest,
+		Version: int(max(id.Version, command.VersionFirst)), VersionFirst: id.VersionFirst,
 		ServerID: id.ServerID, Cluster: id.ClusterID, Listed: id.Member,
 	})
 	if err != nil {

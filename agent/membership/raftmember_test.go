@@ -69,3 +69,17 @@ func TestMarks(t *testing.T) {
 		t.Errorf("after an older program: %d", v)
 	}
 }
+
+// A new identity does not forget that an older program has used the host.
+func TestBecomeKeepsTheFirstVersion(t *testing.T) {
+	m := newMemory()
+	if v := VersionFirstOf(m); v != 0 {
+		t.Errorf("without a record: %d", v)
+	}
+	if err := Become(m, Identity{ServerID: "s", ClusterID: "c", VersionFirst: 2}); err != nil {
+		t.Fatal(err)
+	}
+	if got := VersionFirstOf(m); got != 2 {
+		t.Errorf("first version %d, want 2", got)
+	}
+}
