@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"math"
+
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -25,15 +27,15 @@ func (n *Node) jumpTokens(l *Leadership) error {
 	var token uint64
 	n.machine.inspect(func(s *fsm.State) { token = s.Token() })
 	if token > seconds<<21+tokensAhead {
-		n.log.Warn("tokens do not leap: they did so too often", key.Token, token)
-		return nil
+		// Tokens have jumped too often. This jump is refused, but it still restarts the plain leases.
+		seconds = math.MaxUint64
 	}
 	out, err := n.apply(l, []*command.Command{{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: seconds}}}})
 	if err != nil {
 		return err
 	}
 	if r := out.Results[0]; r.GetCode() != command.Code_CODE_OK {
-		n.log.Warn("tokens do not leap", "reason", r.GetDetail())
+		n.log.Warn("tokens do not leap", "reason", r.GetDetail(), key.Token, token)
 		return nil
 	}
 	n.log.Info("a majority of the voters was started anew, so tokens leap: none can repeat, even if a disk was restored from a backup", key.Term, l.term)

@@ -18,7 +18,10 @@ func (s *State) establish(term uint64, e *command.Establish) *command.Result {
 // It raises the attachment counter in the same way. Agents may still name attachments
 // of the lost history, and a late command to end one of those must not match an
 // attachment of another session.
+//
+// Plain renewals may be lost too, whether or not the counters can still jump.
 func (s *State) jumpTokens(j *command.JumpTokens) *command.Result {
+	s.renewAll()
 	const secondsMax = command.TokenLimit >> 21
 	next := s.token + command.TokenJump
 	if j.UnixSeconds < secondsMax {

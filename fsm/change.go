@@ -44,6 +44,9 @@ func (s *State) addSession(sess *session) {
 	s.dirty = append(s.dirty, sess)
 	s.sessions.Set(sess)
 	s.identities[sess.identity]++
+	if sess.plain != nil {
+		s.plains++
+	}
 }
 
 // deleteSession deletes a session, which must be editable. Its waits and holds must be
@@ -51,6 +54,9 @@ func (s *State) addSession(sess *session) {
 func (s *State) deleteSession(sess *session) {
 	sess.deleted = true
 	s.sessions.Delete(sess)
+	if sess.plain != nil {
+		s.plains--
+	}
 	if s.identities[sess.identity]--; s.identities[sess.identity] == 0 {
 		delete(s.identities, sess.identity)
 	}
@@ -122,6 +128,9 @@ func (s *State) grant(sess *session, req *request, p place) *request {
 	}
 	if p.number != 0 {
 		hold = *hold.withSpecial(func(sp *special) { sp.number = p.number })
+	}
+	if hold.special().least > 0 {
+		hold = *hold.withSpecial(func(sp *special) { sp.passedAt = s.ticks })
 	}
 	sess.holds++
 	s.putRequest(&hold)

@@ -48,6 +48,7 @@ type checker struct {
 	holds  int
 	marked int
 	timed  int
+	plains int
 	// specials counts the requests that have a special.
 	specials int
 	// keptLocks counts the kept locks, which are holds of no session.
@@ -186,6 +187,7 @@ func (c *checker) lockAndTerms(req *request) {
 		Acquire: &command.Acquire{Lock: req.lock, Metadata: pairsTo(req.metadata())},
 		Terms:   &command.Terms{Mode: command.Mode(sp.mode), Permits: sp.permits, LeastNanos: sp.least},
 	}}}) != "", "I7: %x/%d: metadata or terms out of bounds", req.session, req.seq)
+	c.okUnless(sp.passedAt > c.s.ticks || sp.passedAt > 0 && (sp.least == 0 || req.state == stateWaiting), "%x/%d: minimum time from tick %d", req.session, req.seq, sp.passedAt)
 	c.okUnless(req.sp != nil && *req.sp == ordinary, "I6: %x/%d has an empty special", req.session, req.seq)
 	for _, s := range []string{sp.by, sp.reason, sp.owner, sp.agent} {
 		c.okUnless(len(s) > command.NameBytesMax, "I7: %x/%d: text", req.session, req.seq)
@@ -232,6 +234,8 @@ func (c *checker) session(sess *session) bool {
 }
 
 func (c *checker) plain(sess *session) {
+	c.plains++
+	c.okUnless(sess.renewedAt > c.s.ticks, "plain session %x: renewed at tick %d of %d", sess.id, sess.renewedAt, c.s.ticks)
 	c.okUnless(sess.id != PlainID(sess.plain.owner, sess.plain.lock), "plain session %x has not its id", sess.id)
 	c.okUnless(sess.attachment|sess.incarnation|sess.ackMark != 0 || sess.agent != "" || len(sess.processes) > 0 || sess.leaseOnExit ||
 		sess.secretHash != [command.SecretHashBytes]byte{}, "plain session %x is attached", sess.id)
@@ -296,6 +300,7 @@ func (c *checker) indexes() {
 	c.okUnless(s.timed != c.timed || s.specials != c.specials, "%d holds have a minimum time and %d requests are special, counted %d and %d", c.timed, c.specials, s.timed, s.specials)
 	c.okUnless(s.queue.Len() != c.waits || waiters != c.waits, "I4: %d queued, %d counted, %d wait", s.queue.Len(), waiters, c.waits)
 	c.okUnless(s.revoked != c.marked, "%d holds are revoked, %d counted", c.marked, s.revoked)
+	c.okUnless(s.plains != c.plains, "%d sessions are plain, %d counted", c.plains, s.plains)
 	c.identities()
 }
 
@@ -322,5 +327,7 @@ func (c *checker) header() {
 	c.okUnless(s.version < command.VersionFirst, "cluster version %d", s.version)
 	set := &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: s.voters}}}
 	c.okUnless(s.voters != 0 && (s.version < command.KindVersion(set) || command.Valid(set) != ""), "%d voters at cluster version %d", s.voters, s.version)
+	c.okUnless(s.ticks > 0 && s.version < command.VersionTicks, "%d ticks at cluster version %d", s.ticks, s.version)
+	c.okUnless(s.allRenewedAt > s.ticks, "all renewed at tick %d of %d", s.allRenewedAt, s.ticks)
 	c.okUnless(len(s.clusterID) > command.NameBytesMax, "I7: cluster id")
 }

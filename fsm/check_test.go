@@ -58,6 +58,10 @@ func TestCheckFinds(t *testing.T) {
 		"version":               func(s *State) { s.version = 0 },
 		"voters":                func(s *State) { s.version, s.voters = 2, 4 },
 		"voters at version 1":   func(s *State) { s.voters = 3 },
+		"ticks at version 2":    func(s *State) { s.version, s.ticks = 2, 1 },
+		"all renewed later":     func(s *State) { s.allRenewedAt = 1 },
+		"renewed later":         func(s *State) { alter(s, alice, func(sess *session) { sess.renewedAt = 1 }) },
+		"plain sessions":        func(s *State) { s.plains++ },
 		"sequence zero":         func(s *State) { s.putRequest(&request{session: a, state: stateGone, gone: 1}) },
 		"dirty":                 func(s *State) { s.editable(s.session(a)) },
 		"process twice": func(s *State) {

@@ -33,10 +33,22 @@ func appendUvarints(b []byte, vs ...uint64) []byte {
 func appendHeader(b []byte, h *header) []byte {
 	b = appendUvarints(b, h.index, h.term, uint64(h.version), h.token, h.order, h.attachments)
 	b = appendString(b, h.clusterID)
-	if h.voters != 0 {
+	switch {
+	case h.ticks != 0:
+		b = appendUvarints(b, uint64(h.voters), h.ticks, h.allRenewedAt) // see formatTicks
+	case h.voters != 0:
 		b = appendUvarints(b, uint64(h.voters)) // see formatVoters
 	}
 	return b
+}
+
+// appendTick appends a stored tick counter as the last field of a record. It leaves out 0, so
+// a state without ticks has the encoding of the older formats.
+func appendTick(b []byte, stored uint64) []byte {
+	if stored == 0 {
+		return b
+	}
+	return appendUvarints(b, stored)
 }
 
 func appendSession(b []byte, sess *session) []byte {
@@ -53,7 +65,7 @@ func appendSession(b []byte, sess *session) []byte {
 	b = appendBool(b, sess.plain != nil)
 	if sess.plain != nil {
 		b = appendString(appendString(b, sess.plain.owner), sess.plain.lock)
-		b = appendUvarints(b, sess.plain.lastSeq)
+		b = appendTick(appendUvarints(b, sess.plain.lastSeq), sess.renewedAt)
 	}
 	return b
 }
@@ -103,7 +115,7 @@ func appendSpecial(b []byte, sp *special) []byte {
 	for _, s := range []string{sp.by, sp.reason, sp.owner, sp.agent} {
 		b = appendString(b, s)
 	}
-	return b
+	return appendTick(b, sp.passedAt)
 }
 
 // decoder reads the encoding. After the first error, bad is set and every further value
@@ -125,6 +137,14 @@ func (d *decoder) uvarint() uint64 {
 	}
 	d.b = d.b[n:]
 	return v
+}
+
+// tick reads what appendTick wrote.
+func (d *decoder) tick() uint64 {
+	if len(d.b) == 0 {
+		return 0
+	}
+	return d.uvarint()
 }
 
 func (d *decoder) bytes(n uint64) []byte {
@@ -173,7 +193,10 @@ func (d *decoder) header(format int) header {
 	h := header{index: d.uvarint(), term: d.uvarint(), version: uint32(d.uvarint())}
 	h.token, h.order, h.attachments = d.uvarint(), d.uvarint(), d.uvarint()
 	h.clusterID = d.string()
-	if format == formatVoters || format == formatSpecials && len(d.b) > 0 {
+	switch {
+	case format == formatTicks:
+		h.voters, h.ticks, h.allRenewedAt = uint32(d.uvarint()), d.uvarint(), d.uvarint()
+	case format == formatVoters, format == formatSpecials && len(d.b) > 0:
 		h.voters = uint32(d.uvarint())
 	}
 	return h
@@ -191,6 +214,7 @@ func (d *decoder) session() *session {
 	}
 	if d.bool() {
 		sess.plain = &plain{owner: d.string(), lock: d.string(), lastSeq: d.uvarint()}
+		sess.renewedAt = d.tick()
 	}
 	return sess
 }
@@ -228,6 +252,7 @@ func (d *decoder) specialRequest(req *request) {
 	sp.least, sp.passed, sp.former = d.uvarint(), uint8(d.uvarint()), d.uvarint()
 	sp.asked = d.bool()
 	sp.by, sp.reason, sp.owner, sp.agent = d.string(), d.string(), d.string(), d.string()
+	sp.passedAt = d.tick()
 	req.sp = sp
 }
 

@@ -23,7 +23,7 @@ func FuzzApply(f *testing.F) {
 	for _, line := range [][]string{
 		{"open", "a"}, {"acquire", "a", "2", "L"}, {"acquire", "a", "3", "L"}, {"reconcile", "a", "4", "2:1", "3"},
 		{"plain-acquire", "alice", "P"}, {"release", "a", "2", "1"}, {"end", "a"}, {"revoke", "L"}, {"version", "2"}, {"voters", "3"},
-		{"page", "a", "2", "4", "2:1", "3"},
+		{"page", "a", "2", "4", "2:1", "3"}, {"tick"},
 	} {
 		f.Add(marshal(f, 1, y.parse(line)))
 	}
@@ -128,7 +128,7 @@ func storySnapshot(f *testing.F, text string) []byte {
 			continue
 		}
 		switch string(words[0]) {
-		case "term", "made-in", "again", "snapshot", "show", "settled":
+		case "term", "made-in", "again", "snapshot", "show", "ages", "settled":
 			continue
 		}
 		in := make([]string, len(words))

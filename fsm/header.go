@@ -14,6 +14,9 @@ type header struct {
 	// voters is how many voters the cluster is to have. 0 means that nobody has said it
 	// yet. That is always so at cluster version 1.
 	voters uint32
+	// ticks counts the Tick commands. It is 0 below cluster version 3. allRenewedAt is its value
+	// at the last renewAll.
+	ticks, allRenewedAt uint64
 }
 
 // Index returns the index of the last entry that was applied. Void entries count too.

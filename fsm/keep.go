@@ -10,8 +10,8 @@ import "github.com/raftlock/raftlock/fsm/command"
 // So a hold with a minimum time ends when two things are true: its holder is gone, and the
 // time is over. If the holder goes first, the state keeps the lock for nobody, with a
 // request in stateKept that belongs to no session. The leader measures the time, and logs
-// each tenth that has passed (Elapse). So if the leader changes, a tenth at most is measured
-// twice.
+// its end (Elapse). A new leader learns from the ticks how much has passed. Below cluster version
+// 3 there are none, and each tenth is logged instead.
 
 // keptBy is the session of all requests in stateKept. No session has this id.
 var keptBy ID
@@ -57,8 +57,11 @@ func (s *State) elapse(e *command.Elapse) *command.Result {
 		return ok()
 	}
 	s.putRequest(hold.withSpecial(func(sp *special) {
-		if sp.passed = max(sp.passed, uint8(e.Tenths)); over {
-			sp.least, sp.passed = 0, 0
+		switch {
+		case over:
+			sp.least, sp.passed, sp.passedAt = 0, 0, 0
+		case uint8(e.Tenths) > sp.passed: // these tenths include the ticks so far
+			sp.passed, sp.passedAt = uint8(e.Tenths), s.ticks
 		}
 	}))
 	return ok()

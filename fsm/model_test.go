@@ -42,6 +42,7 @@ type modelSession struct {
 	identity    string
 	owner, lock string // only of a plain session
 	made        uint64
+	ticks       uint64 // since it was last renewed
 }
 
 type modelDone struct {
@@ -65,6 +66,7 @@ type modelClaim struct {
 	permit     uint32
 	former     uint64 // the token before the last convert
 	passed     uint32
+	ticks      uint64 // since its minimum time began, or passed last rose
 	asked      bool
 	by, reason string
 	// owner and agent are set if the holder is gone, and the lock is kept for its minimum time.
@@ -108,6 +110,19 @@ func (m *model) command(term uint64, c *command.Command) *command.Result {
 	case *command.Command_JumpTokens:
 		m.token = max(m.token+1<<40, k.JumpTokens.UnixSeconds*(1<<21))
 		m.attached = max(m.attached+1<<40, k.JumpTokens.UnixSeconds*(1<<21))
+		for _, x := range m.sessions {
+			x.ticks = 0
+		}
+		return code(command.Code_CODE_OK)
+	case *command.Command_Tick:
+		for _, x := range m.sessions {
+			if x.owner != "" {
+				x.ticks++
+			}
+		}
+		for _, c := range m.claims {
+			c.ticks++
+		}
 		return code(command.Code_CODE_OK)
 	case *command.Command_SetVersion:
 		m.version = max(m.version, k.SetVersion.Version)
@@ -446,7 +461,11 @@ func (m *model) hold(c *modelClaim) bool {
 	return true
 }
 
+// modelAge is the time that so many ticks prove: the first two do not count.
+func modelAge(ticks uint64) uint64 { return (max(ticks, 2) - 2) * command.TickNanos }
+
 func (m *model) timed(c *modelClaim) {
+	c.ticks = 0
 	if c.terms.GetLeastNanos() > 0 {
 		m.tell(m.sessions[c.session], Event{Kind: EventTimed, Seq: c.seq, Token: c.token, Lock: c.lock, LeastNanos: c.terms.LeastNanos})
 	}
@@ -560,6 +579,9 @@ func (m *model) elapse(e *command.Elapse) *command.Result {
 		if c.token != e.Token || c.terms.GetLeastNanos() == 0 {
 			continue
 		}
+		if e.Tenths > c.passed {
+			c.ticks = 0
+		}
 		if c.passed = max(c.passed, e.Tenths); c.passed == 10 {
 			c.terms, c.passed = &command.Terms{Mode: c.terms.Mode, Permits: c.terms.Permits}, 0
 			if c.session == (ID{}) {
@@ -577,7 +599,7 @@ func (m *model) elapse(e *command.Elapse) *command.Result {
 func (m *model) keep(c *modelClaim, x *modelSession) {
 	if c.token != 0 && c.terms.GetLeastNanos() > 0 && !c.revoked {
 		m.claims = append(m.claims, &modelClaim{
-			seq: c.token, lock: c.lock, token: c.token, terms: c.terms, permit: c.permit, passed: c.passed,
+			seq: c.token, lock: c.lock, token: c.token, terms: c.terms, permit: c.permit, passed: c.passed, ticks: c.ticks,
 			asked: c.asked, by: c.by, reason: c.reason, owner: cmp.Or(x.owner, x.identity), agent: x.agent,
 		})
 	}
@@ -826,7 +848,7 @@ func (m *model) plainHeld(owner, lock string, token uint64) (*modelClaim, *comma
 func (m *model) plainRenewed(c *modelClaim, ttl uint64) *command.Result {
 	x := m.sessions[c.session]
 	if !c.revoked {
-		x.ttl = max(x.ttl, ttl)
+		x.ttl, x.ticks = max(x.ttl, ttl), 0
 		m.tell(x, Event{Kind: EventRenewed, TTLNanos: x.ttl})
 	}
 	return m.plainStanding(c)
@@ -889,7 +911,7 @@ func (m *model) plainAcquire(p *command.PlainAcquire, terms *command.Terms) *com
 		m.sessions[id] = x
 		m.tell(x, Event{Kind: EventOpened, TTLNanos: x.ttl})
 	} else {
-		x.ttl = max(x.ttl, p.TtlNanos)
+		x.ttl, x.ticks = max(x.ttl, p.TtlNanos), 0
 		m.tell(x, Event{Kind: EventRenewed, TTLNanos: x.ttl})
 	}
 	x.made++

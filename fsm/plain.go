@@ -94,7 +94,7 @@ func (s *State) plainRefuseLimit(sess *session, l lock, p *command.PlainAcquire)
 func (s *State) plainOpen(p *command.PlainAcquire) *session {
 	sess := &session{
 		id: PlainID(p.Owner, p.Lock), ttl: p.TtlNanos, identity: p.Identity,
-		plain: &plain{owner: p.Owner, lock: p.Lock},
+		plain: &plain{owner: p.Owner, lock: p.Lock}, renewedAt: s.ticks,
 	}
 	s.addSession(sess)
 	s.emit(Event{Kind: EventOpened, Session: sess.id, TTLNanos: sess.ttl})
@@ -139,7 +139,7 @@ func (s *State) plainAddLeast(sess *session, hold *request, named *special) *req
 	if named == nil || named.least == 0 || hold.special().least > 0 {
 		return hold
 	}
-	hold = hold.withSpecial(func(sp *special) { sp.least = named.least })
+	hold = hold.withSpecial(func(sp *special) { sp.least, sp.passedAt = named.least, s.ticks })
 	s.putRequest(hold)
 	s.emitTimed(sess, hold)
 	return hold
@@ -168,6 +168,7 @@ func (s *State) plainAddRequestID(hold *request, id string) *request {
 // fall.
 func (s *State) plainRenewLease(sess *session, ttl uint64) {
 	sess.ttl = max(sess.ttl, ttl)
+	sess.renewedAt = s.ticks
 	s.emit(Event{Kind: EventRenewed, Session: sess.id, TTLNanos: sess.ttl})
 }
 

@@ -333,6 +333,9 @@ func (p *pairing) step(d draw) {
 	for i := range cs {
 		cs[i] = someCommand(d, p.s)
 	}
+	if d(4) == 1 {
+		cs = slices.Insert(cs, d(len(cs)+1), &command.Command{Kind: &command.Command_Tick{Tick: &command.Tick{}}})
+	}
 	data, err := proto.Marshal(&command.Entry{Format: command.FormatEntry, Term: term, Commands: cs})
 	if err != nil {
 		p.t.Fatalf("marshal: %v", err)
@@ -364,6 +367,32 @@ func (p *pairing) step(d draw) {
 		p.t.Fatalf("after %v: %v", cs, err)
 	}
 	p.compare()
+	p.compareAges()
+}
+
+// compareAges compares what the ticks say about leases and minimum times.
+func (p *pairing) compareAges() {
+	needed := false
+	for id, x := range p.m.sessions {
+		needed = needed || x.owner != ""
+		if got, want := p.s.LeaseAgeNanos(id), modelAge(x.ticks); got != want {
+			p.t.Fatalf("session %+v has the age %d, want %d", x, got, want)
+		}
+	}
+	timed := map[uint64]TimedHold{}
+	p.s.Timed(func(t TimedHold) bool { timed[t.Token] = t; return true })
+	for _, c := range p.m.claims {
+		if c.token == 0 || c.terms.GetLeastNanos() == 0 {
+			continue
+		}
+		needed = true
+		if t := timed[c.token]; t.Tenths != c.passed || t.MoreNanos != modelAge(c.ticks) {
+			p.t.Fatalf("minimum time %+v, model %+v", t, c)
+		}
+	}
+	if want := needed && p.m.version >= 3; p.s.NeedsTicks() != want {
+		p.t.Fatalf("needs ticks: %t, want %t", !want, want)
+	}
 }
 
 // sameAsSettled is called for a command that AnswerWithoutLog has answered and that was applied

@@ -16,13 +16,14 @@ import (
 // lies between: then no token is given out twice, even if nothing is known.
 //
 // voters says how many voters the new cluster is to have, if the state does not say it.
-// It is 1, 3, 5 or 7. The new cluster starts with version 2 at least, because no older
-// program can take part in one.
+// It is 1, 3, 5 or 7. The new cluster starts with version 2 at least, because 0.1.0
+// cannot take part in one.
 func (v *View) Reborn(clusterID string, unixSeconds, known uint64, voters uint32) *View {
 	h := v.header
 	h.clusterID, h.index, h.term = clusterID, 0, 0
 	h.token = farAbove(h.token, unixSeconds, known)
 	h.attachments = farAbove(h.attachments, unixSeconds, known)
+	h.renewAll()
 	h.version = max(h.version, 2)
 	if h.voters == 0 {
 		h.voters = voters

@@ -174,3 +174,18 @@ func TestFarAbove(t *testing.T) {
 		})
 	}
 }
+
+// The old cluster may have renewed plain leases after the view was taken. Minimum times go on.
+func TestRebornRestartsPlainLeases(t *testing.T) {
+	y := newStory(t)
+	y.replay("version 3\nplain-take ann job least=5m\ntick\ntick\ntick\n")
+	s := recovered(t, y.s, monday)
+	if before, after := y.s.LeaseAgeNanos(PlainID("ann", "job")), s.LeaseAgeNanos(PlainID("ann", "job")); before == 0 || after != 0 {
+		t.Errorf("the lease had the age %d, and now has %d", before, after)
+	}
+	var more uint64
+	s.Timed(func(t TimedHold) bool { more = t.MoreNanos; return true })
+	if more != command.TickNanos {
+		t.Errorf("%d ns of the minimum time have passed", more)
+	}
+}

@@ -23,6 +23,8 @@ type session struct {
 	// ackMark: every sequence up to and including it is acknowledged.
 	ackMark uint64
 	plain   *plain
+	// renewedAt is the tick counter when a plain session was opened or last renewed.
+	renewedAt uint64
 
 	// The numbers of the session's requests. answers counts gone acquires and cached
 	// answers. ackedAbove counts the acknowledged sequences above ackMark: requests in

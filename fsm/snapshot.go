@@ -38,12 +38,17 @@ const (
 	// formatSpecials has waits and holds with a special. The header has the number of voters
 	// if it is not 0.
 	formatSpecials = 3
+	// formatTicks has the number of voters and the two tick counters at the end of the header.
+	// Sessions and specials can have a stored tick counter.
+	formatTicks = 4
 
 	recordBytesMax = 128 << 10
 )
 
 func (v *View) format() int {
 	switch {
+	case v.ticks > 0:
+		return formatTicks
 	case v.specials > 0:
 		return formatSpecials
 	case v.voters != 0:
@@ -208,6 +213,9 @@ func (s *State) restoreEnd(d *decoder) error {
 func (s *State) restoreSession(sess *session) {
 	s.sessions.Set(sess)
 	s.identities[sess.identity]++
+	if sess.plain != nil {
+		s.plains++
+	}
 }
 
 // restoreRequest adds a request and counts it. It does not verify that everything fits
@@ -288,7 +296,7 @@ func (in *checksumReader) format() (int, error) {
 	if err != nil {
 		return 0, readFailure("start", err)
 	}
-	for format := formatFirst; format <= formatSpecials; format++ {
+	for format := formatFirst; format <= formatTicks; format++ {
 		if string(line) == firstLine(format) {
 			return format, nil
 		}

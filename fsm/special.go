@@ -15,6 +15,8 @@ type special struct {
 	// time, or if it is over.
 	least  uint64
 	passed uint8
+	// passedAt is the tick counter when the minimum time began, or when passed last rose.
+	passedAt uint64
 	// former is the token that the hold had before it was converted. Its client may not know
 	// the new one yet.
 	former uint64
@@ -73,7 +75,7 @@ func specialOf(t *command.Terms) *special {
 
 // allows reports whether the owner of a plain wait or hold may ask for the lock again with these
 // terms. A minimum time can be added. But while one runs, it cannot be made longer, because the
-// log has it in tenths.
+// log may have it in tenths.
 func (req *request) allows(sp *special) bool {
 	want, have := ordinary, req.special()
 	if sp != nil {

@@ -16,6 +16,8 @@ type State struct {
 	revoked    int
 	// timed is the number of holds with a minimum time that is not over.
 	timed int
+	// plains is the number of plain sessions.
+	plains int
 
 	// hashing says that sum and the hashes of sessions and requests are kept up to date. Until
 	// then they are all 0: see startHashing.
@@ -114,6 +116,9 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 		return s.reclaim(k.Reclaim)
 	case *command.Command_Elapse:
 		return s.elapse(k.Elapse)
+	case *command.Command_Tick:
+		s.ticks++
+		return ok()
 	case *command.Command_PlainAcquire:
 		return s.plainAcquire(k.PlainAcquire, nil)
 	case *command.Command_PlainTake:
@@ -226,8 +231,9 @@ type TimedHold struct {
 	Lock       string
 	Token      uint64
 	LeastNanos uint64
-	// Tenths of the minimum time are over, as far as the log says.
-	Tenths uint32
+	// As far as the log says, Tenths of the minimum time are over, and then MoreNanos have passed.
+	Tenths    uint32
+	MoreNanos uint64
 }
 
 // Timed calls f for every hold whose minimum time is not over, sorted by lock, until f returns
@@ -244,7 +250,7 @@ func (s *State) Timed(f func(TimedHold) bool) {
 				continue
 			}
 			left--
-			if !f(TimedHold{Lock: l.name, Token: hold.token, LeastNanos: sp.least, Tenths: uint32(sp.passed)}) {
+			if !f(TimedHold{Lock: l.name, Token: hold.token, LeastNanos: sp.least, Tenths: uint32(sp.passed), MoreNanos: s.ageNanos(sp.passedAt)}) {
 				return false
 			}
 		}

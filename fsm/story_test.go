@@ -104,6 +104,8 @@ func (y *story) line(f []string) {
 		y.snapshot()
 	case "show":
 		y.show()
+	case "ages":
+		y.ages()
 	case "settled":
 		r, ok := y.s.AnswerWithoutLog(y.parse(f[1:]))
 		if !ok {
@@ -201,6 +203,19 @@ func (y *story) show() {
 	if n := y.s.Voters(); n != 0 {
 		y.say("%d voters", n)
 	}
+}
+
+// ages prints what a new leader would learn from the ticks, and the format of a snapshot.
+func (y *story) ages() {
+	y.s.Sessions(func(i SessionInfo) bool {
+		y.say("lease of %s: %v", y.name(i.ID), time.Duration(y.s.LeaseAgeNanos(i.ID)))
+		return true
+	})
+	y.s.Timed(func(t TimedHold) bool {
+		y.say("minimum time of %s: %d tenths and %v", t.Lock, t.Tenths, time.Duration(t.MoreNanos))
+		return true
+	})
+	y.say("needs-ticks=%t format=%d", y.s.NeedsTicks(), y.s.View().format())
 }
 
 func (y *story) holdText(hold *request) string {
@@ -389,6 +404,8 @@ func (y *story) parse(f []string) *command.Command {
 		c.Kind = &command.Command_Describe{Describe: &command.Describe{Hold: num(a[1]), Token: num(a[2]), Metadata: metadata}}
 	case "elapse":
 		c.Kind = &command.Command_Elapse{Elapse: &command.Elapse{Lock: a[0], Token: num(a[1]), Tenths: uint32(num(a[2]))}}
+	case "tick":
+		c.Kind = &command.Command_Tick{Tick: &command.Tick{}}
 	case "reclaim":
 		r := &command.Reclaim{Lock: a[0], Token: num(or(opt["token"], "0")), Until: num(or(opt["until"], "0")), By: opt["by"], Reason: opt["reason"]}
 		r.How = command.Reclaim_How(command.Reclaim_How_value["HOW_"+strings.ToUpper(a[1])])

@@ -313,7 +313,7 @@ func TestSnapshotFormat(t *testing.T) {
 // that RaftLock did not write.
 func TestRestoreNamesTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"raftlock fsm 4\nwith something new":  "later version",
+		"raftlock fsm 5\nwith something new":  "later version",
 		"raftlock fsm 10\nwith something new": "later version",
 		"-- PostgreSQL database dump":         "did not write",
 		"":                                    "ended early",
@@ -331,6 +331,8 @@ func TestRestoreRefuses(t *testing.T) {
 	t.Run("first format", func(t *testing.T) { refusesDamage(t, snapshotOf(t, s)) })
 	s.version, s.voters = 2, 3
 	t.Run("with voters", func(t *testing.T) { refusesDamage(t, snapshotOf(t, s)) })
+	s.version, s.ticks = 3, 7
+	t.Run("with ticks", func(t *testing.T) { refusesDamage(t, snapshotOf(t, s)) })
 }
 
 func refusesDamage(t *testing.T, good []byte) {

@@ -84,8 +84,8 @@ func (t *Table) toStored(now time.Duration) time.Duration { return now - t.shift
 func (t *Table) toClock(d time.Duration) time.Duration { return addCapped(d, t.shift) }
 
 // Open enters a session that was opened or resumed, and each session that a new
-// leadership finds in the state. Its base is now. An incarnation of 0 means that the
-// session is plain.
+// leadership finds in the state. Its base is now, which may lie in the past for a plain
+// session of a former leadership. An incarnation of 0 means that the session is plain.
 //
 // If the session is known already, it moves to the given attachment. It is then
 // neither confirmed nor ending: an end that was proposed names the former attachment,

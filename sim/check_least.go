@@ -39,7 +39,7 @@ func (c *leastCheck) see(at time.Duration, o any) string {
 		}
 		x := c.begun[k.Token]
 		// A leader's clock may be fast by 1%.
-		if wants := x.least * time.Duration(k.Tenths) / 10 * 98 / 100; at-x.at < wants {
+		if wants := x.least * time.Duration(k.Tenths) / 10 * 99 / 100; at-x.at < wants {
 			return fmt.Sprintf("%d tenths of the minimum time of %s, %v, are over after %v", k.Tenths, k.Lock, x.least, at-x.at)
 		}
 	}

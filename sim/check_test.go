@@ -250,6 +250,14 @@ func TestCheckers(t *testing.T) {
 			s.commit(nil, &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: "x", Token: 1, Tenths: 3}}})
 			s.commit(nil, &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: "x", Token: 1, Tenths: 4}}})
 		}, "checker least: 4 tenths of the minimum time of x, 1m0s, are over after 20s"},
+		{"a plain lock expires too early", func(s *teller) {
+			s.hold("x", "ann", nil)
+			time.Sleep(600 * time.Millisecond)
+			s.hold("x", "ann", nil)
+			time.Sleep(990 * time.Millisecond)
+			id := fsm.PlainID("ann", "x")
+			s.commit(nil, &command.Command{Session: id[:], Kind: &command.Command_End{End: &command.End{Reason: command.EndReason_END_REASON_EXPIRED}}})
+		}, "expired 10ms before the end of its TTL"},
 		{"a watcher misses a change", func(s *teller) {
 			s.hears(&api.WatchResponse{Position: &api.Position{Index: 1}})
 			s.hold("x", "ann", nil)

@@ -31,6 +31,7 @@ type Checks struct {
 	beliefs  *beliefs
 	word     *wordCheck
 	least    *leastCheck
+	ttl      *ttlCheck
 	watches  *watchCheck
 	calm     calm
 	links    links
@@ -59,11 +60,12 @@ func newChecks(w *World) *Checks {
 	lease, word := newLeaseCheck(), &wordCheck{streams: map[any]*words{}}
 	k.lease, k.beliefs, k.word = lease, &lease.beliefs, word
 	k.least, k.watches = &leastCheck{begun: map[uint64]begunHold{}}, &watchCheck{watchers: map[any]*watched{}}
+	k.ttl = &ttlCheck{ends: map[fsm.ID]time.Duration{}}
 	k.checkers = []checker{
 		k.model, // must be the first: it fills in committed.changes, which others read
 		k.log, k.confirms, lease, &tokenCheck{}, newAckedCheck(), newLinearCheck(),
 		newRenewedCheck(&k.calm, k.beliefs), newWaitsCheck(&k.calm, k.beliefs), newLeakCheck(&k.calm, k.beliefs), word, membersCheck{&k.calm},
-		k.least, k.watches,
+		k.least, k.ttl, k.watches,
 	}
 	return k
 }
@@ -103,7 +105,7 @@ func (k *Checks) fail(wrongs []string) {
 func (k *Checks) anyClocks() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.lease.off, k.word.off, k.least.off = true, true, true
+	k.lease.off, k.word.off, k.least.off, k.ttl.off = true, true, true, true
 }
 
 // blind switches off all checks. It is for worlds with more than one log, or with one that

@@ -56,7 +56,7 @@ func BenchmarkLeastTimes(b *testing.B) {
 			b.Cleanup(v.stop)
 			l.mu.Lock()
 			for i := range n {
-				l.measure(timedHold{fmt.Sprint("job", i), uint64(i + 1)}, 24*time.Hour, 0)
+				l.measure(timedHold{fmt.Sprint("job", i), uint64(i + 1)}, 24*time.Hour, 0, 0)
 			}
 			l.mu.Unlock()
 			for b.Loop() {

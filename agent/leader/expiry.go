@@ -26,7 +26,8 @@ const (
 	pauseMin = time.Second
 )
 
-// sweep ends expired sessions and revoked holds, until the leadership ends.
+// sweep ends expired sessions, revoked holds and minimum times, and logs ticks, until the
+// leadership ends.
 func (l *Leader) sweep() {
 	timer := time.NewTimer(sweepInterval)
 	defer timer.Stop()
@@ -41,7 +42,7 @@ func (l *Leader) sweep() {
 		l.mu.Lock()
 		next, some := l.leases.Next()
 		l.mu.Unlock()
-		wait := l.logTimes(sweepInterval)
+		wait := l.logTimes(l.logTick(sweepInterval))
 		if some {
 			wait = min(wait, max(next-l.clock(), 0)+sweepPause)
 		}

@@ -216,11 +216,11 @@ func agentOf(c *command.Command) *command.Agent {
 }
 
 // onlyByLeaders reports whether only a leader itself may propose a command. A single false
-// one would do harm that cannot be undone: it could use up the tokens, or shut out the
-// older programs.
+// one would do harm that cannot be undone: it could use up the tokens, shut out the
+// older programs, or end a lock early.
 func onlyByLeaders(c *command.Command) bool {
 	switch c.Kind.(type) {
-	case *command.Command_Establish, *command.Command_JumpTokens, *command.Command_SetVersion, *command.Command_Elapse:
+	case *command.Command_Establish, *command.Command_JumpTokens, *command.Command_SetVersion, *command.Command_Elapse, *command.Command_Tick:
 		return true
 	}
 	return false

@@ -48,9 +48,10 @@ type Leader struct {
 	lastLook time.Duration        // the clock's value when it was last compared with deadlines
 	links    map[uint64]*downlink // key: the agent's incarnation
 	// waits has the links of the agents that wait for a lock in this plain session.
-	waits map[fsm.ID]map[*downlink]struct{}
-	timed timedHolds
-	holds holdTimes
+	waits  map[fsm.ID]map[*downlink]struct{}
+	timed  timedHolds
+	ticker ticker
+	holds  holdTimes
 	// releases has the plain releases that are in the queue of proposals. See admitRelease.
 	releases map[*command.Command]*linkpb.Propose
 	traces   *holderTraces // the traces of the requests that hold a lock or wait for one
@@ -81,14 +82,17 @@ func newLeader(cfg Config) *Leader {
 }
 
 // adopt enters every session of the state, as if the leader had heard from each of them
-// just now. It also starts the deadlines of the holds that are marked as revoked.
+// just now. Plain sessions are as old as the ticks say. It also starts the deadlines of the
+// holds that are marked as revoked.
 func (l *Leader) adopt(s *fsm.State) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.clock()
+	l.ticker = ticker{allowed: s.Version() >= command.VersionTicks, due: now + tickInterval}
 	l.lastLook = now
 	s.Sessions(func(i fsm.SessionInfo) bool {
-		l.leases.Open(i.ID, i.Attachment, i.Incarnation, time.Duration(i.TTLNanos), now)
+		base := now - time.Duration(s.LeaseAgeNanos(i.ID))
+		l.leases.Open(i.ID, i.Attachment, i.Incarnation, time.Duration(i.TTLNanos), base)
 		return true
 	})
 	s.Revoked(func(i fsm.HoldInfo) bool {

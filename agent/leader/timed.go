@@ -10,8 +10,8 @@ import (
 )
 
 // A lock can stay taken for a minimum time, whatever becomes of its holder. The log has no
-// clock, so the leader measures that time, and logs each tenth of it that has passed. A new
-// leader goes on from there.
+// clock, so the leader measures that time, and logs its end. A new leader goes on from what
+// the ticks say. If the cluster's version has no ticks, the leader logs each tenth instead.
 
 // tenthMin is the shortest time between two such entries: a minimum time of a few seconds is
 // not worth ten of them.
@@ -23,13 +23,14 @@ type timedHold struct {
 	token uint64
 }
 
-// timed says when the minimum time of a hold began, as far as this leadership knows: the tenths
-// that an earlier leader has logged are taken off. logged is how many tenths the log has.
+// timed says when the minimum time of a hold began, as far as this leadership knows: the time
+// that earlier leaders have logged is taken off. logged is how many tenths the log has.
 type timed struct {
 	hold   timedHold
 	since  time.Duration
 	least  time.Duration
 	logged uint32
+	ticked bool // ticks record its progress, so only its end is logged
 }
 
 // passed returns how many tenths of the minimum time are over.
@@ -39,6 +40,9 @@ func (t *timed) passed(now time.Duration) uint32 {
 
 // next returns when the next entry is due.
 func (t *timed) next() time.Duration {
+	if t.ticked {
+		return t.since + t.least
+	}
 	step := max(t.least/command.TenthsAll, tenthMin)
 	return t.since + min(time.Duration(t.logged)*t.least/command.TenthsAll+step, t.least)
 }
@@ -68,10 +72,11 @@ func (h *dueHeap) Pop() any {
 	return t
 }
 
-// measure begins to measure a minimum time. The caller holds mu.
-func (l *Leader) measure(hold timedHold, least time.Duration, passed uint32) {
+// measure begins to measure a minimum time, of which passed tenths and then more are over. The
+// caller holds mu.
+func (l *Leader) measure(hold timedHold, least time.Duration, passed uint32, more time.Duration) {
 	elapsed := time.Duration(passed) * least / command.TenthsAll
-	t := &timed{hold: hold, since: l.clock() - elapsed, least: least, logged: passed}
+	t := &timed{hold: hold, since: l.clock() - elapsed - more, least: least, logged: passed, ticked: l.ticker.allowed}
 	l.timed.all[hold] = t
 	heap.Push(&l.timed.due, t)
 }
@@ -79,12 +84,12 @@ func (l *Leader) measure(hold timedHold, least time.Duration, passed uint32) {
 // adoptTimed begins to measure all minimum times of the state. The caller holds mu.
 func (l *Leader) adoptTimed(s *fsm.State) {
 	s.Timed(func(t fsm.TimedHold) bool {
-		l.measure(timedHold{t.Lock, t.Token}, time.Duration(t.LeastNanos), t.Tenths)
+		l.measure(timedHold{t.Lock, t.Token}, time.Duration(t.LeastNanos), t.Tenths, time.Duration(t.MoreNanos))
 		return true
 	})
 }
 
-// logTimes proposes an entry for each minimum time of which another tenth is over. It returns
+// logTimes proposes an entry for each minimum time whose next entry is due. It returns
 // how long the next one takes, or atMost.
 func (l *Leader) logTimes(atMost time.Duration) time.Duration {
 	l.mu.Lock()

@@ -45,7 +45,7 @@ func (v *voter) freedAfter(lock string, since time.Time) time.Duration {
 }
 
 // A lock stays taken for its minimum time, although its holder has released it at once. It is
-// never free before that. An election costs a tenth at most, and the time without a leader.
+// never free before that. Without ticks, an election costs a tenth at most, and the time without a leader.
 func TestLeastTime(t *testing.T) {
 	for _, c := range []struct {
 		name      string

@@ -79,22 +79,29 @@ func (s survey) mayBeRaisedSoon() bool {
 // have to mark their data directories. s.Servers has only members.
 func (k *Keeper) planVersion(s *survey, now time.Duration) {
 	s.possible, s.mark = command.VersionNewest, s.version
-	first, marked := s.possible, false
+	first, marked := s.possible, s.version
 	for _, m := range s.Servers {
 		a := s.agents[m.ID]
 		s.possible = min(s.possible, a.Server.GetVersion()) // 0: it has no link
 		first = min(first, a.Server.GetVersionFirst())
-		marked = marked || a.Marked > s.version
+		marked = max(marked, a.Marked)
 	}
 	if s.possible <= s.version {
 		s.possible, k.oldUntil = s.version, now
 		return
 	}
+	if s.possible > k.last.possible && k.last.possible > s.version {
+		k.oldUntil = now // the time so far was for a lower version
+	}
 	left := raiseAfter - (now - k.oldUntil)
-	// If a member has marked its data directory, an earlier leader has decided it already. If
-	// no older program has ever used the members' directories, there is nothing to go back to.
-	if k.finish || marked || first >= s.possible || left <= 0 {
+	// If a member has marked its data directory for a version, an earlier leader has decided on
+	// that one already. If all programs that ever used the members' directories know a version,
+	// it shuts none of them out. Neither is a reason for a higher version.
+	s.mark = min(max(marked, first), s.possible)
+	if k.finish || left <= 0 {
 		s.mark = s.possible
+	}
+	if s.mark > s.version {
 		if unmarked := s.unmarked(); len(unmarked) > 0 {
 			s.remark = fmt.Sprintf("the cluster gets cluster version %d as soon as these members have written that to their disks: %s", s.mark, strings.Join(unmarked, ", "))
 		}

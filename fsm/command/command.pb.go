@@ -462,7 +462,7 @@ func (x Reclaim_How) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reclaim_How.Descriptor instead.
 func (Reclaim_How) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34, 0}
 }
 
 type Standing_State int32
@@ -517,7 +517,7 @@ func (x Standing_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Standing_State.Descriptor instead.
 func (Standing_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35, 0}
 }
 
 // Entry is one log entry: the commands that one round of group commit gathered.
@@ -638,6 +638,7 @@ type Command struct {
 	//	*Command_Elapse
 	//	*Command_Reclaim
 	//	*Command_Describe
+	//	*Command_Tick
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -958,6 +959,15 @@ func (x *Command) GetDescribe() *Describe {
 	return nil
 }
 
+func (x *Command) GetTick() *Tick {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Tick); ok {
+			return x.Tick
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1070,6 +1080,10 @@ type Command_Describe struct {
 	Describe *Describe `protobuf:"bytes,42,opt,name=describe,proto3,oneof"`
 }
 
+type Command_Tick struct {
+	Tick *Tick `protobuf:"bytes,43,opt,name=tick,proto3,oneof"`
+}
+
 func (*Command_Establish) isCommand_Kind() {}
 
 func (*Command_Open) isCommand_Kind() {}
@@ -1123,6 +1137,8 @@ func (*Command_Elapse) isCommand_Kind() {}
 func (*Command_Reclaim) isCommand_Kind() {}
 
 func (*Command_Describe) isCommand_Kind() {}
+
+func (*Command_Tick) isCommand_Kind() {}
 
 // Establish is a leadership's first own command. The first one of a cluster
 // gives the state its cluster id; a later one with another id has no effect
@@ -2471,7 +2487,8 @@ func (x *PlainCancel) GetRequestId() string {
 }
 
 // JumpTokens sets the token counter to max(counter + 2^40, unix seconds * 2^21),
-// and the counter of attachments likewise.
+// and the counter of attachments likewise. Even if it is refused, the ticks so far no longer
+// count for plain leases.
 type JumpTokens struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	UnixSeconds   uint64                 `protobuf:"varint,1,opt,name=unix_seconds,json=unixSeconds,proto3" json:"unix_seconds,omitempty"`
@@ -2968,6 +2985,45 @@ func (x *Elapse) GetTenths() uint32 {
 	return 0
 }
 
+// Tick raises the tick counter by one, so that the next leader knows how old plain leases and
+// minimum times are. Only leaders make it, and they never repeat one: it would count twice. It
+// needs cluster version 3.
+type Tick struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tick) Reset() {
+	*x = Tick{}
+	mi := &file_fsm_command_command_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tick) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tick) ProtoMessage() {}
+
+func (x *Tick) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tick.ProtoReflect.Descriptor instead.
+func (*Tick) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+}
+
 // Reclaim asks holders to give a lock up, or takes it from them.
 type Reclaim struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2989,7 +3045,7 @@ type Reclaim struct {
 
 func (x *Reclaim) Reset() {
 	*x = Reclaim{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3057,7 @@ func (x *Reclaim) String() string {
 func (*Reclaim) ProtoMessage() {}
 
 func (x *Reclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3070,7 @@ func (x *Reclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
 func (*Reclaim) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Reclaim) GetLock() string {
@@ -3090,7 +3146,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3158,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3171,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Standing) GetSeq() uint64 {
@@ -3218,7 +3274,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3230,7 +3286,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3243,7 +3299,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Holder) GetSession() []byte {
@@ -3318,7 +3374,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3330,7 +3386,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3343,7 +3399,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Result) GetCode() Code {
@@ -3434,7 +3490,7 @@ type Answered struct {
 
 func (x *Answered) Reset() {
 	*x = Answered{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3446,7 +3502,7 @@ func (x *Answered) String() string {
 func (*Answered) ProtoMessage() {}
 
 func (x *Answered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3459,7 +3515,7 @@ func (x *Answered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answered.ProtoReflect.Descriptor instead.
 func (*Answered) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Answered) GetSeq() uint64 {
@@ -3486,7 +3542,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"wall_nanos\x18\x03 \x01(\x03R\twallNanos\x128\n" +
-	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xff\r\n" +
+	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xb0\x0e\n" +
 	"\aCommand\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -3526,7 +3582,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\aconvert\x18' \x01(\v2\x1c.raftlock.command.v1.ConvertH\x00R\aconvert\x125\n" +
 	"\x06elapse\x18( \x01(\v2\x1b.raftlock.command.v1.ElapseH\x00R\x06elapse\x128\n" +
 	"\areclaim\x18) \x01(\v2\x1c.raftlock.command.v1.ReclaimH\x00R\areclaim\x12;\n" +
-	"\bdescribe\x18* \x01(\v2\x1d.raftlock.command.v1.DescribeH\x00R\bdescribeB\x06\n" +
+	"\bdescribe\x18* \x01(\v2\x1d.raftlock.command.v1.DescribeH\x00R\bdescribe\x12/\n" +
+	"\x04tick\x18+ \x01(\v2\x19.raftlock.command.v1.TickH\x00R\x04tickB\x06\n" +
 	"\x04kind\"G\n" +
 	"\tEstablish\x12\x1d\n" +
 	"\n" +
@@ -3652,7 +3709,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x06Elapse\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x16\n" +
-	"\x06tenths\x18\x03 \x01(\rR\x06tenths\"\x83\x02\n" +
+	"\x06tenths\x18\x03 \x01(\rR\x06tenths\"\x06\n" +
+	"\x04Tick\"\x83\x02\n" +
 	"\aReclaim\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\fR\x06holder\x12\x14\n" +
@@ -3782,7 +3840,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_fsm_command_command_proto_goTypes = []any{
 	(EndReason)(0),        // 0: raftlock.command.v1.EndReason
 	(Mode)(0),             // 1: raftlock.command.v1.Mode
@@ -3824,11 +3882,12 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*Convert)(nil),       // 37: raftlock.command.v1.Convert
 	(*Describe)(nil),      // 38: raftlock.command.v1.Describe
 	(*Elapse)(nil),        // 39: raftlock.command.v1.Elapse
-	(*Reclaim)(nil),       // 40: raftlock.command.v1.Reclaim
-	(*Standing)(nil),      // 41: raftlock.command.v1.Standing
-	(*Holder)(nil),        // 42: raftlock.command.v1.Holder
-	(*Result)(nil),        // 43: raftlock.command.v1.Result
-	(*Answered)(nil),      // 44: raftlock.command.v1.Answered
+	(*Tick)(nil),          // 40: raftlock.command.v1.Tick
+	(*Reclaim)(nil),       // 41: raftlock.command.v1.Reclaim
+	(*Standing)(nil),      // 42: raftlock.command.v1.Standing
+	(*Holder)(nil),        // 43: raftlock.command.v1.Holder
+	(*Result)(nil),        // 44: raftlock.command.v1.Result
+	(*Answered)(nil),      // 45: raftlock.command.v1.Answered
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	8,  // 0: raftlock.command.v1.Entry.commands:type_name -> raftlock.command.v1.Command
@@ -3857,42 +3916,43 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	36, // 23: raftlock.command.v1.Command.plain_take:type_name -> raftlock.command.v1.PlainTake
 	37, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
 	39, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
-	40, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
+	41, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
 	38, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
-	10, // 28: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
-	11, // 29: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
-	10, // 30: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
-	11, // 31: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
-	15, // 32: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
-	0,  // 33: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
-	20, // 34: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
-	20, // 35: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
-	11, // 36: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
-	15, // 37: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
-	1,  // 38: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
-	16, // 39: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
-	34, // 40: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
-	27, // 41: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	34, // 42: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
-	1,  // 43: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
-	15, // 44: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
-	5,  // 45: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
-	6,  // 46: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
-	4,  // 47: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
-	1,  // 48: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
-	1,  // 49: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
-	2,  // 50: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
-	41, // 51: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
-	42, // 52: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
-	44, // 53: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
-	11, // 54: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
-	3,  // 55: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
-	43, // 56: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	40, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
+	10, // 29: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
+	11, // 30: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
+	10, // 31: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
+	11, // 32: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
+	15, // 33: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
+	0,  // 34: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
+	20, // 35: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
+	20, // 36: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
+	11, // 37: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
+	15, // 38: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
+	1,  // 39: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
+	16, // 40: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
+	34, // 41: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
+	27, // 42: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	34, // 43: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
+	1,  // 44: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
+	15, // 45: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
+	5,  // 46: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
+	6,  // 47: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
+	4,  // 48: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
+	1,  // 49: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
+	1,  // 50: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
+	2,  // 51: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
+	42, // 52: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
+	43, // 53: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
+	45, // 54: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
+	11, // 55: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
+	3,  // 56: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
+	44, // 57: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -3928,6 +3988,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_Elapse)(nil),
 		(*Command_Reclaim)(nil),
 		(*Command_Describe)(nil),
+		(*Command_Tick)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3935,7 +3996,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

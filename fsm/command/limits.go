@@ -10,7 +10,9 @@ const (
 	VersionFirst = 1
 	// VersionNewest is the highest cluster version that this program knows: it can apply
 	// every kind of command that this version allows.
-	VersionNewest = 2
+	VersionNewest = 3
+	// VersionTicks is the first cluster version that has Tick.
+	VersionTicks = 3
 
 	// EntryCommandsMax and EntryBytesMax bound one log entry. A larger entry is void.
 	EntryCommandsMax = 512
@@ -47,6 +49,8 @@ const (
 	HoldersMax = 4096
 	// TenthsAll tenths are a whole minimum time.
 	TenthsAll = 10
+	// TickNanos is the time for which one Tick stands.
+	TickNanos = 2 * 1000 * 1000 * 1000
 	// PlainRequestsMax bounds the waiting requests of one owner for one lock.
 	PlainRequestsMax = 64
 

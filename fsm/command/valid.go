@@ -32,7 +32,7 @@ func first(complaints ...string) string {
 
 func validSession(c *Command) string {
 	switch k := c.Kind.(type) {
-	case *Command_Establish, *Command_Revoke, *Command_JumpTokens, *Command_SetVersion, *Command_SetVoters, *Command_Elapse, *Command_Reclaim:
+	case *Command_Establish, *Command_Revoke, *Command_JumpTokens, *Command_SetVersion, *Command_SetVoters, *Command_Elapse, *Command_Tick, *Command_Reclaim:
 		if len(c.Session) != 0 {
 			return "session: this kind concerns none, leave it empty"
 		}

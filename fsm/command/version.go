@@ -20,6 +20,8 @@ func KindVersion(c *Command) uint32 {
 	case *Command_SetVoters, *Command_ReconcilePage, *Command_Take, *Command_PlainTake, *Command_Convert, *Command_Elapse,
 		*Command_Reclaim, *Command_Describe:
 		return 2
+	case *Command_Tick:
+		return VersionTicks
 	default:
 		return math.MaxUint32
 	}

@@ -1,0 +1,108 @@
+package leader
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+func (v *voter) setVersion(version uint32) {
+	v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: version}}})
+}
+
+func (v *voter) takePlain(lock string, ttl time.Duration) {
+	v.apply(&command.Command{Kind: &command.Command_PlainAcquire{PlainAcquire: &command.PlainAcquire{
+		Owner: "o", Lock: lock, TtlNanos: uint64(ttl), Identity: "uid:1",
+	}}})
+}
+
+// entriesIn returns how many entries are applied in the given time from now on.
+func (v *voter) entriesIn(d time.Duration) uint64 {
+	var before, after uint64
+	v.node.Inspect(func(s *fsm.State) { before = s.Index() })
+	time.Sleep(d)
+	v.node.Inspect(func(s *fsm.State) { after = s.Index() })
+	return after - before
+}
+
+func TestTicksOnlyWhileNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVoter(t)
+		v.start()
+		defer v.stop()
+		v.setVersion(2)
+		v.takePlain("x", 20*time.Second)
+		if n := v.entriesIn(time.Minute); n != 1 {
+			t.Errorf("%d entries at cluster version 2, want only the end of the lock", n)
+		}
+		v.setVersion(3)
+		if n := v.entriesIn(time.Minute); n != 0 {
+			t.Errorf("an idle cluster wrote %d entries", n)
+		}
+		v.takePlain("x", 20*time.Second)
+		if n := v.entriesIn(5*tickInterval + time.Second); n != 2+5 {
+			t.Errorf("%d ticks, want two at once and then five", n)
+		}
+		v.freedAfter("x", time.Now())
+		if n := v.entriesIn(time.Minute); n != 0 {
+			t.Errorf("%d entries after the lock has ended", n)
+		}
+	})
+}
+
+// The former leader may have logged a tick a moment ago.
+func TestTicksOfANewLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVoter(t)
+		v.start()
+		defer func() { v.stop() }()
+		v.setVersion(3)
+		v.takePlain("x", time.Minute)
+		v.stop()
+		v.start()
+		if n := v.entriesIn(tickInterval - time.Millisecond); n != 0 {
+			t.Errorf("%d ticks in the first interval", n)
+		}
+		if n := v.entriesIn(time.Second); n != 1 {
+			t.Errorf("%d ticks after it", n)
+		}
+	})
+}
+
+// The only voter cannot know whether its disk has lost a renewal, so a plain lock gets its whole
+// TTL after a restart. A minimum time goes on, even if no leader lasts for a tenth of it.
+func TestRestartsOfTheOnlyVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const long, restarts = 100 * time.Second, 8
+		v := newVoter(t)
+		v.start()
+		defer func() { v.stop() }()
+		v.setVersion(2)
+		taken := time.Now()
+		v.takeKept("job", long) // before the upgrade
+		v.takePlain("x", long)
+		time.Sleep(3 * long / command.TenthsAll)
+		v.setVersion(3)
+		most := long + (2+restarts)*tickInterval
+		for range restarts {
+			time.Sleep(7 * time.Second)
+			stopped := time.Now()
+			v.stop()
+			v.start()
+			most += time.Since(stopped)
+		}
+		restarted := time.Now()
+		if !v.taken("job") {
+			t.Fatalf("the minimum time is over after %v", time.Since(taken))
+		}
+		if after := time.Since(taken); after+v.freedAfter("job", restarted) > most || time.Since(taken) < long {
+			t.Errorf("the minimum time is over after %v, want %v to %v", time.Since(taken), long, most)
+		}
+		if after := v.freedAfter("x", restarted); after < long {
+			t.Errorf("the plain lock is free %v after the last restart", after)
+		}
+	})
+}
