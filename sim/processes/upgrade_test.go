@@ -2,6 +2,7 @@ package processes
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -51,16 +52,10 @@ func TestRollingUpgrade(t *testing.T) {
 	back := c.roles().leader
 	change(back, true)
 	c.roles().leader.shares("UNSUPPORTED")
-	finish := []string{"admin", "finish-upgrade", "--yes", "--admin-socket"}
-	next := c.roles().leader
-	if err := next.tries(t, append(finish, next.adminSocket())...); err == nil || !strings.Contains(err.Error(), back.name) {
-		t.Errorf("while %s runs the last release, finish-upgrade says: %v", back.name, err)
-	}
+	c.roles().leader.refusesToFinish(back)
 	change(back, false)
 
-	until(t, formTime, "the upgrade is finished", func() error {
-		return back.tries(t, append(finish, back.adminSocket())...)
-	})
+	until(t, formTime, "the upgrade is finished", back.finishUpgrade)
 	back.shares("")
 	back.refusesOld()
 	change(back, false)
@@ -70,7 +65,8 @@ func TestRollingUpgrade(t *testing.T) {
 	figure(t, "from the stop of an agent until the next one can be upgraded: %s", spread(took))
 }
 
-// The same for a cluster of 0.2.0, which has shared locks throughout.
+// The same for a cluster of 0.2.0, which has shared locks throughout. When the upgrade is finished,
+// a plain lock that 0.2.0 granted keeps its age through an election.
 func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
@@ -85,6 +81,7 @@ func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
 	r := c.roles()
 	job := r.voters[0].startOldJob("a long job")
 	r.leader.shares("")
+	r.leader.post("acquire", `{"key":"abandoned","owner":"gone","ttl":"10m"}`).is(t, 200, "")
 	for _, a := range slices.Concat(r.others, r.voters, []*agent{r.leader}) {
 		w.change(a, false)
 		a.shares("")
@@ -92,9 +89,56 @@ func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
 	back := c.roles().leader
 	w.change(back, true)
 	back.shares("")
+	c.roles().leader.refusesToFinish(back)
 	w.change(back, false)
+
+	until(t, formTime, "the upgrade is finished", back.finishUpgrade)
+	atFinish := back.leaseLeft("abandoned")
+	until(t, 2*formTime, "12 s of the lease have passed", func() error {
+		if left := back.leaseLeft("abandoned"); left > atFinish-12*time.Second {
+			return fmt.Errorf("%v are left", left)
+		}
+		return nil
+	})
+	w.change(c.roles().leader, false)
+	// Without ticks, the new leader would start again at 10m6s.
+	if left := back.leaseLeft("abandoned"); left > 10*time.Minute+2*time.Second {
+		t.Errorf("12 s after the upgrade and after an election, the lease has %v left", left)
+	}
+	back.refusesOld()
+	w.change(back, false)
+	back.shares("")
 	job.end()
 	w.leave()
+}
+
+// refusesToFinish checks that the upgrade cannot be finished, because of an agent that runs the
+// last release.
+func (a *agent) refusesToFinish(old *agent) {
+	t := a.c.t
+	t.Helper()
+	if err := a.finishUpgrade(); err == nil || !strings.Contains(err.Error(), old.name) {
+		t.Errorf("while %s runs the last release, finish-upgrade says: %v", old.name, err)
+	}
+}
+
+func (a *agent) finishUpgrade() error {
+	return a.tries(a.c.t, "admin", "finish-upgrade", "--yes", "--admin-socket", a.adminSocket())
+}
+
+// leaseLeft returns the time until the leader ends a lock.
+func (a *agent) leaseLeft(lock string) time.Duration {
+	a.c.t.Helper()
+	var info raftlock.LockInfo
+	until(a.c.t, formTime, "the lease of "+lock, func() (err error) {
+		ctx, cancel := context.WithTimeout(context.Background(), askTime)
+		defer cancel()
+		if info, err = a.client.Get(ctx, lock, raftlock.WithPeople()); err == nil && len(info.HeldBy) == 0 {
+			err = errors.New("nobody has it")
+		}
+		return err
+	})
+	return info.HeldBy[0].LeaseLeft
 }
 
 // A voter of 0.1.0 dies during an upgrade, and is replaced. Then it comes back
