@@ -258,3 +258,11 @@ def test_a_forked_child_has_a_guard_of_its_own(tmp_path):
     """The process forks while other threads write and check."""
     process = script(FORK, str(tmp_path / "tokens.db"))
     assert outputs(process) == ("10 5 7\n", "")
+
+
+def test_a_guard_in_memory_needs_no_close():
+    guard = raftlock.Guard()
+    db = guard._state.db
+    del guard
+    with pytest.raises(sqlite3.ProgrammingError, match="closed"):
+        db.execute("SELECT 1")

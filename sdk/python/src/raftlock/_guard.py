@@ -97,6 +97,8 @@ class Guard:
             twins = (guard._state for guard in _guards if guard._path == self._path != ":memory:")
             self._state: _State = _State(_open(self._path), next(twins, None))
             _guards.add(self)
+        if self._path == ":memory:":  # it needs no close, but Python 3.13 warns of an open connection
+            weakref.finalize(self, _close_unless_forked, self._state.db, os.getpid()).atexit = False
 
     def check(self, resource: str, token: int) -> None:
         """Accept the token, or raise StaleTokenError if a higher one was seen for the resource."""
@@ -237,6 +239,11 @@ def _open(path: str) -> sqlite3.Connection:
         db.execute("PRAGMA synchronous = EXTRA")
     db.execute(_TABLE)
     return db
+
+
+def _close_unless_forked(db: sqlite3.Connection | None, opener: int) -> None:
+    if db is not None and os.getpid() == opener:
+        db.close()
 
 
 def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
