@@ -157,3 +157,13 @@ def test_a_short_wait_gets_a_free_plain_lock(client, wait):
     with pytest.raises(raftlock.HeldError):
         client.acquire("short", "another", wait=wait)
     client.release("short", "me")
+
+
+@pytest.mark.parametrize("method", ["lock", "lock_all"])
+def test_a_call_that_times_out_has_left_the_queue(method):
+    with story() as c:
+        c.agent.stranger_takes("a")
+        with pytest.raises(raftlock.WaitTimeout):
+            getattr(c, method)("a" if method == "lock" else ["a"], timeout=2)
+        assert c.agent.sent()[-1] == "cancel"
+        assert not c.session.core.requests.give_backs

@@ -39,6 +39,8 @@ from raftlock._trace import ACQUIRE, Span, current_metadata, request_span
 DEFAULT_TTL = 10.0
 # The most sessions that a client can have. It has one for each TTL.
 SESSIONS_MAX = 16
+# How many seconds a call that has timed out waits until the cluster has taken it out of the queue.
+CANCEL_WAIT = 0.5
 
 
 class _Sessions:
@@ -326,7 +328,14 @@ class Client(Calls):
         )
 
     def _name_holder(self, err: WaitTimeout, lock: Lock) -> None:
-        """Ask the agent who holds the lock that a call waited for in vain, and put that into its error."""
+        """Ask the agent who holds the lock that a call waited for in vain, and put that into its error.
+
+        First wait briefly for the call's cancel, so that the caller finds itself out of the queue.
+        """
+        with lock._session.mutex:
+            cancel = lock._session.core.requests.give_backs.get(lock._hold.seq)
+        if cancel is not None:
+            lock._session.wait(cancel.done, CANCEL_WAIT)
         err._set_detail(f"lock {lock.name!r} is held {self._held_by(lock)}")
 
     def _held_by(self, lock: Lock) -> str:

@@ -135,6 +135,7 @@ class GiveBack:
         # Reconcile must name it. Otherwise the cluster would take it for released before the
         # cancel arrives, and keep the lock taken for its minimum time.
         self.named = named
+        self.done = Event()  # the agent has said that nothing is left
         self.stream = 0  # number of the last stream on which its message was sent
 
     def message(self) -> pb.SessionRequest:

@@ -129,8 +129,10 @@ class Requests:
 
     def given_back(self, seq: int) -> None:
         """Note that the agent said that there is nothing left to give back."""
-        if self.give_backs.pop(seq, None) is not None:
+        give_back = self.give_backs.pop(seq, None)
+        if give_back is not None:
             self.acks.add(seq)
+            give_back.done.set()
 
     def next_message(self) -> pb.SessionRequest | None:
         """Return a message that must still be sent on this stream, and note that it is sent.
