@@ -159,3 +159,12 @@ def test_no_caller_speaks_for_the_hold_of_another(agent, kind, seed):
                 holder = None
             found = it.client.get(name).holder
             assert (found and found.token) == (None if holder is None else token)
+
+
+def test_a_task_that_got_no_lock_does_not_speak_for_the_holder(agent):
+    with contextlib.closing(AsyncRedis(agent.socket, "model/refused")) as it, tasks() as (first, second, _):
+        assert first(it.acquire)
+        assert not second(it.acquire)
+        for call in (it.owned, it.release, lambda: it.lock.fencing_token):
+            assert not succeeds(second, call)
+        assert succeeds(first, it.release)

@@ -54,7 +54,7 @@ class Holds(Generic[H]):
         self._mutex = new_mutex()
         self._taken: list[tuple[Caller, H]] = []  # oldest first
         self._blocks: list[Caller] = []  # who is in a with block, oldest first
-        self._takers: weakref.WeakSet[Caller] = weakref.WeakSet()  # who has ever taken a hold
+        self._takers: weakref.WeakSet[Caller] = weakref.WeakSet()  # who has ever tried to take a hold
 
     def __iter__(self) -> Iterator[H]:
         return (hold for _, hold in self._taken)
@@ -67,6 +67,10 @@ class Holds(Generic[H]):
 
         with to_take(self._mutex):
             self._taken = [*(taken for taken in self._taken if matters(*taken)), (caller, hold)]
+
+    def trying(self, caller: Caller) -> None:
+        """Note that the caller wants a hold of its own, even if it will get none."""
+        with to_take(self._mutex):
             self._takers.add(caller)
 
     def remove(self, hold: H) -> None:

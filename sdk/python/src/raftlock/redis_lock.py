@@ -91,6 +91,7 @@ class Lock(BaseLock[Client]):
         caller, attempt = current_caller(), Attempt(self, blocking, blocking_timeout, token)
         if self.thread_local and isinstance(caller, threading.Thread):
             self._refuse_endless_wait(caller, attempt)  # nobody else could release the lock
+        self._holds.trying(caller)
         with attempt.unless_held():
             if attempt.ttl:
                 return self._took(caller, attempt, attempt.take_plain(self.client))

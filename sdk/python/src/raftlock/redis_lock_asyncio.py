@@ -91,6 +91,7 @@ class Lock(BaseLock[AsyncClient]):
         return asyncio.to_thread(self._reacquire, self._hold("reacquire"))
 
     async def _acquire(self, caller: Caller, attempt: Attempt) -> bool:
+        self._holds.trying(caller)
         with attempt.unless_held():
             if attempt.ttl:
                 take, undo = partial(attempt.take_plain, self._client), partial(attempt.undo, self._client)

@@ -106,6 +106,7 @@ class Lock(locking.Lock):
         As with other drivers, `blocking` can also be the time to wait.
         """
         client = self._coordinator.client
+        self._holds.trying(current_caller())
         with _errors_of_tooz():
             limit = None if timeout is None else _seconds("timeout", timeout)
             if blocking is not None and not isinstance(blocking, bool):
