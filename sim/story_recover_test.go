@@ -294,7 +294,7 @@ func TestStoryRestoreWhereTheLocksAreOld(t *testing.T) {
 		c.Wait(time.Minute, "leader that gives up", func() bool { return !newer.Agent().Leading() }) // it would send its log
 		mend()
 		c.leaderless()
-		_, err := left.Agent().Recovery().Restore(context.Background(), &backup, false)
+		_, err := left.Agent().Recovery().Restore(context.Background(), &backup, recovery.Options{})
 		c.must("restore", err)
 		c.WaitLeader(5 * time.Minute)
 		c.lock(c.open(c.Forwarders[1], "next", time.Minute), "x")

@@ -98,10 +98,10 @@ func TestStoryRestore(t *testing.T) {
 		old := c.Leader().Agent().ClusterID()
 		at := c.Voters[0]
 		c.Wait(10*time.Second, "the two locks that are given up", func() bool {
-			report, err := at.Agent().Recovery().LookToRestore(ctx)
+			report, err := at.Agent().Recovery().LookToRestore(ctx, recovery.Options{})
 			return err == nil && report.LocksHeld == 2
 		})
-		result, err := at.Agent().Recovery().Restore(ctx, &b.file, false)
+		result, err := at.Agent().Recovery().Restore(ctx, &b.file, recovery.Options{})
 		c.must("restore", err)
 		if len(result.Followers) != len(c.Members())-1 || len(result.LeftBehind) != 0 {
 			c.Fatal("%v follow, %v do not", result.Followers, result.LeftBehind)
@@ -138,7 +138,7 @@ func TestStoryTwoRestores(t *testing.T) {
 				made := make(chan *recovery.Result, 2)
 				for _, m := range c.Voters[:2] {
 					go func() {
-						result, _ := m.Agent().Recovery().Restore(context.Background(), bytes.NewReader(b.file.Bytes()), true)
+						result, _ := m.Agent().Recovery().Restore(context.Background(), bytes.NewReader(b.file.Bytes()), recovery.Options{Now: true})
 						made <- result
 					}()
 				}
@@ -181,7 +181,7 @@ func TestStoryRestoreThatIsCutOff(t *testing.T) {
 			}
 			at.Host.Disk.Full(true)
 		}()
-		if _, err := at.Agent().Recovery().Restore(ctx, bytes.NewReader(b.file.Bytes()), true); err == nil {
+		if _, err := at.Agent().Recovery().Restore(ctx, bytes.NewReader(b.file.Bytes()), recovery.Options{Now: true}); err == nil {
 			c.Fatal("it is restored on a full disk")
 		}
 		at.Host.Disk.Full(false)
@@ -192,7 +192,7 @@ func TestStoryRestoreThatIsCutOff(t *testing.T) {
 		if l := c.Leader(); l != nil {
 			c.Fatal("%s leads cluster %s", l.Host.Name, l.Agent().ClusterID())
 		}
-		result, err := at.Agent().Recovery().Restore(ctx, &b.file, true)
+		result, err := at.Agent().Recovery().Restore(ctx, &b.file, recovery.Options{Now: true})
 		c.must("restore", err)
 		c.waitVoters(5, 2*time.Minute)
 		for _, m := range c.Members() {
@@ -212,7 +212,7 @@ func TestStoryRestoreAgain(t *testing.T) {
 		var b backup
 		c.must("save", service.NewAdmin(c.plainAPI(c.Forwarders[0])).SaveSnapshot(&api.SaveSnapshotRequest{}, &b))
 		restore := func() {
-			result, err := c.Voters[0].Agent().Recovery().Restore(ctx, bytes.NewReader(b.file.Bytes()), true)
+			result, err := c.Voters[0].Agent().Recovery().Restore(ctx, bytes.NewReader(b.file.Bytes()), recovery.Options{Now: true})
 			c.must("restore", err)
 			c.Wait(time.Minute, "leader of the new cluster", func() bool {
 				l := c.Leader()
@@ -245,5 +245,29 @@ func TestStoryRestoreAgain(t *testing.T) {
 		}
 		restore()
 		grant("restored again")
+	})
+}
+
+// The tokens of a lost cluster were higher than any copy knows. The administrator names the highest
+// one that a resource has seen, to a restore and to a recovery.
+func TestStoryTokensAbove(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.Checks.blind()
+		ctx := context.Background()
+		var b backup
+		c.must("save", service.NewAdmin(c.plainAPI(c.Forwarders[0])).SaveSnapshot(&api.SaveSnapshotRequest{}, &b))
+		wantAbove := func(seen uint64, result *recovery.Result, err error) {
+			c.must("make a new cluster", err)
+			c.served(result.ClusterID, c.Forwarders...)
+			name := result.ClusterID
+			if next := c.lock(c.open(c.Forwarders[1], name, time.Minute), name).Token; next <= result.TokensAbove || result.TokensAbove < seen {
+				c.Fatal("token %d, which was to be above %d and %d", next, result.TokensAbove, seen)
+			}
+		}
+		result, err := c.Voters[0].Agent().Recovery().Restore(ctx, &b.file, recovery.Options{Now: true, Above: 5e15})
+		wantAbove(5e15, result, err)
+		c.waitVoters(5, 2*time.Minute)
+		result, err = c.loseVoters().Agent().Recovery().Recover(ctx, recovery.Options{Now: true, Above: 6e15})
+		wantAbove(6e15, result, err)
 	})
 }

@@ -6,7 +6,8 @@
 // ([Recovery.Recover]) or with that of a backup ([Recovery.Restore]). The old cluster is its
 // *parent*. The child has another id, and its first and only voter is a new Raft server. So
 // if a voter was not lost after all, it cannot mix with the child: agents of another cluster
-// are refused. Tokens go on far above the old ones.
+// are refused. Tokens go on far above all that the state, the agents in reach or the
+// administrator know of.
 //
 // # How an agent changes its cluster
 //

@@ -29,19 +29,27 @@ const (
 // not fall, although the lost voters have decided more than the recovered state has.
 const indexJump = 1 << 20
 
-// Options say how to recover a cluster.
+// AboveMax is the highest value of Options.Above. It leaves more than 2^40 tokens below 2^53.
+const AboveMax = 9_000_000_000_000_000
+
+// Options say how to recover a cluster, or to restore a backup.
 type Options struct {
-	// Empty: begin without locks, because no agent has a copy any more.
+	// Empty: begin without locks, because no agent has a copy any more. Restore ignores it.
 	Empty bool
 	// Now: do not wait until the last lease of the lost cluster has ended. Danger: a lock
 	// that was granted just before the loss can be granted again while its holder works.
 	Now bool
+	// Above is a token that the new cluster's tokens must exceed, at most AboveMax. It is for
+	// tokens of which neither the state nor an agent in reach knows.
+	Above uint64
 }
 
 // Result says what a recovery has done.
 type Result struct {
 	// ClusterID is the new cluster.
 	ClusterID string
+	// TokensAbove is the number after which its tokens begin.
+	TokensAbove uint64
 	// Followers are the agents in reach that follow into it. LeftBehind has the others, by
 	// name, with the reason.
 	Followers  []string
@@ -62,6 +70,7 @@ func (r *Recovery) Look(ctx context.Context, o Options) (*Report, error) {
 // prepare returns the report, and the state with which the new cluster can begin.
 func (r *Recovery) prepare(ctx context.Context, o Options) (*Report, *fsm.State, error) {
 	report := r.look(ctx)
+	report.LastNumber = max(report.LastNumber, o.Above)
 	if err := ctx.Err(); err != nil {
 		return report, nil, err
 	}
@@ -156,7 +165,7 @@ func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State)
 	if err := r.giveWay(ctx, report); err != nil {
 		return nil, err
 	}
-	to, err := r.prepareChild(report, state)
+	to, token, err := r.prepareChild(report, state)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +178,7 @@ func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State)
 			r.cfg.Log.Warn("the Raft server of the old cluster does not end", "error", err)
 		}
 	}
-	result := &Result{ClusterID: to.ClusterID, LeftBehind: make(map[string]string)}
+	result := &Result{ClusterID: to.ClusterID, TokensAbove: token, LeftBehind: make(map[string]string)}
 	r.tell(context.WithoutCancel(ctx), report, result, true)
 	// Most voters have to follow. Otherwise the old cluster could go on beside the new one.
 	if stay := report.votersAmong(result.LeftBehind); len(stay) > 0 && 2*len(stay) >= report.Voters {
@@ -228,8 +237,8 @@ func (r *Recovery) giveWay(ctx context.Context, report *Report) error {
 }
 
 // prepareChild writes the first Raft files of a new cluster. It returns what this agent is to
-// become there.
-func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, err error) {
+// become there, and the value of its token counter.
+func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, token uint64, err error) {
 	err = r.update(func(rec *record) error {
 		if err := rec.mayChange(); err != nil {
 			return err
@@ -243,7 +252,8 @@ func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, err
 				return err
 			}
 		}
-		view := state.View().Reborn(rec.Begun, uint64(max(r.cfg.Wall().Unix(), 0)), report.lastNumber, report.voters(r.cfg.Expect))
+		view := state.View().Reborn(rec.Begun, uint64(max(r.cfg.Wall().Unix(), 0)), report.LastNumber, report.voters(r.cfg.Expect))
+		token = view.Token()
 		stores, err := r.cfg.Disk.NewRaft(newFolder)
 		if err != nil {
 			return fmt.Errorf("make the files of the new cluster: %w", err)
@@ -261,7 +271,7 @@ func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, err
 		}}
 		return nil
 	})
-	return to, err
+	return to, token, err
 }
 
 // tell tells the other voters in reach, or all other agents that are no voters, to follow into

@@ -32,15 +32,15 @@ type Report struct {
 	LeaseLeft time.Duration
 	// LocksHeld is how many locks are held in the cluster that a Restore is to give up.
 	LocksHeld int
+	// LastNumber is the highest token or attachment that the administrator or an agent in reach
+	// knows of, in whatever cluster.
+	LastNumber uint64
 
 	child     string // a cluster that was recovered from this one; empty: none is known
 	begins    string // an agent that makes a new cluster, or waits until it may begin it; empty: none
 	forwarder bool   // this agent is configured never to vote
 	givenUp   bool   // the cluster is given up for a backup, though it may work
 	stranger  string // a join target with another key than this agent, and the reason; empty: none
-	// lastNumber is the highest token or attachment that an agent in reach knows of, in
-	// whatever cluster.
-	lastNumber uint64
 	// longestTTL is the longest TTL that an agent in reach knows of.
 	longestTTL time.Duration
 }

@@ -15,7 +15,7 @@ var ErrBackup = fsm.ErrSnapshot
 
 // LookToRestore says what a Restore would give up, and changes nothing. If a backup cannot be
 // restored here, the error is a Refusal. The report is complete then too.
-func (r *Recovery) LookToRestore(ctx context.Context) (*Report, error) {
+func (r *Recovery) LookToRestore(ctx context.Context, o Options) (*Report, error) {
 	report := r.lookEverywhere(ctx)
 	if err := ctx.Err(); err != nil {
 		return report, err
@@ -30,7 +30,7 @@ func (r *Recovery) LookToRestore(ctx context.Context) (*Report, error) {
 			return report, fmt.Errorf("read this agent's copy of the state: %w", err)
 		}
 	}
-	report.lastNumber = max(report.lastNumber, present.LastNumber())
+	report.LastNumber = max(report.LastNumber, present.LastNumber(), o.Above)
 	report.LeaseLeft = report.leaseLeft(present)
 	present.Sessions(func(s fsm.SessionInfo) bool {
 		report.LocksHeld += s.Holds
@@ -44,10 +44,10 @@ func (r *Recovery) LookToRestore(ctx context.Context) (*Report, error) {
 // restores a backup.
 //
 // The new cluster does not begin before the last lease of the present one has ended, unless
-// now is true. Before Restore returns a Result, this agent begins to stop, and has to be
+// o says Now. Before Restore returns a Result, this agent begins to stop, and has to be
 // started again. If there is an error, this agent stays in its cluster, and Restore may be
 // repeated. The error is a Refusal, wraps ErrBackup, or comes from the disk.
-func (r *Recovery) Restore(ctx context.Context, backup io.Reader, now bool) (*Result, error) {
+func (r *Recovery) Restore(ctx context.Context, backup io.Reader, o Options) (*Result, error) {
 	state, err := fsm.Restore(backup)
 	if err != nil {
 		return nil, err
@@ -55,11 +55,11 @@ func (r *Recovery) Restore(ctx context.Context, backup io.Reader, now bool) (*Re
 	if v := state.Version(); v > command.VersionNewest { // this agent could not start with it, and the present cluster would be gone
 		return nil, fmt.Errorf("%w: it needs a later version of RaftLock (cluster version %d, this agent knows %d)", ErrBackup, v, command.VersionNewest)
 	}
-	report, err := r.LookToRestore(ctx)
+	report, err := r.LookToRestore(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	if report.givenUp = true; now {
+	if report.givenUp = true; o.Now {
 		report.LeaseLeft = 0
 	}
 	return r.change(ctx, report, state)

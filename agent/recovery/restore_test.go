@@ -32,7 +32,7 @@ func TestBackupOfALaterVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := voterOf(t, "old", oldServer)
-	_, err = recoveryOn(t, d).Restore(t.Context(), backup, true)
+	_, err = recoveryOn(t, d).Restore(t.Context(), backup, Options{Now: true})
 	if rec, _ := load(d); !errors.Is(err, ErrBackup) || rec.Next != nil {
 		t.Errorf("got %v; the agent becomes %+v", err, rec.Next)
 	}
@@ -66,7 +66,7 @@ func whileAClusterWaits(t *testing.T) map[string]*Recovery {
 // more, on the same host or on another one. That does not make the time shorter.
 func TestSecondRestoreWaitsAsLong(t *testing.T) {
 	for name, r := range whileAClusterWaits(t) {
-		if report, err := r.LookToRestore(t.Context()); err != nil || report.LeaseLeft < time.Hour {
+		if report, err := r.LookToRestore(t.Context(), Options{}); err != nil || report.LeaseLeft < time.Hour {
 			t.Errorf("%s: it waits %v: %v", name, report.LeaseLeft, err)
 		}
 	}

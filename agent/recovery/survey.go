@@ -104,7 +104,7 @@ func (r *Recovery) lookEverywhere(ctx context.Context) *Report {
 	answers = append(answers, answer{r.answerHere(), r.cfg.Address})
 	for _, a := range answers {
 		found := a.GetRecovery()
-		report.lastNumber = max(report.lastNumber, found.GetLastNumber())
+		report.LastNumber = max(report.LastNumber, found.GetLastNumber())
 		for _, child := range []string{found.GetChild(), a.ClusterId} { // it may know one, or belong to one already
 			if report.child == "" && r.isChild(child) {
 				report.child = child

@@ -17,8 +17,8 @@ import (
 type Recovery interface {
 	Look(ctx context.Context, o recovery.Options) (*recovery.Report, error)
 	Recover(ctx context.Context, o recovery.Options) (*recovery.Result, error)
-	LookToRestore(ctx context.Context) (*recovery.Report, error)
-	Restore(ctx context.Context, backup io.Reader, now bool) (*recovery.Result, error)
+	LookToRestore(ctx context.Context, o recovery.Options) (*recovery.Report, error)
+	Restore(ctx context.Context, backup io.Reader, o recovery.Options) (*recovery.Result, error)
 	Follow(ctx context.Context, clusterID string) (string, error)
 	Disown() (string, error)
 }
@@ -26,7 +26,10 @@ type Recovery interface {
 // Recover makes a new cluster from the state that this agent has, or only says what is left
 // of the old one. It waits for the last lease of the lost cluster, so it can take long.
 func (d *Admin) Recover(ctx context.Context, q *api.RecoverRequest) (*api.RecoverResponse, error) {
-	o := recovery.Options{Now: q.Now, Empty: q.Empty}
+	if err := checkAbove(q.Above); err != nil {
+		return nil, err
+	}
+	o := recovery.Options{Now: q.Now, Empty: q.Empty, Above: q.Above}
 	if q.Look {
 		return d.looked(d.s.cfg.Recovery.Look(ctx, o))
 	}
@@ -35,6 +38,13 @@ func (d *Admin) Recover(ctx context.Context, q *api.RecoverRequest) (*api.Recove
 		return nil, d.unrecovered(err)
 	}
 	return recovered(result), nil
+}
+
+func checkAbove(token uint64) error {
+	if token > recovery.AboveMax {
+		return refused(api.Reason_REASON_INVALID, fmt.Sprintf("above: %d leaves too few tokens below 2^53; give at most %d", token, uint64(recovery.AboveMax)))
+	}
+	return nil
 }
 
 // looked makes the answer to a question what is left. A refusal is a part of it.
@@ -48,13 +58,15 @@ func (d *Admin) looked(report *recovery.Report, err error) (*api.RecoverResponse
 }
 
 func recovered(r *recovery.Result) *api.RecoverResponse {
-	return &api.RecoverResponse{ClusterId: r.ClusterID, Followers: r.Followers, LeftBehind: r.LeftBehind, LeaseLeftNanos: uint64(r.LeaseLeft)}
+	return &api.RecoverResponse{
+		ClusterId: r.ClusterID, Followers: r.Followers, LeftBehind: r.LeftBehind, LeaseLeftNanos: uint64(r.LeaseLeft), TokensAbove: r.TokensAbove,
+	}
 }
 
 func lookedAt(r *recovery.Report, refusal string) *api.RecoverResponse {
 	out := &api.RecoverResponse{
 		Refusal: refusal, Missing: missing(r), Voters: uint32(r.Voters), LeaseLeftNanos: uint64(r.LeaseLeft), BelongsTo: r.ClusterID,
-		LocksHeld: uint64(r.LocksHeld),
+		LocksHeld: uint64(r.LocksHeld), TokensAbove: r.LastNumber,
 	}
 	best := r.Best()
 	for _, a := range r.Agents {

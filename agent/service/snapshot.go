@@ -38,16 +38,20 @@ func (d *Admin) RestoreSnapshot(st grpc.ClientStreamingServer[api.RestoreSnapsho
 	if err != nil {
 		return err
 	}
+	if err := checkAbove(first.Above); err != nil {
+		return err
+	}
+	o := recovery.Options{Now: first.Now, Above: first.Above}
 	if first.Look {
 		ctx, cancel := bounded(st.Context())
 		defer cancel()
-		answer, err := d.looked(d.s.cfg.Recovery.LookToRestore(ctx))
+		answer, err := d.looked(d.s.cfg.Recovery.LookToRestore(ctx, o))
 		if err != nil {
 			return err
 		}
 		return st.SendAndClose(answer)
 	}
-	result, err := d.s.cfg.Recovery.Restore(st.Context(), &upload{stream: st, part: first.Part}, first.Now)
+	result, err := d.s.cfg.Recovery.Restore(st.Context(), &upload{stream: st, part: first.Part}, o)
 	switch {
 	case errors.Is(err, recovery.ErrBackup):
 		return refused(api.Reason_REASON_INVALID, err.Error())

@@ -22,6 +22,10 @@ const (
 	backTime = time.Minute
 	// backPause is the time between two attempts to reach it.
 	backPause = 500 * time.Millisecond
+
+	aboveUsage = "make the new tokens higher than this `token` too: the highest that any resource has seen"
+	// mayStillRun is printed before a cluster without a leader is given up.
+	mayStillRun = "Hosts that do not answer may still run behind a cut network. Then two clusters grant the same locks: make sure that they are off."
 )
 
 func newRecover(a *admin) *cobra.Command {
@@ -31,21 +35,20 @@ func newRecover(a *admin) *cobra.Command {
 		Use:   "recover",
 		Short: "Make a new cluster when most voters are lost for good",
 		Long: `Use it only if the majority of the voters will never come back with their disks. If
-they can come back, start them instead: then nothing is lost.
+they can come back, start them instead: then nothing is lost. Make sure that the lost
+hosts are off: if only the network is cut, two clusters grant the same locks afterwards.
 
 The command shows what is left, and asks. Then the state of this host becomes the
 beginning of a new cluster, and the other hosts in reach follow into it. This host's
-agent ends, and has to be started again, as systemd does.
+agent ends, and has to be started again, as systemd does. The old files are kept.
 
 Locks are kept, except for what was decided in the last moments before the loss. New
-tokens are far above the old ones. The old files are kept too.
+tokens are far above those that the hosts in reach know of. With --empty, give --above.
 
 The command waits until the last lease of the old cluster has ended, so all jobs that
-hold a lock lose it. With --now, those on the hosts that are left go on. Use it only if
-the lost hosts are off.
+hold a lock lose it. With --now, those on the hosts that are left go on.
 
-Exit status 75: it is refused, and the output says why and what to do instead. Then
-nothing was changed.`,
+Exit status 75: it is refused, nothing was changed, and the output says what to do.`,
 		Example: `  raftlock admin recover
   raftlock admin recover --now`,
 		Args:              cobra.NoArgs,
@@ -57,10 +60,22 @@ nothing was changed.`,
 			return withSignalStatus(ctx, a.recover(cmd, req, yes))
 		},
 	}
-	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait until the last lease of the lost cluster has ended (dangerous, see above)")
+	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait until the last lease of the lost cluster has ended (dangerous unless the lost hosts are off)")
 	cmd.Flags().BoolVar(&req.Empty, "empty", false, "begin without locks, if no host has a copy of them any more")
+	cmd.Flags().Uint64Var(&req.Above, "above", 0, aboveUsage)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return cmd
+}
+
+// refusalOf returns an error if the agent refuses to make a new cluster, or would ignore --above.
+func refusalOf(look *raftlockv1.RecoverResponse, above uint64) error {
+	switch {
+	case look.GetRefusal() != "":
+		return exit(runner.ExitNotAcquired, errors.New(look.GetRefusal()))
+	case look.GetTokensAbove() < above:
+		return exit(runner.ExitNotAcquired, errors.New("this host's agent runs an older version, which ignores --above: upgrade and restart it first"))
+	}
+	return nil
 }
 
 func (a *admin) recover(cmd *cobra.Command, req *raftlockv1.RecoverRequest, yes bool) error {
@@ -73,8 +88,8 @@ func (a *admin) recover(cmd *cobra.Command, req *raftlockv1.RecoverRequest, yes 
 			return err
 		}
 	}
-	if left.GetRefusal() != "" {
-		return exit(runner.ExitNotAcquired, errors.New(left.GetRefusal()))
+	if err := refusalOf(left, req.Above); err != nil {
+		return err
 	}
 	if !yes && !confirmed(cmd, "Are the others lost for good? Type yes to make a new cluster: ") {
 		return exit(runner.ExitUsage, errors.New("nothing was done; it needs --yes, or the answer yes, typed at a terminal"))
@@ -110,6 +125,7 @@ func (a *admin) followUp(cmd *cobra.Command, parent string, made *raftlockv1.Rec
 	}
 	return printJSON(cmd.OutOrStdout(), map[string]any{
 		"cluster_id": made.GetClusterId(), "followers": append([]string{}, made.GetFollowers()...), "left_behind": leftBehind(made),
+		"tokens_above": made.GetTokensAbove(),
 	})
 }
 
@@ -117,7 +133,7 @@ func (a *admin) followUp(cmd *cobra.Command, parent string, made *raftlockv1.Rec
 func (a *admin) whatIsLeft(cmd *cobra.Command, req *raftlockv1.RecoverRequest) (*raftlockv1.RecoverResponse, error) {
 	var left *raftlockv1.RecoverResponse
 	err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
-		left, err = c.Recover(ctx, &raftlockv1.RecoverRequest{Look: true, Now: req.Now, Empty: req.Empty})
+		left, err = c.Recover(ctx, &raftlockv1.RecoverRequest{Look: true, Now: req.Now, Empty: req.Empty, Above: req.Above})
 		return err
 	})
 	return left, err
@@ -163,7 +179,10 @@ func printLeft(w io.Writer, left *raftlockv1.RecoverResponse, req *raftlockv1.Re
 					"With --now these go on. Use it only if the lost hosts are off.")
 			}
 		}
-		lines = append(lines, "If enough of the missing voters can come back with their disks, stop here and start them.")
+		if len(left.GetSurvivors()) == 1 {
+			lines = append(lines, "This host sees no other agent of its cluster.")
+		}
+		lines = append(lines, mayStillRun, "If enough of the missing voters can come back with their disks, stop here and start them.")
 	}
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
@@ -181,6 +200,9 @@ func printMade(w io.Writer, parent string, made *raftlockv1.RecoverResponse) err
 		lines = append(lines, name+" does not follow: "+made.GetLeftBehind()[name])
 	}
 	lines = append(lines, "each data directory keeps the old files in the folder old-"+parent)
+	if token := made.GetTokensAbove(); token > 0 {
+		lines = append(lines, fmt.Sprintf("new tokens are above %d; save a new backup, because older ones do not know that", token))
+	}
 	for i, line := range lines {
 		lines[i] = plain(line)
 	}

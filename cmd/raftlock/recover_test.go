@@ -44,6 +44,8 @@ func TestRecover(t *testing.T) {
 		{"it is refused", []string{"recover", "--yes"}, whatIsLeft("n2 has a newer copy of the state; run it there"), 75, "newest copy",
 			"raftlock: n2 has a newer copy of the state; run it there\n", "", "recover"},
 		{"the cluster works", []string{"recover", "--yes"}, &raftlockv1.RecoverResponse{Refusal: "this cluster works"}, 75, "", "raftlock: this cluster works\n", "", "recover"},
+		{"the hosts may still run", []string{"recover"}, whatIsLeft(""), 64, "make sure that they are off", "", "", "recover"},
+		{"an agent that ignores --above", []string{"recover", "--yes", "--above", "7"}, whatIsLeft(""), 75, "", "ignores --above", "", "recover"},
 		{"a typing error", []string{"recover", "n1"}, nil, 64, "", "unknown command", "", "recover"},
 		{"follow", []string{"follow"}, whatIsLeft(""), 0, "this host's agent is back", "", "", ""},
 		{"follow what is none", []string{"follow", "other"}, nil, 75, "", "raftlock: cluster other was not made from this host's cluster\n", "", ""},

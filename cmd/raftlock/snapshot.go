@@ -252,50 +252,56 @@ func printBackup(w io.Writer, c *backup.Contents) error {
 
 func newSnapshotRestore() *cobra.Command {
 	a := &admin{}
-	var now, yes bool
+	req := &raftlockv1.RestoreSnapshotRequest{}
+	var yes bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Make a new cluster from a backup",
 		Long: `Use it if all copies of the locks are lost. If one voter still has its disk, "raftlock
 admin recover" there keeps more.
 
-First start agents on the new hosts, and let them make a cluster. Then run the command on
-one of them. It shows what is there, and asks. The cluster is given up, and a new one
-begins with the locks of the backup. All hosts follow into it. Their agents end, and
-have to be started again, as systemd does.
+Make sure that the lost hosts are off. Start agents on the new hosts, and let them make a
+cluster. Then run the command on one of them. It shows what is there, and asks. The
+cluster is given up, and a new one begins with the locks of the backup. All hosts follow
+into it. Their agents end, and have to be started again, as systemd does. The old files
+are kept.
 
-New tokens are far above those of the backup, even if it is restored many times. The old
-files are kept.
+New tokens are far above those of the backup and of the present cluster. A lost cluster's
+tokens can be higher still: if it was restored or recovered after the backup was saved,
+or its majority was restarted more than 12 times since. Then give --above.
 
 Exit status 75: it is refused, and nothing was changed.`,
-		Example: `  raftlock snapshot restore locks.snap`,
-		Args:    cobra.ExactArgs(1),
+		Example: `  raftlock snapshot restore locks.snap
+  raftlock snapshot restore locks.snap --above 3787412260732928`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, done := interruptible(cmd.Context())
 			defer done()
 			cmd.SetContext(ctx)
-			return withSignalStatus(ctx, a.restore(cmd, args[0], now, yes))
+			return withSignalStatus(ctx, a.restore(cmd, args[0], req, yes))
 		},
 	}
 	a.addFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&now, "now", false, "do not wait until the last lease of the present cluster has ended (dangerous where tokens are not checked)")
+	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait until the last lease of the present cluster has ended (dangerous where tokens are not checked)")
+	cmd.Flags().Uint64Var(&req.Above, "above", 0, aboveUsage)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return cmd
 }
 
-func (a *admin) restore(cmd *cobra.Command, file string, now, yes bool) error {
+func (a *admin) restore(cmd *cobra.Command, file string, req *raftlockv1.RestoreSnapshotRequest, yes bool) error {
 	var data bytes.Buffer
 	contents, err := readBackup(cmd, file, &data)
 	if err != nil {
 		return exit(exitInput, err)
 	}
-	present, err := a.restoreRequest(cmd, &raftlockv1.RestoreSnapshotRequest{Look: true}, nil)
-	switch {
-	case err != nil:
+	present, err := a.restoreRequest(cmd, &raftlockv1.RestoreSnapshotRequest{Look: true, Above: req.Above}, nil)
+	if err != nil {
 		return err
-	case present.GetRefusal() != "":
-		return exit(runner.ExitNotAcquired, errors.New(present.GetRefusal()))
-	case !a.json:
+	}
+	if err := refusalOf(present, req.Above); err != nil {
+		return err
+	}
+	if !a.json {
 		if err := printRestore(cmd.OutOrStdout(), contents, present); err != nil {
 			return err
 		}
@@ -303,7 +309,7 @@ func (a *admin) restore(cmd *cobra.Command, file string, now, yes bool) error {
 	if !yes && !confirmed(cmd, "Type yes to give up the present cluster: ") {
 		return exit(runner.ExitUsage, errors.New("nothing was done; it needs --yes, or the answer yes, typed at a terminal"))
 	}
-	made, err := a.restoreRequest(cmd, &raftlockv1.RestoreSnapshotRequest{Now: now}, data.Bytes())
+	made, err := a.restoreRequest(cmd, req, data.Bytes())
 	if err != nil {
 		return err
 	}
@@ -355,6 +361,9 @@ func printRestore(w io.Writer, c *backup.Contents, present *raftlockv1.RecoverRe
 		if err == nil && s.GetRecommended() && !present.GetLeader() {
 			_, err = fmt.Fprintf(w, "%s still has a copy of the locks. To keep it, run raftlock admin recover there instead.\n", plain(s.GetName()))
 		}
+	}
+	if err == nil && !present.GetLeader() {
+		_, err = fmt.Fprintln(w, mayStillRun)
 	}
 	return err
 }

@@ -191,6 +191,8 @@ func TestSnapshotRestore(t *testing.T) {
 		"for a script":    {[]string{file, "--yes", "--json"}, works, 0, `"cluster_id": "lost-1-5a5a5a5a"`, "", done},
 		"a copy is left":  {[]string{file}, lost, 64, "n1 still has a copy of the locks. To keep it, run raftlock admin recover there", "", ""},
 		"refused":         {[]string{file, "--yes"}, &raftlockv1.RecoverResponse{Refusal: "n3 does not answer"}, 75, "", "raftlock: n3 does not answer\n", ""},
+		"hosts may run":   {[]string{file}, lost, 64, "make sure that they are off", "", ""},
+		"an older agent":  {[]string{file, "--yes", "--above", "7"}, works, 75, "", "ignores --above", ""},
 		"damaged":         {[]string{cut, "--yes"}, works, 65, "", "ended early", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

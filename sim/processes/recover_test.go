@@ -13,13 +13,18 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/guard"
 )
 
-// administers starts a command below "raftlock admin" at the agent, and waits for its end.
-// Meanwhile it starts all agents again that have ended by themselves, as systemd does. Only
-// those in up count.
+// administers is supervised for a command below "raftlock admin".
 func (a *agent) administers(status int, up []*agent, args ...string) string {
+	a.c.t.Helper()
+	return a.supervised(status, up, append([]string{"admin", "--admin-socket", a.adminSocket()}, args...)...)
+}
+
+// supervised starts a command of the CLI at the agent, and waits for its end. Meanwhile it starts
+// all agents again that have ended by themselves, as systemd does. Only those in up count.
+func (a *agent) supervised(status int, up []*agent, args ...string) string {
 	t := a.c.t
 	t.Helper()
-	p := a.types(t, append([]string{"admin", "--admin-socket", strings.TrimSuffix(a.socket, "app.sock") + "admin.sock"}, args...)...)
+	p := a.types(t, args...)
 	ended := make(chan struct{})
 	go func() {
 		_ = p.cmd.Wait() // exits looks at the status

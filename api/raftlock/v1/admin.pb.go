@@ -180,7 +180,9 @@ type RecoverRequest struct {
 	// Do not wait until the last lease of the lost cluster has ended.
 	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	// Begin without locks: no agent has a copy of the state any more.
-	Empty         bool `protobuf:"varint,3,opt,name=empty,proto3" json:"empty,omitempty"`
+	Empty bool `protobuf:"varint,3,opt,name=empty,proto3" json:"empty,omitempty"`
+	// The new cluster's tokens are to be above this one too: the highest that a resource has seen.
+	Above         uint64 `protobuf:"varint,4,opt,name=above,proto3" json:"above,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +238,13 @@ func (x *RecoverRequest) GetEmpty() bool {
 	return false
 }
 
+func (x *RecoverRequest) GetAbove() uint64 {
+	if x != nil {
+		return x.Above
+	}
+	return 0
+}
+
 type RecoverResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Why a cluster cannot be recovered here, and what to do instead. If it is set, nothing
@@ -259,7 +268,10 @@ type RecoverResponse struct {
 	BelongsTo string `protobuf:"bytes,9,opt,name=belongs_to,json=belongsTo,proto3" json:"belongs_to,omitempty"`
 	Leader    bool   `protobuf:"varint,10,opt,name=leader,proto3" json:"leader,omitempty"`
 	// Before a restore: how many locks are held in the cluster that is to be given up.
-	LocksHeld     uint64 `protobuf:"varint,11,opt,name=locks_held,json=locksHeld,proto3" json:"locks_held,omitempty"`
+	LocksHeld uint64 `protobuf:"varint,11,opt,name=locks_held,json=locksHeld,proto3" json:"locks_held,omitempty"`
+	// All tokens of the new cluster are above this number. It is at least the request's above, also
+	// in the answer to look. Release 0.2.0 ignores above, and leaves this 0.
+	TokensAbove   uint64 `protobuf:"varint,12,opt,name=tokens_above,json=tokensAbove,proto3" json:"tokens_above,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,6 +379,13 @@ func (x *RecoverResponse) GetLeader() bool {
 func (x *RecoverResponse) GetLocksHeld() uint64 {
 	if x != nil {
 		return x.LocksHeld
+	}
+	return 0
+}
+
+func (x *RecoverResponse) GetTokensAbove() uint64 {
+	if x != nil {
+		return x.TokensAbove
 	}
 	return 0
 }
@@ -1264,12 +1283,14 @@ func (x *SaveSnapshotResponse) GetPart() []byte {
 type RestoreSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only look, and change nothing. Then no file is needed. Only the first message has this
-	// field and the next one.
+	// field, now and above.
 	Look bool `protobuf:"varint,1,opt,name=look,proto3" json:"look,omitempty"`
 	// Do not wait until the last lease of the present cluster has ended.
 	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	// The next part of the file.
-	Part          []byte `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
+	Part []byte `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
+	// As in RecoverRequest.
+	Above         uint64 `protobuf:"varint,4,opt,name=above,proto3" json:"above,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1323,6 +1344,13 @@ func (x *RestoreSnapshotRequest) GetPart() []byte {
 		return x.Part
 	}
 	return nil
+}
+
+func (x *RestoreSnapshotRequest) GetAbove() uint64 {
+	if x != nil {
+		return x.Above
+	}
+	return 0
 }
 
 type ForceReleaseRequest struct {
@@ -1682,11 +1710,12 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x03pod\x18\a \x01(\tR\x03pod\";\n" +
 	"\vMayResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"L\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"b\n" +
 	"\x0eRecoverRequest\x12\x12\n" +
 	"\x04look\x18\x01 \x01(\bR\x04look\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12\x14\n" +
-	"\x05empty\x18\x03 \x01(\bR\x05empty\"\xdd\x03\n" +
+	"\x05empty\x18\x03 \x01(\bR\x05empty\x12\x14\n" +
+	"\x05above\x18\x04 \x01(\x04R\x05above\"\x80\x04\n" +
 	"\x0fRecoverResponse\x12\x18\n" +
 	"\arefusal\x18\x01 \x01(\tR\arefusal\x123\n" +
 	"\tsurvivors\x18\x02 \x03(\v2\x15.raftlock.v1.SurvivorR\tsurvivors\x12\x18\n" +
@@ -1703,7 +1732,8 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x06leader\x18\n" +
 	" \x01(\bR\x06leader\x12\x1d\n" +
 	"\n" +
-	"locks_held\x18\v \x01(\x04R\tlocksHeld\x1a=\n" +
+	"locks_held\x18\v \x01(\x04R\tlocksHeld\x12!\n" +
+	"\ftokens_above\x18\f \x01(\x04R\vtokensAbove\x1a=\n" +
 	"\x0fLeftBehindEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x94\x01\n" +
@@ -1760,11 +1790,12 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x05stale\x18\x01 \x01(\bR\x05stale\">\n" +
 	"\x14SaveSnapshotResponse\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x04R\x04size\x12\x12\n" +
-	"\x04part\x18\x02 \x01(\fR\x04part\"R\n" +
+	"\x04part\x18\x02 \x01(\fR\x04part\"h\n" +
 	"\x16RestoreSnapshotRequest\x12\x12\n" +
 	"\x04look\x18\x01 \x01(\bR\x04look\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12\x12\n" +
-	"\x04part\x18\x03 \x01(\fR\x04part\"\x8d\x01\n" +
+	"\x04part\x18\x03 \x01(\fR\x04part\x12\x14\n" +
+	"\x05above\x18\x04 \x01(\x04R\x05above\"\x8d\x01\n" +
 	"\x13ForceReleaseRequest\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x10\n" +

@@ -160,17 +160,19 @@ class MayResponse(_message.Message):
     def __init__(self, allowed: bool = ..., text: _Optional[str] = ...) -> None: ...
 
 class RecoverRequest(_message.Message):
-    __slots__ = ["empty", "look", "now"]
+    __slots__ = ["above", "empty", "look", "now"]
+    ABOVE_FIELD_NUMBER: _ClassVar[int]
     EMPTY_FIELD_NUMBER: _ClassVar[int]
     LOOK_FIELD_NUMBER: _ClassVar[int]
     NOW_FIELD_NUMBER: _ClassVar[int]
+    above: int
     empty: bool
     look: bool
     now: bool
-    def __init__(self, look: bool = ..., now: bool = ..., empty: bool = ...) -> None: ...
+    def __init__(self, look: bool = ..., now: bool = ..., empty: bool = ..., above: _Optional[int] = ...) -> None: ...
 
 class RecoverResponse(_message.Message):
-    __slots__ = ["belongs_to", "cluster_id", "followers", "leader", "lease_left_nanos", "left_behind", "locks_held", "missing", "refusal", "survivors", "voters"]
+    __slots__ = ["belongs_to", "cluster_id", "followers", "leader", "lease_left_nanos", "left_behind", "locks_held", "missing", "refusal", "survivors", "tokens_above", "voters"]
     class LeftBehindEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -188,6 +190,7 @@ class RecoverResponse(_message.Message):
     MISSING_FIELD_NUMBER: _ClassVar[int]
     REFUSAL_FIELD_NUMBER: _ClassVar[int]
     SURVIVORS_FIELD_NUMBER: _ClassVar[int]
+    TOKENS_ABOVE_FIELD_NUMBER: _ClassVar[int]
     VOTERS_FIELD_NUMBER: _ClassVar[int]
     belongs_to: str
     cluster_id: str
@@ -199,8 +202,9 @@ class RecoverResponse(_message.Message):
     missing: _containers.RepeatedScalarFieldContainer[str]
     refusal: str
     survivors: _containers.RepeatedCompositeFieldContainer[Survivor]
+    tokens_above: int
     voters: int
-    def __init__(self, refusal: _Optional[str] = ..., survivors: _Optional[_Iterable[_Union[Survivor, _Mapping]]] = ..., missing: _Optional[_Iterable[str]] = ..., voters: _Optional[int] = ..., lease_left_nanos: _Optional[int] = ..., cluster_id: _Optional[str] = ..., followers: _Optional[_Iterable[str]] = ..., left_behind: _Optional[_Mapping[str, str]] = ..., belongs_to: _Optional[str] = ..., leader: bool = ..., locks_held: _Optional[int] = ...) -> None: ...
+    def __init__(self, refusal: _Optional[str] = ..., survivors: _Optional[_Iterable[_Union[Survivor, _Mapping]]] = ..., missing: _Optional[_Iterable[str]] = ..., voters: _Optional[int] = ..., lease_left_nanos: _Optional[int] = ..., cluster_id: _Optional[str] = ..., followers: _Optional[_Iterable[str]] = ..., left_behind: _Optional[_Mapping[str, str]] = ..., belongs_to: _Optional[str] = ..., leader: bool = ..., locks_held: _Optional[int] = ..., tokens_above: _Optional[int] = ...) -> None: ...
 
 class RemoveServerRequest(_message.Message):
     __slots__ = ["name"]
@@ -219,14 +223,16 @@ class RemoveServerResponse(_message.Message):
     def __init__(self, server_id: _Optional[str] = ..., removed: bool = ..., outlook: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RestoreSnapshotRequest(_message.Message):
-    __slots__ = ["look", "now", "part"]
+    __slots__ = ["above", "look", "now", "part"]
+    ABOVE_FIELD_NUMBER: _ClassVar[int]
     LOOK_FIELD_NUMBER: _ClassVar[int]
     NOW_FIELD_NUMBER: _ClassVar[int]
     PART_FIELD_NUMBER: _ClassVar[int]
+    above: int
     look: bool
     now: bool
     part: bytes
-    def __init__(self, look: bool = ..., now: bool = ..., part: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, look: bool = ..., now: bool = ..., part: _Optional[bytes] = ..., above: _Optional[int] = ...) -> None: ...
 
 class SaveSnapshotRequest(_message.Message):
     __slots__ = ["stale"]
