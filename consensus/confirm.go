@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,6 +38,8 @@ type confirmer struct {
 	askers map[ServerID]chan termQuestion
 	// quick has the voters whose answers completed the last round. Only confirmRounds uses it.
 	quick map[ServerID]bool
+	// failed is true if the last round has failed.
+	failed atomic.Bool
 
 	mu      sync.Mutex // guards the fields below
 	next    *confirmRound
@@ -69,6 +72,9 @@ func (l *Leadership) Confirm(ctx context.Context) error {
 	}
 	return err
 }
+
+// ConfirmFails reports whether the last attempt to prove this leadership has failed.
+func (l *Leadership) ConfirmFails() bool { return l.confirms.failed.Load() }
 
 func (l *Leadership) confirm(ctx context.Context) error {
 	r := l.nextRound()
@@ -120,6 +126,7 @@ func (l *Leadership) confirmRounds() {
 		}
 		c.mu.Unlock()
 		r.err = l.prove()
+		c.failed.Store(r.err != nil)
 		close(r.done)
 	}
 }

@@ -3,18 +3,20 @@ package consensus
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 )
 
 // Normally voters notice only after a heartbeat timeout that their leader is gone. But when a
 // process dies, its kernel closes its connections at once, and refuses new ones. So an agent
 // whose link to the leader breaks asks it whether it still leads. If the connection is
-// refused, or the answer is no, the agent's voter need not wait.
+// refused, or the answer is no, the agent's voter need not wait. A firewall refuses connections
+// too, maybe only those of one host. So a majority of the voters has to find the same.
 //
 // Raft has only one message that starts an election at once: the last one of a leadership
 // transfer. The others then vote although they still know a leader. All other rules for votes
-// are the same as in every election. So if the proof is wrong, for example because a firewall
-// refuses connections, the cluster has an election too many, and nothing worse happens.
+// are the same as in every election. So if the majority is wrong, the cluster has an election
+// too many, and nothing worse happens.
 //
 // Such an election has no pre-vote. So nothing finds an unused term if a server decides it
 // that doubts its memory (newterm.go). That is why only the votes of servers count that
@@ -40,10 +42,64 @@ func (n *Node) LeaderLost(leader ServerID, hasEnded func(ctx context.Context, te
 	n.spawn(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ElectionTimeout)
 		defer cancel()
-		if term, ok := n.mayReplace(leader); ok && hasEnded(ctx, term) {
+		term, ok := n.mayReplace(leader)
+		if !ok || !hasEnded(ctx, term) {
+			return
+		}
+		n.foundEnded.Store(&finding{term, time.Now()})
+		if n.majorityMisses(ctx, leader, term) {
 			n.replace(ctx, leader, term, false)
 		}
 	})
+}
+
+// finding says that this server found the leader of a term gone, and when. It counts for one
+// ElectionTimeout, so that short faults of different hosts do not add up to a majority.
+type finding struct {
+	term uint64
+	at   time.Time
+}
+
+// majorityMisses reports whether a majority of the voters, with this one, misses the leader of the term
+// before ctx ends. The others find out at about the same time, so it asks them again after a short pause.
+func (n *Node) majorityMisses(ctx context.Context, leader ServerID, term uint64) bool {
+	servers, err := n.Servers()
+	if err != nil {
+		return false // it is stopping
+	}
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	agree := make(chan struct{}, len(servers))
+	for _, s := range servers {
+		if !s.Voter || s.ID == leader || s.ID == n.cfg.ServerID {
+			continue
+		}
+		asking.Go(func() {
+			for pause := time.Millisecond; ; pause += pause / 2 {
+				if a, err := n.cfg.Asker.AskVoter(ctx, s.ID, s.Address, nil); err == nil && a.SilentIn == term {
+					agree <- struct{}{}
+					return
+				}
+				select {
+				case <-time.After(pause):
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+	}
+	for need := n.majority() - 1; need > 0; need-- {
+		select {
+		case <-agree:
+		case <-ctx.Done():
+			return false
+		case <-n.closing:
+			return false
+		}
+	}
+	return true
 }
 
 // mayReplace returns this server's term, and whether it may stand at once if the given server is gone:
@@ -62,7 +118,7 @@ func (n *Node) replace(ctx context.Context, leader ServerID, term uint64, silent
 	if !stands || !n.pause(wait) {
 		return
 	}
-	if now, ok := n.mayReplace(leader); !ok || now != term || silent && n.SilentIn() != term {
+	if now, ok := n.mayReplace(leader); !ok || now != term || silent && !n.leaderIsSilent() {
 		return
 	}
 	n.log.Info("the leader is gone: no need to wait for its heartbeats", "term", term)

@@ -2,9 +2,13 @@ package consensus
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // dies ends a member's process. The others notice that at once.
@@ -148,4 +152,85 @@ func TestDoubtedVotesReplaceNobodyAtOnce(t *testing.T) {
 			t.Errorf("term %d follows term %d, with the vote of a server that doubts its memory", next.Term(), l.Term())
 		}
 	})
+}
+
+// The leader's host refuses the connections of some voters, and they hear nothing from it. They are
+// no majority, so it goes on leading.
+func TestRefusedMinorityDeposesNobody(t *testing.T) {
+	for _, size := range []struct{ voters, refused int }{{3, 1}, {5, 1}, {5, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, size.voters, 0, nil)
+			defer c.close()
+			m, l := c.leader()
+			c.caughtUp()
+			for _, f := range c.followers(m)[:size.refused] {
+				c.net.Cut(m.addr, f.addr)
+				f.node.LeaderLost(m.id, func(context.Context, uint64) bool { return true })
+			}
+			time.Sleep(5 * time.Second)
+			if m.side.leadership() != l || m.node.Term() != l.Term() {
+				t.Errorf("%+v: term %d after term %d", size, m.node.Term(), l.Term())
+			}
+		})
+	}
+}
+
+// Each voter is refused once, at different times. That does not add up to a majority.
+func TestRefusalsDoNotAddUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, nil)
+		defer c.close()
+		m, l := c.leader()
+		c.caughtUp()
+		for _, f := range c.followers(m) {
+			f.node.LeaderLost(m.id, func(context.Context, uint64) bool { return true })
+			time.Sleep(2 * time.Second)
+		}
+		if m.side.leadership() != l || m.node.Term() != l.Term() {
+			t.Errorf("term %d after term %d", m.node.Term(), l.Term())
+		}
+	})
+}
+
+// Two voters start an election at once. The loser follows the winner as soon as it hears from it, also
+// if it needs a snapshot.
+func TestLoserOfAFastElectionFollows(t *testing.T) {
+	for _, snapshot := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 5, 0, func(cfg *Config) { cfg.TrailingLogs = 2 })
+			defer c.close()
+			m, l := c.leader()
+			c.caughtUp()
+			others := c.followers(m)
+			loser, winner := others[0], others[1]
+			c.net.Cut(m.addr, loser.addr)
+			for i := range 10 {
+				propose(t, l, acquire(fmt.Sprint("x", i)))
+			}
+			time.Sleep(600 * time.Millisecond) // until the others have applied all of it
+			if snapshot {
+				if err := winner.node.raft.Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.net.Cut(m.addr, c.addrs(m)...)
+			var both sync.WaitGroup
+			both.Go(func() { _ = loser.node.raft.StandNow() })
+			both.Go(func() { _ = winner.node.raft.StandNow() })
+			both.Wait()
+			_, next := c.leader(m)
+			time.Sleep(300 * time.Millisecond)
+			if next.Term() != l.Term()+1 || loser.node.Elections() == 0 {
+				t.Fatalf("not one election with two candidates: term %d follows term %d", next.Term(), l.Term())
+			}
+			if state := loser.node.State(); state != raft.Follower || loser.node.LogEnd() != winner.node.LogEnd() {
+				t.Errorf("snapshot %v: the loser is a %v, and its log ends at %v", snapshot, state, loser.node.LogEnd())
+			}
+			select {
+			case err := <-loser.fatal:
+				t.Errorf("the loser stops: %v", err)
+			default:
+			}
+		})
+	}
 }

@@ -34,15 +34,27 @@ func (n *Node) leadershipEnded(term uint64, why error) (gaveUp bool) {
 	default:
 	}
 	n.log.Warn("leader could not commit in time", "term", term, "bound", n.cfg.ApplyBound)
+	n.giveUp(term)
+	if n.isOnlyVoter() {
+		n.fatal(ErrStalled)
+	}
+	return true
+}
+
+// Resign gives this leadership up without a transfer: the leader falls silent, and the others elect
+// another one. It does nothing if the leadership has ended, or if the others cannot elect without it.
+func (l *Leadership) Resign() {
+	if n := l.node; n.leads(l.term) && n.othersCanElect() {
+		n.giveUp(l.term)
+	}
+}
+
+func (n *Node) giveUp(term uint64) {
 	n.givenUp.Store(term)
 	if n.othersCanElect() {
 		n.yields.Store(true)
 		time.AfterFunc(n.cfg.ApplyBound, func() { n.yields.Store(false) })
 	}
-	if n.isOnlyVoter() {
-		n.fatal(ErrStalled)
-	}
-	return true
 }
 
 // othersCanElect reports whether the other voters can elect a leader without this server.

@@ -37,10 +37,11 @@ type Node struct {
 	memory   memory
 	// leaderDied is the last term whose leader had died, or was silent, when this node stood.
 	leaderDied atomic.Uint64
+	foundEnded atomic.Pointer[finding] // the last time that LeaderLost found a leader gone
 
 	fatalOnce sync.Once
 	stopping  atomic.Bool                // Fatal was called, and not for hraft.ErrTransferStuck
-	givenUp   atomic.Uint64              // the last term in which this node led and could not commit in time
+	givenUp   atomic.Uint64              // the last term that this node gave up as the leader
 	yields    atomic.Bool                // it gave up a moment ago, so it leaves the election to the others
 	current   atomic.Pointer[Leadership] // established and not deposed; nil: this node does not lead
 	traced    atomic.Pointer[roundTrace] // the times of the current round; nil if nobody records them

@@ -24,14 +24,19 @@ import (
 // silentAfter returns for how long a voter must have heard nothing before it calls the leader silent.
 func (n *Node) silentAfter() time.Duration { return n.cfg.HeartbeatTimeout * 5 / 4 }
 
-// SilentIn returns this server's term if it has heard nothing from the leader for silentAfter, and
-// else 0.
+// SilentIn returns the leader's term if this server has heard nothing from the leader for silentAfter, or has
+// just found that the leader's process is gone (LeaderLost). Otherwise it returns 0.
 func (n *Node) SilentIn() uint64 {
-	if n.unheard() < n.silentAfter() {
-		return 0
+	if n.leaderIsSilent() {
+		return n.raft.CurrentTerm()
 	}
-	return n.raft.CurrentTerm()
+	if f := n.foundEnded.Load(); f != nil && time.Since(f.at) < n.cfg.ElectionTimeout {
+		return f.term
+	}
+	return 0
 }
+
+func (n *Node) leaderIsSilent() bool { return n.unheard() >= n.silentAfter() }
 
 func (n *Node) unheard() time.Duration {
 	if n.raft.State() == raft.Leader {
@@ -45,7 +50,7 @@ func (n *Node) replaceSilent() {
 	for n.pause(max(n.silentAfter()-n.unheard(), n.cfg.HeartbeatTimeout/20)) {
 		_, leader := n.raft.LeaderWithID()
 		term, ok := n.mayReplace(leader)
-		if !ok || n.SilentIn() != term {
+		if !ok || !n.leaderIsSilent() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ElectionTimeout)

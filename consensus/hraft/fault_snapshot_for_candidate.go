@@ -18,7 +18,7 @@ import (
 // The repair has two parts:
 //
 //   - The leader sends a heartbeat before each snapshot, which makes a candidate a
-//     follower.
+//     follower (with the repair in fault_lasting_candidate.go).
 //   - So a snapshot that still finds a candidate is a late one: the network held it back.
 //     The server has then been misled, and nothing can make it give up its belief. It
 //     must start again (ErrSnapshotForCandidate).
