@@ -125,7 +125,7 @@ func (n *hanging) Dial(context.Context, string, *linkpb.Hello) (link.UpConn, *li
 	return nil, nil, errNobody
 }
 
-func (*hanging) Refuses(context.Context, string) bool { return false }
+func (*hanging) Connect(context.Context, string) error { return nil }
 
 func (n *hanging) set(hold chan struct{}) {
 	n.mu.Lock()

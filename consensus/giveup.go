@@ -42,11 +42,14 @@ func (n *Node) leadershipEnded(term uint64, why error) (gaveUp bool) {
 }
 
 // Resign gives this leadership up without a transfer: the leader falls silent, and the others elect
-// another one. It does nothing if the leadership has ended, or if the others cannot elect without it.
-func (l *Leadership) Resign() {
-	if n := l.node; n.leads(l.term) && n.othersCanElect() {
-		n.giveUp(l.term)
+// another one. It does nothing and returns false if the leadership has ended, or if the others cannot elect
+// without it.
+func (l *Leadership) Resign() bool {
+	if !l.node.leads(l.term) || !l.node.othersCanElect() {
+		return false
 	}
+	l.node.giveUp(l.term)
+	return true
 }
 
 func (n *Node) giveUp(term uint64) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -244,7 +245,7 @@ func (ps *peers) kept() (known, retired int) {
 
 // A host refuses connections if no agent runs there. If one does, it may be too busy to
 // accept them, and that is no refusal.
-func TestRefuses(t *testing.T) {
+func TestConnect(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -254,11 +255,18 @@ func TestRefuses(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}})
 	defer c.Close()
-	if c.Refuses(t.Context(), l.Addr().String()) {
-		t.Error("a connection that nobody accepts yet was refused")
+	if err := c.Connect(t.Context(), l.Addr().String()); err != nil {
+		t.Errorf("a connection that nobody accepts yet: %v", err)
+	}
+	busy := NewClient(ClientConfig{Dial: func(context.Context, string) (net.Conn, error) {
+		return nil, &net.OpError{Op: "read", Err: context.DeadlineExceeded}
+	}})
+	defer busy.Close()
+	if err := busy.Connect(t.Context(), l.Addr().String()); err != nil {
+		t.Errorf("a handshake that takes too long: %v", err)
 	}
 	_ = l.Close()
-	if !c.Refuses(t.Context(), l.Addr().String()) {
+	if !errors.Is(c.Connect(t.Context(), l.Addr().String()), syscall.ECONNREFUSED) {
 		t.Error("a connection to nobody was not refused")
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"sync"
-	"syscall"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -113,13 +112,16 @@ func (c *Client) Ask(ctx context.Context, addr string, q *linkpb.Question) (*lin
 	return a, nil
 }
 
-// Refuses implements Network.
-func (c *Client) Refuses(ctx context.Context, addr string) bool {
+// Connect implements Network.
+func (c *Client) Connect(ctx context.Context, addr string) error {
 	conn, err := c.config.Dial(ctx, addr)
 	if err == nil {
 		_ = conn.Close()
 	}
-	return errors.Is(err, syscall.ECONNREFUSED)
+	if op := new(net.OpError); errors.As(err, &op) && op.Op == "dial" {
+		return err
+	}
+	return nil // at most the handshake has failed, which needs the other agent
 }
 
 // translateError wraps gRPC's error in the error that callers compare with.

@@ -27,9 +27,10 @@ type Network interface {
 	Dial(ctx context.Context, addr string, hello *linkpb.Hello) (UpConn, *linkpb.Welcome, error)
 	// Ask sends one question to the agent at addr and waits for its answer.
 	Ask(ctx context.Context, addr string, q *linkpb.Question) (*linkpb.Answer, error)
-	// Refuses tries to connect to addr, and reports whether the host refuses that. Then no
-	// agent runs there. If it is false, nobody knows.
-	Refuses(ctx context.Context, addr string) bool
+	// Connect makes a new connection to addr, and closes it. It returns nil if the host accepts
+	// the connection, even if the agent there is too busy to answer. If the host refuses it,
+	// the error wraps syscall.ECONNREFUSED.
+	Connect(ctx context.Context, addr string) error
 	// Snapshot asks the agent at addr for a snapshot of the state, and calls each for
 	// every part, in order. If each returns an error, Snapshot returns it.
 	Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRequest, each func(*linkpb.SnapshotPart) error) error

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
@@ -129,7 +130,7 @@ func (n *network) Ask(ctx context.Context, addr string, q *linkpb.Question) (*li
 	// A question for the term is sent for every confirm, so it is answered quickly,
 	// without a goroutine and without copies. That is safe because question and answer
 	// are made for this one exchange.
-	if t := q.GetTerm(); t != nil && !t.Election {
+	if t := q.GetTerm(); t != nil && !t.Election && !t.Connect {
 		x.quick = func(server *incarnation, answer chan<- raft.RPCResponse) bool {
 			handler := n.w.handlerOf(server)
 			if handler == nil {
@@ -149,9 +150,9 @@ func (n *network) Ask(ctx context.Context, addr string, q *linkpb.Question) (*li
 	return r.(*linkpb.Answer), nil
 }
 
-// Refuses implements link.Network. A host refuses if its agent has crashed, and if nobody has the
+// Connect implements link.Network. A host refuses if its agent has crashed, and if nobody has the
 // address.
-func (n *network) Refuses(ctx context.Context, addr string) bool {
+func (n *network) Connect(ctx context.Context, addr string) error {
 	_, err := n.w.exchange(&exchange{
 		from: n.inc, addr: addr, kind: "connect", reply: "connect-reply", once: true, prompt: true,
 		timeout: n.w.Net.DialTimeout, quit: n.inc.ctx.Done(), errQuit: ErrDead, ctx: ctx,
@@ -160,7 +161,10 @@ func (n *network) Refuses(ctx context.Context, addr string) bool {
 			return true
 		},
 	})
-	return errors.Is(err, ErrConnectionRefused)
+	if errors.Is(err, ErrConnectionRefused) {
+		return syscall.ECONNREFUSED
+	}
+	return err
 }
 
 // Snapshot implements link.Network. All parts travel in one message.

@@ -28,6 +28,7 @@ type Net struct {
 	// Guarded by World.mu.
 	rng                [][]*rand.Rand // one for each directed link, by the indexes of its hosts
 	cuts               []*cut
+	walls              []*wall
 	minDelay, maxDelay time.Duration
 	loss               float64
 	straggling         float64
@@ -171,10 +172,10 @@ func (n *Net) HoldTo(h *Host, until time.Duration) {
 	n.change(fmt.Sprintf("hold to %s until %v", h, until), func() { h.holdUntil = until })
 }
 
-// Heal ends all cuts, and the effect of HoldTo. Delays, losses and pauses of hosts stay.
+// Heal ends all cuts and firewalls, and the effect of HoldTo. Delays, losses and pauses of hosts stay.
 func (n *Net) Heal() {
 	n.change("heal", func() {
-		n.cuts = nil
+		n.cuts, n.walls = nil, nil
 		for _, h := range n.w.hosts {
 			h.holdUntil = 0
 		}

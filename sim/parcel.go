@@ -129,11 +129,12 @@ func (w *World) exchange(x *exchange) (any, error) {
 	}
 	v := w.emit(here, there, x.kind)
 	c := &call{answer: make(chan raft.RPCResponse, 1), done: make(chan raft.RPCResponse, 2), here: here, there: there}
-	switch {
+	switch wall := w.Net.wallFor(x, to); {
 	case v.lost:
 		return nil, ErrBroken
-	case to == nil:
+	case to == nil || wall != nil && wall.Reject:
 		time.AfterFunc(noRoute, func() { c.fail(ErrConnectionRefused) })
+	case wall != nil: // dropped
 	default:
 		w.post(&parcel{from: here.host, to: to, heartbeat: x.heartbeat, deliver: func() { w.serve(x, c, to) }})
 		if !x.once {

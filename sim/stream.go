@@ -177,7 +177,7 @@ func (e *end) pump() {
 	w := e.s.w
 	for len(e.flying) > 0 {
 		from, to := e.party.host, e.peer.party.host
-		if e.stalled || from.gate != nil || to.gate != nil || w.Net.blocked(from, to, false) {
+		if e.stalled || from.gate != nil || to.gate != nil || w.Net.blocked(from, to, false) || w.Net.walled(e.s) {
 			return
 		}
 		due := e.flying[0].due
@@ -279,7 +279,7 @@ func (s *stream) look() {
 		return
 	}
 	a, b := s.ends[0].party.host, s.ends[1].party.host
-	hangs := s.silent || s.w.Net.blocked(a, b, false) || s.w.Net.blocked(b, a, false)
+	hangs := s.silent || s.w.Net.blocked(a, b, false) || s.w.Net.blocked(b, a, false) || s.w.Net.walled(s)
 	switch {
 	case hangs && s.hanging == nil:
 		s.hang()

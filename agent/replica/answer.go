@@ -32,9 +32,14 @@ func (s *Server) Term() *linkpb.TermAnswer {
 }
 
 // AnswerTerm answers agents that ask for the term. Before an election it also says where
-// this server's log ends, and whether its vote counts.
+// this server's log ends, and whether its vote counts. A leader may ask to which voters it cannot connect.
 func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAnswer {
+	var unreachable []string
+	if q.GetConnect() { // this takes a while, so the term is read afterwards
+		unreachable = s.unreachable(ctx, s.otherVoters(s.Node()))
+	}
 	out, node := s.Term(), s.Node()
+	out.Unreachable = unreachable
 	if node == nil || !q.GetElection() {
 		return out
 	}

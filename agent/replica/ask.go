@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/membership"
@@ -98,6 +99,9 @@ const lostPause = 20 * time.Millisecond
 // LeaderLost is called when this agent's link to a leader has broken. If the leader's process has
 // ended, this server need not wait for its heartbeats.
 func (s *Server) LeaderLost(serverID, address string) {
+	if serverID != string(s.cfg.Consensus.ServerID) {
+		s.backOff.end()
+	}
 	if node := s.Node(); node != nil {
 		node.LeaderLost(consensus.ServerID(serverID), func(ctx context.Context, term uint64) bool {
 			return s.hasEnded(ctx, serverID, address, term)
@@ -110,7 +114,7 @@ func (s *Server) LeaderLost(serverID, address string) {
 func (s *Server) hasEnded(ctx context.Context, leader, address string, term uint64) bool {
 	q := &linkpb.Question{From: s.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}}
 	for {
-		if s.cfg.Network.Refuses(ctx, address) {
+		if errors.Is(s.cfg.Network.Connect(ctx, address), syscall.ECONNREFUSED) {
 			return true
 		}
 		if r, err := s.cfg.Network.Ask(ctx, address, q); err == nil {

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -94,8 +95,13 @@ type lost struct {
 	answers []*linkpb.Answer
 }
 
-// Refuses reports whether there is nothing more at the address.
-func (n *lost) Refuses(context.Context, string) bool { return len(n.answers) == 0 }
+// Connect is refused if there is nothing more at the address.
+func (n *lost) Connect(context.Context, string) error {
+	if len(n.answers) == 0 {
+		return syscall.ECONNREFUSED
+	}
+	return nil
+}
 
 func (n *lost) Ask(context.Context, string, *linkpb.Question) (*linkpb.Answer, error) {
 	a := n.answers[0]

@@ -38,6 +38,7 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 	s.leading = work
 	s.mu.Unlock()
 	s.deposed.Go(func() { work.keeper.Run(ctx) })
+	s.deposed.Go(func() { s.leaveIfUnusable(ctx, l, started) })
 	log.Info("leading", "term", l.Term())
 	return work
 }

@@ -62,7 +62,7 @@ type Config struct {
 // Network asks other agents. link.Network has it.
 type Network interface {
 	Ask(ctx context.Context, address string, q *linkpb.Question) (*linkpb.Answer, error)
-	Refuses(ctx context.Context, address string) bool
+	Connect(ctx context.Context, address string) error
 }
 
 // Link knows what the leader says over the agent's link. *session.Host implements it.
@@ -93,7 +93,8 @@ type Server struct {
 	joins     bool            // a leader has made it start; see Replica
 	leading   *leading        // nil: the server does not lead
 
-	deposed sync.WaitGroup // counts keepers, and ended leaderships whose goroutines still run
+	backOff backOff
+	deposed sync.WaitGroup // counts the goroutines of leaderships, also of those that have ended
 }
 
 // New makes a Server. It starts nothing.

@@ -1,0 +1,178 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/leader"
+	"github.com/raftlock/raftlock/agent/membership"
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// Raft's connections go from the leader to the followers, and links go the other way. So a firewall
+// can make a leader useless while Raft is content with it. Such a leader has to give up by itself.
+//
+// It does so only when attempts to connect fail. A host's kernel accepts connections however busy
+// the agent is, so overload is never taken for a firewall.
+
+const (
+	// useCheckEvery is how often a leader looks at the links of the voters.
+	useCheckEvery = 100 * time.Millisecond
+	// linkWithin is how long voters get to make their links to a new leader.
+	linkWithin = 400 * time.Millisecond
+	// linkSilentAfter is how long a link counts without a heartbeat. An idle agent sends one every 1.1 s.
+	linkSilentAfter = 1300 * time.Millisecond
+	// connectPause is the least time between two rounds of attempts to connect.
+	connectPause = time.Second
+	// After a server has given up leading, it waits before it does so again: from backOffLeast,
+	// doubled each time, up to backOffMost. A link to another leader ends that.
+	backOffLeast = 5 * time.Second
+	backOffMost  = time.Minute
+)
+
+// backOff keeps leadership from going round and round if the successors are no better.
+type backOff struct {
+	mu           sync.Mutex // guards the rest
+	pause, until time.Duration
+}
+
+func (b *backOff) begin(now time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.pause = min(max(2*b.pause, backOffLeast), backOffMost)
+	b.until = now + b.pause
+}
+
+func (b *backOff) lasts(now time.Duration) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return now < b.until
+}
+
+func (b *backOff) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.pause, b.until = 0, 0
+}
+
+// leaveIfUnusable gives the leadership up if the other agents cannot use it. It returns after that, so
+// there is one transfer at most (hashicorp/raft#696), or when ctx ends.
+func (s *Server) leaveIfUnusable(ctx context.Context, l *consensus.Leadership, links *leader.Leader) {
+	log := s.cfg.Consensus.Log.With("term", l.Term(), "address", s.cfg.Consensus.Address)
+	for wait := linkWithin; sleep(ctx, wait); {
+		wait = useCheckEvery
+		if s.backOff.lasts(s.cfg.Clock()) {
+			continue
+		}
+		others := s.otherVoters(l.Node())
+		if unlinked := s.unlinked(l, links, others); len(unlinked) > len(others)/2 {
+			wait = connectPause
+			if to := s.betterLeader(ctx, l, others, unlinked); to != nil {
+				log.Warn("most voters cannot connect to this leader: handing over", "to", to.Address)
+				s.backOff.begin(s.cfg.Clock())
+				if err := l.Node().Transfer(ctx, to.ID, to.Address); err != nil && ctx.Err() == nil {
+					l.Resign()
+				}
+				return
+			}
+		}
+		// A leader that cannot ask the voters renews no lease. It cannot reach a successor either.
+		if l.ConfirmFails() {
+			wait = connectPause
+			if len(s.unreachable(ctx, others)) > len(others)/2 && ctx.Err() == nil && l.ConfirmFails() && l.Resign() {
+				log.Warn("this leader cannot connect to most voters: resigning")
+				s.backOff.begin(s.cfg.Clock())
+				return
+			}
+		}
+	}
+}
+
+func (s *Server) otherVoters(node *consensus.Node) []consensus.Server {
+	return slices.DeleteFunc(serversOf(node), func(m consensus.Server) bool { return !m.Voter || m.ID == s.cfg.Consensus.ServerID })
+}
+
+// unlinked returns those of the voters that answer Raft, but have no link on which heartbeats arrive.
+func (s *Server) unlinked(l *consensus.Leadership, links *leader.Leader, voters []consensus.Server) []consensus.Server {
+	now := s.cfg.Clock()
+	agents := links.Agents()
+	return slices.DeleteFunc(slices.Clone(voters), func(m consensus.Server) bool {
+		return l.Contact(m.ID).Silence > 0 || slices.ContainsFunc(agents, func(a leader.Agent) bool {
+			return a.Server.GetId() == string(m.ID) && now-a.LastBeat < linkSilentAfter
+		})
+	})
+}
+
+// betterLeader asks the other voters to whom they cannot connect. If most of them have no link and
+// cannot connect to this leader, it returns the voter that connects best with the rest. It returns nil
+// if none connects with a majority, for example because the port is closed on every host.
+func (s *Server) betterLeader(ctx context.Context, l *consensus.Leadership, others, unlinked []consensus.Server) *consensus.Server {
+	answers := s.askToConnect(ctx, l.Term(), slices.DeleteFunc(slices.Clone(others), func(m consensus.Server) bool { return l.Contact(m.ID).Silence > 0 }))
+	fails := func(from, to consensus.ServerID) bool { return slices.Contains(answers[from], string(to)) }
+	blocked := 0
+	for _, m := range unlinked {
+		if fails(m.ID, s.cfg.Consensus.ServerID) {
+			blocked++
+		}
+	}
+	if blocked <= len(others)/2 {
+		return nil
+	}
+	peers := make(map[consensus.ServerID]int) // with how many voters each connects both ways, itself included
+	for a := range answers {
+		for b := range answers {
+			if !fails(a, b) && !fails(b, a) {
+				peers[a]++
+			}
+		}
+	}
+	lacks := func(m consensus.Server) uint64 { return behind(l.Node().LastIndex(), l.Contact(m.ID).Has) }
+	others = slices.Clone(others)
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	best := slices.MaxFunc(others, func(a, b consensus.Server) int {
+		return cmp.Or(cmp.Compare(peers[a.ID], peers[b.ID]), cmp.Compare(lacks(b), lacks(a)))
+	})
+	if peers[best.ID] <= (len(others)+1)/2 {
+		return nil
+	}
+	return &best
+}
+
+// askToConnect returns, for each of the voters that answers, the ids of those to which it cannot connect.
+// Only answers in the given term count: if another leader was elected, a transfer would depose that one.
+func (s *Server) askToConnect(ctx context.Context, term uint64, voters []consensus.Server) map[consensus.ServerID][]string {
+	ctx, cancel := context.WithTimeout(ctx, 2*s.connectTimeout())
+	defer cancel()
+	out := make(map[consensus.ServerID][]string)
+	for i, a := range membership.Each(voters, func(m consensus.Server) *linkpb.TermAnswer {
+		a, _ := s.askVoter(ctx, m.ID, m.Address, &linkpb.Term{Connect: true})
+		return a
+	}) {
+		if a != nil && a.Term == term {
+			out[voters[i].ID] = a.Unreachable
+		}
+	}
+	return out
+}
+
+// unreachable returns the ids of those servers whose hosts accept no new connection from this one.
+func (s *Server) unreachable(ctx context.Context, servers []consensus.Server) (ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, s.connectTimeout())
+	defer cancel()
+	for i, accepts := range membership.Each(servers, func(m consensus.Server) bool {
+		places := membership.Addresses(s.cfg.Gossip, string(m.ID), m.Address)
+		return slices.Contains(membership.Each(places, func(at string) error { return s.cfg.Network.Connect(ctx, at) }), nil)
+	}) {
+		if !accepts {
+			ids = append(ids, string(servers[i].ID))
+		}
+	}
+	return ids
+}
+
+func (s *Server) connectTimeout() time.Duration { return s.cfg.Consensus.ElectionTimeout / 2 }
