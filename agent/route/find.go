@@ -37,6 +37,11 @@ type poll struct {
 	// voters is the highest number of voters that any of them reported, 0 if none did.
 	// asked is how many agents were asked.
 	answered, voters, asked int
+	// named is where other agents say that the leader is, and failed has the addresses that did not
+	// answer. noLink means that the leader answered, but an attempt to make a link did not get through.
+	named  string
+	failed []string
+	noLink bool
 }
 
 // search is what the routing goroutine remembers from one link to the next.
@@ -55,6 +60,9 @@ type search struct {
 	// voters answered.
 	voters int
 	silent int
+	// failingSince is since when addresses keep this agent from a leader; zero: they do not.
+	failingSince  time.Time
+	failureLogged bool
 }
 
 // ask asks who leads, and remembers how many voters there are. Counting the voters that
@@ -86,6 +94,7 @@ func (s *search) reportNoLeader(p *poll) {
 		reach = api.Reason_REASON_NO_QUORUM
 	}
 	s.cfg.Sessions.SetReach(reach)
+	s.noteUnreached(p.failure(s.silent == 0))
 }
 
 // findLeader asks other agents who leads, and returns the one that says "I lead" for the
@@ -131,6 +140,9 @@ func (r *Router) findLeader(ctx context.Context, places []string, voters int, ab
 	answered := make(map[string]bool) // by server id: one server may answer at two addresses
 	for received := 0; received < len(asked); received++ {
 		x := <-answers
+		if x.Answer == nil {
+			p.failed = append(p.failed, x.at)
+		}
 		term := x.GetTerm()
 		if !term.GetMember() || answered[x.ServerId] {
 			continue
@@ -144,8 +156,9 @@ func (r *Router) findLeader(ctx context.Context, places []string, voters int, ab
 		switch {
 		case term.Leading && term.Term > above && term.Term >= p.leader.term:
 			p.leader = leader{x.at, term.Term}
-		case term.Term > named.term:
+		case term.Term > named.term || term.Term == named.term && term.Term > above && named.address == "":
 			named = leader{term.LeaderAddress, term.Term}
+			p.named = named.address
 			ask(named.address)
 		}
 		if p.leader.address != "" && p.answered >= voters/2+1 {

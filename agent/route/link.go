@@ -25,17 +25,18 @@ const (
 	relinksMost = 10
 )
 
-// serveLink makes one link and serves it until it ends. It returns false if the link
+// serveLink makes one link and serves it until it ends. It returns an error if the link
 // could not be made.
-func (s *search) serveLink(ctx context.Context, to leader) bool {
+func (s *search) serveLink(ctx context.Context, to leader) error {
 	conn, welcome, err := s.dial(ctx, to)
 	if err != nil {
 		if hint := welcome.GetLeaderAddress(); errors.Is(err, link.ErrRefused) && hint != to.address {
 			s.next = leader{address: hint}
 		}
 		s.cfg.Log.Debug("link", "to", to.address, "error", err)
-		return false
+		return err
 	}
+	s.noteUnreached("")
 	s.cfg.Log.Info("linked", "leader", welcome.ServerId, "term", welcome.Term)
 	if welcome.Term != s.term {
 		s.term, s.relinks = welcome.Term, 0
@@ -77,7 +78,7 @@ func (s *search) serveLink(ctx context.Context, to leader) bool {
 	if later.term > s.next.term {
 		s.next = later
 	}
-	return true
+	return nil
 }
 
 // dial asks the agent at an address for a link.
@@ -103,6 +104,7 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up]) {
 		if !sessions.LeaderSilent() {
 			if sessions.LeaderAnswered() {
 				s.relinks, s.silent = 0, 0
+				s.noteUnreached("")
 			}
 			tries, wait = 0, min(sessions.UntilLeaderSilent(), beatCheckMost)
 			continue

@@ -136,9 +136,14 @@ func (r *Router) Run(ctx context.Context) error {
 			p = s.ask(ctx)
 			to = p.leader
 		}
-		if to.address != "" && s.serveLink(ctx, to) {
+		var err error
+		if to.address != "" {
+			err = s.serveLink(ctx, to)
+		}
+		if to.address != "" && err == nil {
 			tries = 0
 		} else if p != nil {
+			p.noLink = isUnreachable(err)
 			s.reportNoLeader(p)
 		}
 		if s.next.address != "" && tries == 0 {
