@@ -1,0 +1,177 @@
+package processes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+const (
+	peerPort, gossipPort = 7950, 7946
+	// firewallAim is how long a firewall at one host should stop the grants at the others at most.
+	firewallAim = 3 * time.Second
+)
+
+// A cell is one rule, at a host with one role: leader, follower or forwarder. A "winner" is a follower
+// that is elected while it has the rule, because the leader is killed and started again.
+type cell struct {
+	role string
+	rule
+}
+
+// firewallCells returns all cells if RAFTLOCK_FIREWALL is set, and otherwise a few.
+func firewallCells() (cells []cell) {
+	if os.Getenv("RAFTLOCK_FIREWALL") == "" {
+		return []cell{
+			{"leader", rule{"tcp", peerPort, "in", "drop", false}},
+			{"follower", rule{"tcp", peerPort, "out", "reset", false}},
+			{"winner", rule{"tcp", peerPort, "in", "reject", true}},
+		}
+	}
+	for _, role := range []string{"leader", "follower", "forwarder"} {
+		for _, direction := range []string{"in", "out"} {
+			for _, action := range []string{"drop", "reject", "reset"} {
+				cells = append(cells, cell{role, rule{"tcp", peerPort, direction, action, false}}, cell{role, rule{"tcp", peerPort, direction, action, true}})
+				if action != "reset" {
+					cells = append(cells, cell{role, rule{"tcp", gossipPort, direction, action, false}}, cell{role, rule{"udp", gossipPort, direction, action, false}})
+				}
+			}
+		}
+	}
+	return append(cells, cell{"winner", rule{"tcp", peerPort, "in", "drop", true}}, cell{"winner", rule{"tcp", peerPort, "in", "reject", true}})
+}
+
+// One host gets a firewall rule. The other hosts go on granting locks, and there is an election only
+// if the rule makes the leader useless. docs/firewalls.md has the figures.
+func TestFirewall(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "nft")
+	t.Parallel()
+	for _, x := range firewallCells() {
+		t.Run(x.role+"/"+x.String(), func(t *testing.T) {
+			t.Parallel()
+			x.try(t, formed(t, plan{agents: 4, expect: 3, forwarders: 1, apart: true}))
+		})
+	}
+}
+
+func (x cell) try(t *testing.T, c *cluster) {
+	r := c.roles()
+	at := map[string]*agent{"leader": r.leader, "follower": r.voters[0], "winner": r.voters[0], "forwarder": r.others[0]}[x.role]
+	var elsewhere []*agent
+	for _, a := range c.agents {
+		if a != at && (x.role != "winner" || a != r.leader) {
+			elsewhere = append(elsewhere, a)
+		}
+	}
+	stop := grantAllTheTime(t, elsewhere)
+	at.block(t, x.rule)
+	if x.role == "winner" { // the other follower cannot ask it for its vote, so it wins
+		r.leader.proc.kill()
+		until(t, formTime, at.name+" leads", func() error {
+			if st, err := at.status(); err != nil || st.LeaderName != at.name {
+				return errors.Join(errStill, err)
+			}
+			return nil
+		})
+		r.leader.start()
+	}
+	pass(span(t, "RAFTLOCK_FIREWALL", 4*time.Second))
+	pause := stop()
+
+	cutOff := x.port == peerPort && x.direction == "out" && !x.onlyNew
+	deposed := x.role == "winner" || x.role == "leader" && x.port == peerPort && !x.onlyNew
+	var leader *agent
+	until(t, formTime, "a leader that the others can use", func() error {
+		if leader = c.agent(statusOf(t, elsewhere[0]).LeaderName); deposed && leader == at {
+			return errStill
+		}
+		return nil
+	})
+	// On an overloaded machine a leader can also lose its majority, and then it says so.
+	if !deposed && leader != r.leader && r.leader.hasLogged("failed to contact quorum", "") != nil {
+		t.Errorf("%s was deposed", r.leader.name)
+	}
+	if cutOff {
+		until(t, formTime, at.name+" logs an address that fails", func() error { return at.hasLogged("no leader is reachable", fmt.Sprint(":", peerPort)) })
+	} else {
+		statusOf(t, at)
+	}
+	figure(t, "pause elsewhere %s (aim: %s), new leader: %v; there: %s; elsewhere: %s",
+		pause.Round(10*time.Millisecond), firewallAim, leader != r.leader, at.verdict(t), elsewhere[0].verdict(t))
+}
+
+// statusOf waits until an agent reaches a leader, and returns its status.
+func statusOf(t testing.TB, a *agent) (st raftlock.Status) {
+	t.Helper()
+	until(t, formTime, a.name+" reaches a leader", func() (err error) {
+		if st, err = a.status(); err == nil && (!st.HasQuorum || st.LeaderName == "") {
+			err = errStill
+		}
+		return err
+	})
+	return st
+}
+
+// hasLogged returns nil if a line of the agent's log has both texts.
+func (a *agent) hasLogged(message, detail string) error {
+	log, err := os.ReadFile(a.log.Name())
+	for line := range strings.Lines(string(log)) {
+		if strings.Contains(line, message) && strings.Contains(line, detail) {
+			return nil
+		}
+	}
+	return errors.Join(errStill, err)
+}
+
+// verdict returns the first line of "raftlock status".
+func (a *agent) verdict(t testing.TB) string {
+	p := a.types(t, "status")
+	_ = p.cmd.Wait() // it fails if the host is not healthy
+	line, _, _ := strings.Cut(p.out.String(), "\n")
+	return strings.Join(strings.Fields(line), " ")
+}
+
+// grantAllTheTime takes and releases a lock at each agent, twenty times a second. stop waits for one
+// more grant at each, and returns the longest time for which one of them had none.
+func grantAllTheTime(t *testing.T, agents []*agent) (stop func() time.Duration) {
+	var all sync.WaitGroup
+	over, end := context.WithCancel(t.Context())
+	t.Cleanup(all.Wait)
+	pauses := make([]time.Duration, len(agents))
+	for i, a := range agents {
+		s, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(a.socket), raftlock.WithTTL(longTTL))
+		must(t, err)
+		all.Go(func() {
+			defer func() { _ = s.Close(context.Background()) }()
+			for last, done := clock(), false; !done; pass(50 * time.Millisecond) {
+				done = over.Err() != nil
+				ctx, cancel := context.WithTimeout(context.Background(), formTime)
+				lock, err := s.Lock(ctx, "at-"+a.name)
+				if err == nil {
+					pauses[i], last = max(pauses[i], clock()-last), clock()
+					err = lock.Unlock(ctx)
+				}
+				cancel()
+				if err != nil {
+					t.Errorf("a lock at %s: %v", a.name, err)
+					return
+				}
+			}
+		})
+	}
+	return func() time.Duration {
+		end()
+		all.Wait()
+		return slices.Max(pauses)
+	}
+}
