@@ -204,7 +204,7 @@ func (a *Agent) Doing() string {
 	}
 	if twin := a.twins.Address(); twin != "" {
 		return "another agent runs on a copy of this data directory, at " + twin +
-			": stop one of them, and start it with an empty --data-dir"
+			": stop one of them, and start it with an empty --data-dir and the other one in --join"
 	}
 	if decide := a.recovery.Doing(); decide != "" {
 		return decide

@@ -48,7 +48,8 @@ func (d *dataDir) unmarked() error {
 		return err
 	}
 	return fmt.Errorf("%w, and with it what it knew of locks and tokens\n"+
-		"move the directory back if you still have it; to begin anew, as a new server, delete %s and start the agent again", ErrDeleted, d.file(deletedFile))
+		"move the directory back if you still have it; to begin anew, as a new server, delete %s and start the agent again. "+
+		"If the cluster has other hosts, --join must name one that runs, or this agent may start a second cluster", ErrDeleted, d.file(deletedFile))
 }
 
 // watchData reports it when somebody deletes the data of the running agent. The agent

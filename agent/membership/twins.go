@@ -109,7 +109,7 @@ func (t *Twins) note(address string) {
 	}
 	t.mu.Unlock()
 	if log {
-		t.cfg.Log.Error("two agents run on copies of one data directory: stop one of them, and start it with an empty --data-dir",
+		t.cfg.Log.Error("two agents run on copies of one data directory: stop one of them, and start it with an empty --data-dir and the other one in --join",
 			key.Node, t.cfg.ServerID, "this", t.cfg.Address, "other", address)
 	}
 }
@@ -219,7 +219,7 @@ func (t *Twins) Watch(ctx context.Context) error {
 		// A forwarder with the same id does no harm, because it does not vote. Of two voters,
 		// one has to stop: the one with the higher incarnation.
 		if votes && t.cfg.Incarnation > incarnation {
-			return fmt.Errorf("%w, at %s: stop one of them, and start it with an empty --data-dir", ErrTwin, address)
+			return fmt.Errorf("%w, at %s: stop one of them, and start it with an empty --data-dir and the other one in --join", ErrTwin, address)
 		}
 	}
 }
