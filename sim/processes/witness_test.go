@@ -71,7 +71,10 @@ func (c *cluster) witnessed(agents []*agent) *witnesses {
 func (w *witnesses) keep(name string, holder, next *application) {
 	w.t.Helper()
 	first := holder.lock(name)
-	w.kept = append(w.kept, &kept{name, holder, next, first, next.wait(name, 1)})
+	// The wait lasts for the whole test, which takes minutes on a busy machine.
+	granted := next.begin(order{Do: "lock", Lock: name, Patience: time.Hour})
+	w.waiters(name, 1)
+	w.kept = append(w.kept, &kept{name, holder, next, first, granted})
 }
 
 // check checks that all locks are still held. It returns the longest pause of an
