@@ -47,6 +47,7 @@ type Agent struct {
 	stale     *query.Stale
 	progress  progress
 	census    census
+	startup   startup
 
 	wakeTicker chan struct{}      // capacity 1
 	askTicker  chan chan struct{} // questions to the ticker; see Progress
@@ -63,6 +64,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg: cfg, progress: newProgress(),
 		wakeTicker: make(chan struct{}, 1), askTicker: make(chan chan struct{}), ended: make(chan struct{}),
 	}
+	a.startup.over = cfg.Bootstrap.Forwarder // it cannot take a vote, so it waits for none
 	id, err := membership.LoadServerID(cfg.Store, cfg.Rand)
 	if err != nil {
 		return nil, fmt.Errorf("server id: %w", err)
@@ -98,7 +100,7 @@ func New(cfg Config) (*Agent, error) {
 		Name: cfg.Name, Clock: cfg.Clock, Tracer: tracer, Network: cfg.Network, Gossip: cfg.Gossip, Link: a.sessions,
 		Places: func() []string { return a.router.Voters() },
 		NameOf: a.nameOf, Alone: a.names.Alone, ReplaceAfter: cfg.ReplaceAfter, FirstVoters: a.bootstrap.FirstVoters, Joins: cfg.Joins,
-		Open: cfg.Open, Transport: cfg.Transport, Consensus: a.consensus(),
+		ReplaceSooner: cfg.ReplaceSooner, Open: cfg.Open, Transport: cfg.Transport, Consensus: a.consensus(),
 	})
 	self := membership.Self{Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation}
 	a.twins = membership.NewTwins(membership.TwinsConfig{
@@ -142,10 +144,14 @@ func (a *Agent) report(b *linkpb.Beat) {
 		b.Applied = node.AppliedIndex()
 	}
 	b.Marked, b.Stalled = a.bootstrap.Marked(), a.diskHangs()
+	b.Starting = a.startup.waitsFor() != ""
 }
 
 // answered takes the answer to a heartbeat.
-func (a *Agent) answered(b *linkpb.BeatAnswer) { a.member.Heard(a.router.Link().Term, b) }
+func (a *Agent) answered(b *linkpb.BeatAnswer) {
+	a.startup.heard(b.Awaits)
+	a.member.Heard(a.router.Link().Term, b)
+}
 
 // nameOf returns the name of the agent that has a Raft server, or "" if it is not known. Gossip
 // forgets a server when another agent has its name. Then the members help of which this agent knew

@@ -53,6 +53,9 @@ type Config struct {
 	// ReplaceAfter is how long a voter must be away before another agent takes its place. Only
 	// the leader's value counts. 0: no voter is replaced because it is away.
 	ReplaceAfter time.Duration
+	// ReplaceSooner: ReplaceAfter is only the default. While a starting agent waits for a silent
+	// voter, that voter is replaced after ten seconds.
+	ReplaceSooner bool
 	// Clock reads the host's CLOCK_BOOTTIME. Wall is the wall clock, for times that
 	// people read.
 	Clock func() time.Duration

@@ -33,6 +33,8 @@ type ClusterConfig struct {
 	Voters, Forwarders, Candidates int
 	// ReplaceAfter is how long a voter must be away before the leader replaces it; 0: never.
 	ReplaceAfter time.Duration
+	// ReplaceSooner means that ReplaceAfter is only the default. See agent.Config.
+	ReplaceSooner bool
 	// Zones is the number of zones over which the hosts are spread; 0: they have none.
 	Zones int
 	// Old means that all agents begin with an older program. See Member.Upgrade.
@@ -172,7 +174,7 @@ func (m *Member) start() {
 		Gone:      m.gone,
 		Zone:      m.zone,
 
-		ReplaceAfter: c.cfg.ReplaceAfter,
+		ReplaceAfter: c.cfg.ReplaceAfter, ReplaceSooner: c.cfg.ReplaceSooner,
 
 		TracerProvider: c.cfg.Traces,
 	}

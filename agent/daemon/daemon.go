@@ -182,7 +182,7 @@ func (d *Daemon) openAgent() error {
 	}
 	cfg.Joins = len(d.opt.Join) > 0
 	if cfg.Zone = d.opt.Zone; d.opt.ReplaceAfter != never {
-		cfg.ReplaceAfter = time.Duration(d.opt.ReplaceAfter)
+		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
 	}
 	if d.opt.Audit != nil {
 		cfg.Audit, cfg.Caller = d.opt.Audit.Record, caller

@@ -48,6 +48,7 @@ type overHTTP struct{}
 func (d *Daemon) jsonAPI(tcp bool) http.Handler {
 	serve := d.opt.Telemetry.Instruments().HTTP(httpapi.New(httpapi.Config{
 		API: d.api.Audited(), Reach: d.agent.Reach, Behind: d.agent.Behind, Metrics: d.opt.Telemetry.Handler(), Now: time.Now, TCP: tcp, Writes: d.opt.HTTPWrites,
+		Starting: d.agent.Starting, Draining: func() bool { _, on := d.agent.Sessions().Draining(); return on },
 		Latency: d.latency,
 	}))
 	return d.opt.Telemetry.Traced(serve, tracedPath)

@@ -72,6 +72,9 @@ type Options struct {
 	// ReplaceAfter is how long a voter must be away before another agent takes its place. The
 	// leader's value counts.
 	ReplaceAfter Delay
+	// ReplaceAfterGiven: an administrator has set ReplaceAfter, so it also holds while a starting
+	// agent waits for a voter.
+	ReplaceAfterGiven bool
 	// KeyFile has the keys by which the agents of the cluster recognize each other. All of them
 	// have the same file. Without one, the agents talk in plaintext.
 	KeyFile string

@@ -24,6 +24,8 @@ type Agent struct {
 	// when that began, on this leader's clock.
 	Leaving      bool
 	LeavingSince time.Duration
+	// Starting: the agent has not been ready since its start, and waits for AnnounceReady.
+	Starting bool
 	// Marked is the highest cluster version for which the agent's data directory is marked.
 	// A program that does not know this version refuses to start on that directory.
 	Marked uint32
@@ -41,7 +43,7 @@ func (l *Leader) Agents() []Agent {
 		out = append(out, Agent{
 			Name: d.hello.Agent, Incarnation: d.hello.Incarnation, Server: d.hello.Server, LastBeat: d.heardAt,
 			Applied: d.heard.GetApplied(), Leaving: d.heard.GetLeaving(), Marked: d.heard.GetMarked(),
-			LeavingSince: d.leavingSince,
+			LeavingSince: d.leavingSince, Starting: d.heard.GetStarting(),
 		})
 	}
 	slices.SortFunc(out, func(a, b Agent) int {
@@ -69,12 +71,28 @@ func (l *Leader) Announce(members map[string]bool, mark uint32) {
 	l.members, l.mark = members, mark
 }
 
+// AnnounceReady tells starting agents, by their incarnations, what they wait for; "": they are
+// ready. An agent is not ready before it has been told so.
+func (l *Leader) AnnounceReady(awaits map[uint64]string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for incarnation, what := range awaits {
+		if d := l.links[incarnation]; d != nil && d.heard != nil && d.awaits != what {
+			d.awaits = what
+			d.answerLastBeat()
+		}
+	}
+}
+
 // beatAnswer makes the answer to a heartbeat.
 func (d *downlink) beatAnswer(number uint64) *linkpb.BeatAnswer {
 	l := d.leader
 	a := &linkpb.BeatAnswer{Number: number, Applied: l.replica.AppliedIndex()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if d.heard.GetStarting() {
+		a.Awaits = d.awaits
+	}
 	if l.members == nil || d.hello.Server == nil {
 		return a
 	}

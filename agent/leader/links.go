@@ -36,6 +36,7 @@ type downlink struct {
 	heardAt time.Duration // when it arrived; before the first one, when the link was made
 	// leavingSince is when the agent began to leave, if the newest heartbeat says that it leaves.
 	leavingSince time.Duration
+	awaits       string // see AnnounceReady
 }
 
 // Serve serves the link from one agent. It returns when the link has ended: because it
@@ -44,7 +45,7 @@ func (l *Leader) Serve(hello *linkpb.Hello, conn link.DownConn) {
 	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()
 	d := &downlink{
-		leader: l, conn: conn, hello: hello, ctx: ctx,
+		leader: l, conn: conn, hello: hello, ctx: ctx, awaits: "waiting until the leader has checked the voters",
 		Outbox:  link.NewOutbox[*link.Down](conn),
 		newBeat: make(chan struct{}, 1),
 		reads:   make(chan struct{}, readsMax),

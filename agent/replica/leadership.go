@@ -30,8 +30,8 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 	work := &leading{Leader: started, stopKeeper: cancel, server: s}
 	work.keeper = roles.NewKeeper(roles.KeeperConfig{
 		Self: s.cfg.Consensus.ServerID, Leadership: l, Leader: started, ReplaceAfter: s.cfg.ReplaceAfter, Clock: s.cfg.Clock,
-		FirstVoters: s.cfg.FirstVoters(),
-		NameOf:      func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Log: log,
+		FirstVoters: s.cfg.FirstVoters(), ReplaceSooner: s.cfg.ReplaceSooner,
+		NameOf: func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Log: log,
 	})
 	work.keeper.Begin(state)
 	s.mu.Lock()

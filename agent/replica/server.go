@@ -43,6 +43,8 @@ type Config struct {
 	// ReplaceAfter is how long a voter must be away before the leader lets another agent take
 	// its place; 0: it never does.
 	ReplaceAfter time.Duration
+	// ReplaceSooner: ReplaceAfter is only the default. See roles.Situation.
+	ReplaceSooner bool
 	// FirstVoters returns with how many voters the cluster began, as far as this agent knows, or 0.
 	FirstVoters func() int
 	// Joins: gossip finds other agents soon after the start, if there are any.

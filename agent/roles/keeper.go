@@ -47,6 +47,8 @@ type KeeperConfig struct {
 	// ReplaceAfter is how long a voter must be away before another one takes its place; 0:
 	// it is never replaced for that reason.
 	ReplaceAfter time.Duration
+	// ReplaceSooner: ReplaceAfter is only the default. See Situation.
+	ReplaceSooner bool
 	// FirstVoters is with how many voters the cluster began, as far as this agent knows, or 0.
 	FirstVoters int
 	// Clock reads the host's CLOCK_BOOTTIME.
@@ -85,6 +87,10 @@ type Keeper struct {
 	// behind says since when a member is in contact without catching up.
 	behind map[string]time.Duration
 	slow   map[string]slowServer
+	// starting has the agents that wait to become ready, by incarnation, each with the index of the
+	// entry that the voters must confirm. awaited says since when a voter has not done that.
+	starting map[uint64]uint64
+	awaited  map[string]time.Duration
 
 	mu     sync.Mutex // guards the rest
 	lost   map[consensus.ServerID]bool
@@ -96,7 +102,7 @@ type Keeper struct {
 // known is what an agent once said of itself. It is kept for the time when the agent is gone.
 type known struct{ name, zone string }
 
-// slowServer is a standby that was removed, for example because it did not catch up. Until the
+// slowServer is a standby that was removed although its agent ran. Until the
 // given time, other agents are tried first.
 type slowServer struct{ behind, until time.Duration }
 
@@ -133,9 +139,9 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// look looks at the members once, tells the agents which of them are members, and makes at
-// most one change. It reports whether it made one.
-func (k *Keeper) look(ctx context.Context) (changed bool) {
+// look looks at the members once, tells the agents which of them are members and which are
+// ready, and makes at most one change. It reports whether the next look should follow soon.
+func (k *Keeper) look(ctx context.Context) (soon bool) {
 	node := k.cfg.Leadership.Node()
 	servers, err := node.Servers()
 	if err != nil {
@@ -145,11 +151,15 @@ func (k *Keeper) look(ctx context.Context) (changed bool) {
 	s := k.survey(servers, now)
 	k.members = k.membersToAnnounce(servers)
 	k.cfg.Leader.Announce(k.members, s.mark)
+	awaits := k.awaits(s)
+	k.cfg.Leader.AnnounceReady(awaits)
 	if k.deferring {
 		k.raiseEarly(ctx, s, now)
-		return !k.deferring // s may be out of date, so look again soon
+		soon = !k.deferring // s may be out of date
+	} else {
+		soon = now >= k.notBefore && k.act(ctx, servers, s)
 	}
-	return now >= k.notBefore && k.act(ctx, servers, s)
+	return k.writeEntry(ctx, awaits) || soon
 }
 
 // readClock reads the clock. If this process was paused, the leadership begins anew for the
@@ -188,6 +198,7 @@ func (k *Keeper) act(ctx context.Context, servers []consensus.Server, s survey) 
 	}
 	step, found := Next(s.Situation)
 	if found && err == nil {
+		k.forgetEntries()
 		err = k.carryOut(ctx, servers, step)
 		k.unsure = err != nil
 	}
@@ -224,7 +235,7 @@ func (k *Keeper) carryOut(ctx context.Context, servers []consensus.Server, step 
 	case Promote:
 		return c.AddVoter(ctx, id, step.Server.Configured)
 	default:
-		if step.Server.Role == Standby {
+		if v := step.Server; v.Role == Standby && v.Running && !v.hasToGo() {
 			k.slow[step.Server.ID] = slowServer{max(step.Server.Behind, slow), k.cfg.Clock() + slowFor}
 		}
 		return c.Remove(ctx, id)

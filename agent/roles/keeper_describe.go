@@ -21,7 +21,7 @@ func (k *Keeper) Describe(to *linkpb.MembersAnswer) {
 	members := make(map[string]bool)
 	for _, m := range to.Servers {
 		members[m.ServerId] = true
-		m.Stays = m.Voter && has(later, Server{ID: m.ServerId})
+		m.Stays = m.Voter && !s.Settling && has(later, Server{ID: m.ServerId})
 		describe(m, s.agents[m.ServerId].Agent)
 		for _, known := range s.Servers {
 			if known.ID == m.ServerId { // also if its agent has no link

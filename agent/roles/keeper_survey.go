@@ -71,10 +71,13 @@ func (k *Keeper) survey(servers []consensus.Server, now time.Duration) survey {
 	s := survey{links: k.cfg.Leader.Agents()}
 	s.agents = byServer(s.links, now)
 	s.Leader, s.HandedOver, s.ReplaceAfter = string(k.cfg.Self), k.handedOver, k.cfg.ReplaceAfter
+	s.ReplaceSooner, s.Settling = k.cfg.ReplaceSooner, now-k.since < settleTime
 	k.remember(servers, s.agents)
 	for _, m := range servers {
 		s.Servers = append(s.Servers, k.member(m, s.agents, now))
 	}
+	k.noteStarting(s.links, now)
+	k.noteAwaited(s.Servers, now)
 	var voters int
 	k.cfg.Leadership.Node().Inspect(func(state *fsm.State) { s.version, voters = state.Version(), int(state.Voters()) })
 	s.votersWritten = voters != 0
@@ -128,6 +131,7 @@ func (k *Keeper) member(m consensus.Server, agents map[string]linked, now time.D
 	}
 	contact := k.cfg.Leadership.Contact(m.ID)
 	x.Away = min(contact.Silence, max(now-k.since, 1))
+	x.Running = contact.Silence == 0 || linked && now-a.LastBeat <= beatsAfter
 	if !linked && now-k.since < linkTime {
 		x.Away = max(x.Away, 1)
 	}
@@ -139,7 +143,11 @@ func (k *Keeper) member(m consensus.Server, agents map[string]linked, now time.D
 	} else {
 		k.behind[x.ID] = now
 	}
+	if slow := k.slow[x.ID]; !m.Voter && contact.Silence > 0 && now < slow.until {
+		x.Behind = slow.behind // it has failed as a standby before, so nobody should wait for it
+	}
 	if contact.Silence == 0 {
+		x.Has = contact.Has
 		delete(k.lost, m.ID) // it has returned
 	} else {
 		x.Lost = k.lost[m.ID] || !linked && (k.isTaken(m.Address, agents) || contact.Silence >= succeededAfter && k.isSucceeded(x, agents))

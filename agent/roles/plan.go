@@ -23,6 +23,13 @@ type Server struct {
 	// Away says for how long the leader has heard nothing of it. 0: it is in contact. A
 	// leadership counts from its own beginning, because it does not know what was before.
 	Away time.Duration
+	// Running: its agent sends heartbeats, or its server answers. It can be away all the same, for
+	// example because its server is only starting.
+	Running bool
+	// Has is the index up to which it has the leader's log. It is 0 while it does not answer.
+	Has uint64
+	// Awaited says for how long this voter has kept a starting agent from becoming ready.
+	Awaited time.Duration
 	// Lost: it never returns. A new server has its address or its name, or an administrator said so.
 	Lost bool
 	// CaughtUp: it has applied what the leader had, to within the newest entries.
@@ -42,6 +49,10 @@ type Situation struct {
 	HandedOver   bool          // this leadership has tried to hand over, and goes on all the same
 	Voters       int           // how many the cluster is to have: 1, 3, 5 or 7
 	ReplaceAfter time.Duration // a voter that is away for so long is replaced; 0: never
+	// ReplaceSooner: ReplaceAfter is only the default, and does not hold while a starting agent waits.
+	ReplaceSooner bool
+	// Settling: the leadership has just begun, so agents may be missing from Servers.
+	Settling bool
 }
 
 // Kind is a kind of change.
@@ -148,7 +159,7 @@ func (s Situation) changeVoters() (Step, bool) {
 		return Step{}, false // it waits until another voter can lead
 	case spare(without(now, out[:1]), Server.inContact) < 0:
 		return Step{}, false // the others would be no majority
-	case !s.gone(out[0]) && !out[0].hasToGo() && slices.ContainsFunc(now, Server.restarting):
+	case !s.gone(out[0]) && !out[0].hasToGo() && !s.overdue(out[0]) && slices.ContainsFunc(now, Server.restarting):
 		return Step{}, false // in a minute it is clear which voter is needed least
 	}
 	return Step{Remove, out[0], s.because(out[0])}, true
@@ -162,6 +173,7 @@ func (s Situation) changeStandbys() (Step, bool) {
 		switch {
 		case v.hasToGo():
 		case v.Away >= restart:
+		case found && v.Away > 0 && !v.Running && len(have) >= standbysReady:
 		case found && v.Behind/slow > candidate.Behind/slow:
 		default:
 			continue

@@ -52,15 +52,15 @@ func Outlook(s Situation) []string {
 	return lines
 }
 
-// future returns the situation after all steps that follow if nobody comes back, and everybody
-// else catches up.
+// future returns the situation after all steps that follow if the servers that are expected
+// catch up, and no other one comes back.
 func (s Situation) future() Situation {
 	s = s.sorted()
 	for i := range s.Servers {
-		if v := &s.Servers[i]; v.Away > 0 {
-			v.Away = max(v.Away, s.ReplaceAfter, restart)
+		if v := &s.Servers[i]; v.expected() {
+			v.Away, v.CaughtUp, v.Behind, v.Awaited = 0, true, 0, 0
 		} else {
-			v.CaughtUp, v.Behind = true, 0
+			v.Away = max(v.Away, s.ReplaceAfter, restart)
 		}
 	}
 	for range 100 {
@@ -116,8 +116,8 @@ func (s Situation) because(v Server) string {
 		return v.Name + " may not vote any more (--role forwarder)"
 	case v.Away > 0:
 		return v.Name + " has been gone for " + rough(v.Away)
-	case v.Role == Standby:
-		return v.Name + " has not caught up for " + rough(v.Behind)
+	case v.Role == Standby || v.Awaited >= restart:
+		return v.Name + " has not caught up for " + rough(max(v.Behind, v.Awaited))
 	case len(s.with(Voter)) > s.Voters:
 		return s.wanted()
 	}
@@ -126,7 +126,11 @@ func (s Situation) because(v Server) string {
 
 // when says when the newcomer takes the place of v.
 func (s Situation) when(v, newcomer Server) string {
-	if left := s.ReplaceAfter - v.Away; v.Away > 0 && !v.hasToGo() && left > 0 {
+	after := s.ReplaceAfter
+	if v.Awaited > 0 {
+		after = s.patience()
+	}
+	if left := after - v.Away; v.Away > 0 && !v.hasToGo() && left > 0 {
 		if left > time.Minute {
 			left += time.Minute - 1 // rounded up, because the time that v has been gone is rounded down
 		}

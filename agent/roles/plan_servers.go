@@ -20,6 +20,11 @@ func (v Server) restarting() bool {
 	return v.unfit() && !v.hasToGo() && v.Away < restart && v.Behind < restart
 }
 
+// expected reports whether the server is in contact or about to be, and is likely to catch up.
+func (v Server) expected() bool {
+	return v.Awaited < restart && (v.Away == 0 || v.Running && v.restarting())
+}
+
 // moved reports whether the server is in contact from another address than the configured one.
 func (v Server) moved() bool {
 	return v.Role != None && v.inContact() && v.Address != "" && v.Address != v.Configured

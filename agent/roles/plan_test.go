@@ -65,7 +65,8 @@ var zones = []rule{
 
 var standbysRules = []rule{
 	{"two standbys are ready", "n1 / / n2 n3 n4", 1, "add n2, add n3"},
-	{"a standby that is away is replaced soon", "n1 / n2(away 1m) n3(away 59s) / n4", 1, "remove n2, add n4"},
+	{"a standby that is away is replaced soon", "n1 / n2(away 1m, running) n3(away 59s, running) / n4 n5", 1, "remove n2, add n4"},
+	{"one whose agent is gone gives way at once", "n1 / n2(away 2s) n3(away 2s) / n4", 1, "remove n2, add n4"},
 	{"so is one that leaves", "n1 / n2(leaving) n3 / n4(leaving) n5", 1, "remove n2, add n5"},
 	{"one that does not catch up gives way to others", "n1 / n2(behind 10m) n3(behind 9m) / n4(behind 10m) n5", 1, "remove n2, add n5"},
 }
@@ -117,14 +118,14 @@ var written = regexp.MustCompile(`/|(\w+)(?:@(\w+))?(?:\(([^)]*)\))?`)
 
 // parse reads a cluster as rule shows it.
 func parse(t *testing.T, cluster string, voters int) Situation {
-	s := Situation{Voters: voters, ReplaceAfter: 10 * time.Minute}
+	s := Situation{Voters: voters, ReplaceAfter: 10 * time.Minute, ReplaceSooner: true}
 	role := Voter
 	for _, found := range written.FindAllStringSubmatch(cluster, -1) {
 		if found[0] == "/" {
 			role--
 			continue
 		}
-		v := Server{ID: found[1], Name: found[1], Zone: found[2], Address: found[1], Role: role, CaughtUp: true}
+		v := Server{ID: found[1], Name: found[1], Zone: found[2], Address: found[1], Role: role, CaughtUp: true, Has: 1}
 		if role != None {
 			v.Configured = v.Address
 		}
@@ -137,6 +138,14 @@ func parse(t *testing.T, cluster string, voters int) Situation {
 				v.Away = d
 			case "behind":
 				v.CaughtUp, v.Behind = false, d
+			case "awaited":
+				v.Awaited = d
+			case "running":
+				v.Running = true
+			case "lacks":
+				v.Has = 0
+			case "settling":
+				s.Settling = true
 			case "at":
 				v.Address = value
 			case "lost":
@@ -168,6 +177,7 @@ func TestOutlook(t *testing.T) {
 		{"n1 n2 n3(away 4m10s) / n6", 3, []string{"n3 has been gone for 4m; n6 takes its place in 6m"}},
 		{"n1 n2 n3(away 9m50s) / n6", 3, []string{"n3 has been gone for 9m; n6 takes its place in 10s"}},
 		{"n1 n2 n3(away 12m) / / n6(behind)", 3, []string{"n3 has been gone for 12m; n6 takes its place when it has caught up"}},
+		{"n1 n2 n3(away 10s, awaited 5s) / n6(away 20s, running)", 3, []string{"n3 has been gone for 10s; n6 takes its place"}},
 		{"n1 n2 n3(away 40s)", 3, []string{"n3 has been gone for 40s, and no other agent could take its place"}},
 		{"n1 n2 n3(away 10m)", 3, []string{"n3 has been gone for 10m, and no other agent can take its place: start another one"}},
 		{"n1 n2 n3(lost, away 5s) / n4", 3, []string{"n3 never returns; n4 takes its place"}},

@@ -43,6 +43,7 @@ func (s Situation) score(set []Server, changes int) []int {
 		min(0, s.Voters-len(set)),   // no more voters than wanted
 		spare(set, s.alive),         // as many as possible may fail
 		-count(set, Server.hasToGo), // nobody who has to go
+		-count(set, s.overdue),      // nobody who keeps a starting agent waiting
 		worthMoving,                 // a whole zone may fail
 		-changes,                    // nothing changes without need
 		count(set, Server.fit),      // what follows only chooses between servers

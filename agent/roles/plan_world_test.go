@@ -134,6 +134,7 @@ func (w *world) situation() Situation {
 			v.Name, v.Address, v.Zone, v.Leaving = h.name, h.address, h.zone, h.leaving
 			v.CaughtUp, v.Behind = w.caughtUp(h), w.behind[h.id]
 		case h != nil:
+			v.Running = h.up
 			v.Away, v.Lost = max(1, min(w.now-w.since, w.now-h.heard)), taken[m.address]
 		default:
 			v.Away, v.Lost = max(1, w.now-w.since), taken[m.address]

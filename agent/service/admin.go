@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -82,31 +81,35 @@ func (d *Admin) RemoveServer(ctx context.Context, q *api.RemoveServerRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	id, err := d.findGone(now.Servers, q.Name)
+	id, err := d.findGone(now, q.Name)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Remove{Remove: id}}); err != nil {
-		return nil, err
-	}
-	d.s.log.Warn("a Raft server is to be removed", "node", id)
 	removed := func(m *linkpb.MembersAnswer) bool {
-		return !slices.ContainsFunc(m.Servers, func(s *linkpb.RaftServer) bool { return s.ServerId == id })
+		return len(m.Servers) > 0 && !slices.ContainsFunc(m.Servers, func(s *linkpb.RaftServer) bool { return s.ServerId == id })
 	}
-	now = d.follow(ctx, removed)
+	if !removed(now) {
+		if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Remove{Remove: id}}); err != nil {
+			return nil, err
+		}
+		d.s.log.Warn("a Raft server is to be removed", "node", id)
+		now = d.follow(ctx, removed)
+	}
 	return &api.RemoveServerResponse{ServerId: id, Removed: removed(now), Outlook: now.Outlook}, nil
 }
 
 // findGone returns the id of the Raft server that has this name or id and does not answer
 // the leader. Two servers can have one name: if a host's disk was replaced, its agent is a
-// new server.
-func (d *Admin) findGone(servers []*linkpb.RaftServer, name string) (id string, err error) {
+// new server. A server that is gone may have been removed already.
+func (d *Admin) findGone(m *linkpb.MembersAnswer, name string) (id string, err error) {
+	seen := d.s.cfg.Seen()
 	names := make(map[string]string)
-	for _, a := range d.s.cfg.Seen() {
+	for _, a := range seen {
 		names[a.ServerID] = a.Name
 	}
+	known := slices.IndexFunc(seen, func(a Seen) bool { return a.Name == name || name != "" && a.ServerID == name })
 	var gone, alive, found []string
-	for _, s := range servers {
+	for _, s := range m.Servers {
 		called := cmp.Or(s.Name, names[s.ServerId], s.ServerId)
 		switch is := name == called || name == s.ServerId; {
 		case is && s.Silent:
@@ -125,8 +128,10 @@ func (d *Admin) findGone(servers []*linkpb.RaftServer, name string) (id string, 
 	case len(alive) > 0:
 		return "", notNow(alive[0] + " answers, so it can hand over its work; run raftlock admin drain on that host. " +
 			"If it has just failed, try again in a few seconds")
-	case slices.Contains(slices.Collect(maps.Values(names)), name):
-		return "", notNow(name + " is no voter or standby, or it was replaced already; there is nothing to remove")
+	case known >= 0 && seen[known].Alive && slices.ContainsFunc(m.Others, func(s *linkpb.RaftServer) bool { return s.Name == seen[known].Name }):
+		return "", notNow(name + " is running, and is no voter or standby; stop its agent, there is nothing to remove")
+	case known >= 0:
+		return seen[known].ServerID, nil
 	case len(gone) > 0:
 		return "", refused(api.Reason_REASON_NOT_FOUND, fmt.Sprintf("no voter or standby is called %q; these do not answer: %s", name, strings.Join(gone, ", ")))
 	}
@@ -137,11 +142,16 @@ func (d *Admin) findGone(servers []*linkpb.RaftServer, name string) (id string, 
 func (d *Admin) FinishUpgrade(ctx context.Context, _ *api.FinishUpgradeRequest) (*api.FinishUpgradeResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	if _, err := d.members(ctx); err != nil {
+	before, err := d.members(ctx)
+	if err != nil {
 		return nil, err
 	}
 	if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}); err != nil {
 		return nil, err
+	}
+	if before.Version == before.VersionPossible && before.Version < command.VersionNewest {
+		// A leader of this release would have refused. An older one thinks that nothing is left to do.
+		return nil, notNow("the leader runs an older release; install the new one on all hosts first")
 	}
 	d.s.log.Warn("the upgrade is to be finished")
 	now := d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Version != 0 && m.Version == m.VersionPossible })

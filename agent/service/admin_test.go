@@ -143,7 +143,6 @@ func TestRemoveServer(t *testing.T) {
 		{"n3", "", codes.OK}, // gossip knows the name
 		{"n1", "n1 answers, so it can hand over its work; run raftlock admin drain on that host. If it has just failed, try again in a few seconds", codes.FailedPrecondition},
 		{"n4", `no voter or standby is called "n4"; these do not answer: n3`, codes.NotFound},
-		{"n5", "n5 is no voter or standby, or it was replaced already; there is nothing to remove", codes.FailedPrecondition},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
@@ -162,6 +161,23 @@ func TestRemoveServer(t *testing.T) {
 					t.Errorf("%v; ordered: %v", r, a.ordered)
 				}
 			})
+		})
+	}
+}
+
+// To remove a host that was removed already succeeds, so a script can repeat the command.
+func TestRemoveServerTwice(t *testing.T) {
+	for _, name := range []string{"n5", "5"} {
+		withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
+			a.members = members(2)
+			if r, err := d.RemoveServer(t.Context(), &api.RemoveServerRequest{Name: name}); err != nil || !r.Removed || len(a.ordered) != 0 {
+				t.Errorf("%s: %v, %v; ordered: %v", name, r, err, a.ordered)
+			}
+			d.s.cfg.Seen = func() []Seen { return []Seen{{Name: "n5", ServerID: "5", Alive: true}} }
+			a.members.Others = []*linkpb.RaftServer{{Name: "n5"}}
+			if _, err := d.RemoveServer(t.Context(), &api.RemoveServerRequest{Name: name}); status.Code(err) != codes.FailedPrecondition {
+				t.Errorf("%s while it runs: %v", name, err)
+			}
 		})
 	}
 }

@@ -22,31 +22,41 @@ const (
 	revokedAtOnce = 256
 )
 
-// Drain prepares this agent for its stop. The agent accepts no new sessions and acquires
-// from now on. Its heartbeats tell the leader that it is leaving, and the leader lets another
-// agent lead and vote instead. The answer says how far that is.
+// Drain prepares this agent for its stop. Its heartbeats tell the leader that it is leaving, and
+// the leader lets another agent lead and vote instead. The agent accepts no new sessions and
+// acquires, unless it has to wait for another host. The answer says how far that is.
 func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	sessions := d.s.a.Sessions()
-	if _, was := sessions.Draining(); was == q.Cancel {
-		d.s.log.Info("drain", "draining", !q.Cancel)
-	}
-	sessions.Drain(!q.Cancel)
+	sessions, out := d.s.a.Sessions(), &api.DrainResponse{}
 	if q.Cancel {
-		return &api.DrainResponse{}, nil
+		if sessions.Leaving() {
+			d.s.log.Info("drain", "draining", false)
+		}
+		sessions.Drain(false)
+		return out, nil
 	}
+	begun := sessions.Leave()
+	if begun {
+		d.s.log.Info("drain", "draining", true)
+		d.awaitLeaderKnows(ctx)
+	}
+	free, turn := d.describeRole(ctx, out)
+	if begun || turn != turnUnknown { // an election does not change whose turn it is
+		sessions.SetTurn(turn != turnOfAnother)
+	}
+	_, refuses := sessions.Draining()
+	out.WaitsForTurn = !refuses
 	held := d.heldHere(ctx)
-	if q.Revoke {
+	if q.Revoke && refuses {
 		d.revoke(ctx, held)
 	}
 	_, _, waits := sessions.Count()
 	plainWaits, _ := d.s.a.Plain().Count()
-	out := &api.DrainResponse{Holds: uint64(len(held)), Waits: uint64(waits + plainWaits)}
+	out.Holds, out.Waits = uint64(len(held)), uint64(waits+plainWaits)
 	for _, h := range held[:min(len(held), heldMax)] {
 		out.Held = append(out.Held, h.LocalHold)
 	}
-	free := d.describeRole(ctx, out)
 	if out.Ready = free && len(held) == 0; out.Ready {
 		sessions.MayStop()
 	}
@@ -128,16 +138,37 @@ func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 	}
 }
 
+// drainTurn says whether an agent that is leaving has to wait for another host.
+type drainTurn int
+
+const (
+	turnUnknown drainTurn = iota
+	turnOfThis
+	turnOfAnother
+)
+
+// awaitLeaderKnows waits until the leader says that this voter is leaving. Before that, hosts that
+// are drained at the same time cannot know which of them is first.
+func (d *Admin) awaitLeaderKnows(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, noticePatience)
+	defer cancel()
+	d.follow(ctx, func(m *linkpb.MembersAnswer) bool {
+		return !slices.ContainsFunc(m.GetServers(), func(s *linkpb.RaftServer) bool {
+			return s.ServerId == d.s.a.ServerID() && s.Voter && !s.Leaving
+		})
+	})
+}
+
 // describeRole says in out whether this agent still votes or leads, and what its stop means.
-// It reports whether the cluster can do without this agent.
-func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free bool) {
+// It reports whether the cluster can do without this agent, and whose turn it is.
+func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free bool, turn drainTurn) {
 	if d.s.a.ClusterID() == "" {
-		return true
+		return true, turnOfThis
 	}
 	leaderID, leader, _, linked := d.s.a.LeaderLink()
 	if !linked {
 		out.Outlook = []string{"no leader is reached, so it is not known whether the cluster can do without this agent"}
-		return false
+		return false, turnUnknown
 	}
 	m := d.s.a.Members(ctx, leader)
 	out.Leads = leaderID == d.s.a.ServerID()
@@ -159,30 +190,41 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		}
 	}
 	out.Votes = self != nil
-	switch majority := voters/2 + 1; {
+	majority := voters/2 + 1
+	if turn = turnOfThis; others < majority && others < voters-1 {
+		turn = turnOfAnother
+	}
+	switch {
 	case self == nil:
-		return true
+		return true, turnOfThis
 	case m.Version == 0:
 		out.Outlook = []string{"the leader does not answer, or runs an older release, which cannot let another agent vote"}
-		return false
-	case !self.Leaving || !self.Stays:
+		return false, turnUnknown
+	case !self.Leaving:
 		out.Outlook = m.Outlook
-		return false // the leader does not know of the drain yet, or lets another agent vote
+		return false, turnUnknown // the leader does not know of the drain yet
+	case !self.Stays:
+		out.Outlook = m.Outlook
+		return false, turn // the leader lets another agent vote
 	case voters == 1 && len(m.Servers)+len(m.Others) == 1:
 		out.Outlook = []string{"this is the only agent: while it is stopped, there are no locks"}
-		return true
+		return true, turn
 	case others < majority:
 		out.Outlook = slices.Concat([]string{
 			fmt.Sprintf("without this agent, %d of %d voters are left, which is no majority: no lock could be granted or renewed", others, voters),
 		}, earlier, m.Outlook)
-		return false
+		return false, turn
 	default:
 		out.Outlook = []string{fmt.Sprintf("no other agent can take over its vote; while it is stopped, %d of %d voters are left, and %d more may fail",
 			others, voters, others-majority)}
 		since, _ := d.s.a.Sessions().Draining()
-		return !out.Leads || since > handOverPatience
+		return !out.Leads || since > handOverPatience, turn
 	}
 }
+
+// noticePatience is how long a new drain waits until the leader knows of it. The leader looks at
+// the members once a second.
+const noticePatience = 2 * time.Second
 
 // handOverPatience is how long a leader that is being drained has to hand over. If that
 // fails, it hands over when it is stopped.

@@ -60,13 +60,14 @@ func TestDrainEndsWhenTheClusterCanDoWithoutTheAgent(t *testing.T) {
 				if err != nil || r.Ready != c.ready || !strings.Contains(strings.Join(r.Outlook, "\n"), c.says) {
 					t.Errorf("%v, %v", r, err)
 				}
-				if _, on := a.sessions.Draining(); !on {
-					t.Error("the agent is not being drained")
+				waits := strings.Contains(strings.Join(r.Outlook, "\n"), "no majority") // for another host
+				if _, refuses := a.sessions.Draining(); refuses == waits || r.WaitsForTurn != waits || !a.sessions.Leaving() {
+					t.Errorf("the agent refuses locks: %t; %v", refuses, r)
 				}
 				if _, err := d.Drain(t.Context(), &api.DrainRequest{Cancel: true}); err != nil {
 					t.Error(err)
 				}
-				if _, on := a.sessions.Draining(); on {
+				if _, on := a.sessions.Draining(); on || a.sessions.Leaving() {
 					t.Error("it is being drained after the cancel")
 				}
 			})

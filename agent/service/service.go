@@ -57,6 +57,8 @@ type Agent interface {
 	LeaderLink() (serverID, address string, term uint64, linked bool)
 	// Behind returns how many log entries this voter lacks.
 	Behind() uint64
+	// Starting says why the agent has not been ready since its start. It is empty if it has.
+	Starting() string
 	// Members returns the Raft configuration, and what the leader at this address is going to
 	// change. If that leader does not answer, it returns what this agent itself knows.
 	Members(ctx context.Context, leader string) *linkpb.MembersAnswer

@@ -22,6 +22,7 @@ func (*standIn) Doing() string                                         { return 
 func (*standIn) Reach() api.Reason                                     { return api.Reason_REASON_NO_LEADER }
 func (*standIn) LeaderLink() (string, string, uint64, bool)            { return "", "", 0, false }
 func (*standIn) Behind() uint64                                        { return 0 }
+func (*standIn) Starting() string                                      { return "" }
 func (*standIn) Members(context.Context, string) *linkpb.MembersAnswer { return nil }
 func (*standIn) Order(context.Context, *linkpb.Order) (*linkpb.OrderAnswer, error) {
 	return nil, plain.ErrNotSent

@@ -30,8 +30,39 @@ var drainText = ErrDrained.Error() + "; " + DrainAdvice
 func (h *Host) Drain(on bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if on != h.draining {
-		h.draining, h.drainedAt, h.mayStop = on, h.cfg.Clock(), false
+	h.setLeaving(on)
+	h.draining = on
+}
+
+// Leave begins a drain without refusing anything yet: only the heartbeats say that this agent is
+// to stop. It reports whether the drain is new.
+func (h *Host) Leave() (begun bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	begun = !h.leaving
+	h.setLeaving(true)
+	return begun
+}
+
+// Leaving reports whether a drain was asked for, whether or not it is this agent's turn.
+func (h *Host) Leaving() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.leaving
+}
+
+// SetTurn says whether it is the turn of this agent, which is leaving. Only then does it refuse new
+// sessions and acquires. After MayStop, it keeps its turn.
+func (h *Host) SetTurn(turn bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.draining = h.leaving && turn || h.mayStop
+}
+
+// setLeaving sets what the heartbeats say. The caller holds mu.
+func (h *Host) setLeaving(on bool) {
+	if on != h.leaving {
+		h.leaving, h.drainedAt, h.mayStop = on, h.cfg.Clock(), false
 		h.beatSoon = true // the leader should know at once
 		h.cfg.Wake()
 	}
@@ -49,7 +80,8 @@ func (h *Host) MayStop() {
 	h.mayStop = h.draining
 }
 
-// Draining reports whether this agent is being drained, and for how long.
+// Draining reports whether this agent refuses new locks because of a drain, and how long ago that
+// drain was asked for.
 func (h *Host) Draining() (since time.Duration, on bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -48,8 +48,8 @@ func (h *Host) sendBeat(now time.Duration) {
 	for id := range h.up.unknownHere {
 		b.except[id] = struct{}{}
 	}
-	f := &linkpb.Beat{Number: b.number, Leaving: h.draining}
-	if h.draining {
+	f := &linkpb.Beat{Number: b.number, Leaving: h.leaving}
+	if h.leaving {
 		f.LeavingNanos = uint64(max(now-h.drainedAt, 0))
 		if h.mayStop {
 			f.LeavingNanos += uint64(toldFirst)

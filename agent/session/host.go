@@ -109,8 +109,9 @@ type Host struct {
 	heard      time.Duration // when the last answer came on the current link; 0: none
 	beatSoon   bool          // the next Tick sends a beat at once
 	closed     bool
-	draining   bool          // see Drain
-	drainedAt  time.Duration // when draining was changed last
+	leaving    bool          // see Leave
+	draining   bool          // new sessions and acquires are refused; see Drain
+	drainedAt  time.Duration // when leaving was changed last
 	mayStop    bool          // see MayStop
 	reach      api.Reason
 	// processes counts the processes that this start of the agent has seen.

@@ -39,6 +39,9 @@ func newDrain(a *admin) *cobra.Command {
 later. Those who hold a lock may finish, and another agent leads and votes instead.
 The command shows who still holds what, and ends when the agent can be stopped.
 
+If the cluster cannot do without this host until another one is back, the agent
+goes on granting locks, and the command waits for its turn.
+
 The agent stays drained until it is started again, or until --cancel. You can
 interrupt the command and run it again at any time.
 
@@ -81,9 +84,10 @@ stopped yet.`,
 // run asks the agent again and again how far the drain is.
 func (d *drain) run(cmd *cobra.Command) error {
 	begun := time.Now()
+	turn := begun // since when the agent refuses new locks; zero: it waits for its turn
 	for {
 		spent := time.Since(begun)
-		now, err := d.ask(cmd, d.revokeAfter >= 0 && spent >= d.revokeAfter)
+		now, err := d.ask(cmd, d.revokeAfter >= 0 && !turn.IsZero() && time.Since(turn) >= d.revokeAfter)
 		switch {
 		case err != nil && cmd.Context().Err() != nil:
 			return d.interrupted()
@@ -93,6 +97,10 @@ func (d *drain) run(cmd *cobra.Command) error {
 			return d.report(cmd, true, "the agent accepts new locks again", nil, map[string]any{"draining": false})
 		case now.GetReady():
 			return d.end(cmd, now)
+		case now.GetWaitsForTurn():
+			turn = time.Time{}
+		case turn.IsZero():
+			turn = time.Now()
 		}
 		d.progress(cmd, now)
 		if d.wait >= 0 && spent >= d.wait {
@@ -130,6 +138,9 @@ var durations = regexp.MustCompile(`\b(\d+[hms])+\b`)
 // each time, so they do not count.
 func (d *drain) progress(cmd *cobra.Command, now *raftlockv1.DrainResponse) {
 	var lines []string
+	if now.GetWaitsForTurn() {
+		lines = append(lines, "waiting for another host; until then this one goes on granting locks")
+	}
 	if now.GetHolds() > 0 {
 		lines = append(lines, fmt.Sprintf("locks that are still held on this host: %d", now.GetHolds()))
 	}

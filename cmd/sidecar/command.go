@@ -209,6 +209,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 		}
 	}
 	opt.Log = log
+	_, opt.ReplaceAfterGiven = f.origins["replace-after"]
 	opt.Version, _ = thisVersion()
 	if opt.Dev {
 		opt.Reached = func() { printNextCommands(cmd.OutOrStdout(), opt) }

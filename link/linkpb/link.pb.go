@@ -963,7 +963,9 @@ type Beat struct {
 	// told that it can be stopped.
 	LeavingNanos uint64 `protobuf:"varint,6,opt,name=leaving_nanos,json=leavingNanos,proto3" json:"leaving_nanos,omitempty"`
 	// A write to the agent's disk hangs.
-	Stalled       bool `protobuf:"varint,7,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	Stalled bool `protobuf:"varint,7,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	// The agent has not been ready since its start. The answer says what it waits for.
+	Starting      bool `protobuf:"varint,8,opt,name=starting,proto3" json:"starting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1043,6 +1045,13 @@ func (x *Beat) GetLeavingNanos() uint64 {
 func (x *Beat) GetStalled() bool {
 	if x != nil {
 		return x.Stalled
+	}
+	return false
+}
+
+func (x *Beat) GetStarting() bool {
+	if x != nil {
+		return x.Starting
 	}
 	return false
 }
@@ -1932,7 +1941,10 @@ type BeatAnswer struct {
 	Membership Membership `protobuf:"varint,3,opt,name=membership,proto3,enum=raftlock.link.v1.Membership" json:"membership,omitempty"`
 	// The cluster version for which a Raft member has to mark its data directory. The
 	// cluster has that version, or gets it as soon as all members have done so.
-	Mark          uint32 `protobuf:"varint,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	Mark uint32 `protobuf:"varint,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	// Answers Beat.starting: what the agent waits for, for people. Empty: it is ready, or the
+	// leader is of before this field.
+	Awaits        string `protobuf:"bytes,5,opt,name=awaits,proto3" json:"awaits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1993,6 +2005,13 @@ func (x *BeatAnswer) GetMark() uint32 {
 		return x.Mark
 	}
 	return 0
+}
+
+func (x *BeatAnswer) GetAwaits() string {
+	if x != nil {
+		return x.Awaits
+	}
+	return ""
 }
 
 type Proposed struct {
@@ -4687,7 +4706,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04beat\x18\x01 \x01(\v2\x16.raftlock.link.v1.BeatH\x00R\x04beat\x125\n" +
 	"\apropose\x18\x02 \x01(\v2\x19.raftlock.link.v1.ProposeH\x00R\apropose\x12/\n" +
 	"\x05query\x18\x03 \x01(\v2\x17.raftlock.link.v1.QueryH\x00R\x05queryB\a\n" +
-	"\x05frame\"\xc1\x01\n" +
+	"\x05frame\"\xdd\x01\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06except\x18\x02 \x03(\fR\x06except\x12\x18\n" +
@@ -4695,7 +4714,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x16\n" +
 	"\x06marked\x18\x05 \x01(\rR\x06marked\x12#\n" +
 	"\rleaving_nanos\x18\x06 \x01(\x04R\fleavingNanos\x12\x18\n" +
-	"\astalled\x18\a \x01(\bR\astalled\"\xbb\x01\n" +
+	"\astalled\x18\a \x01(\bR\astalled\x12\x1a\n" +
+	"\bstarting\x18\b \x01(\bR\bstarting\"\xbb\x01\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -4770,7 +4790,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\bproposed\x18\x02 \x01(\v2\x1a.raftlock.link.v1.ProposedH\x00R\bproposed\x122\n" +
 	"\x06notice\x18\x03 \x01(\v2\x18.raftlock.link.v1.NoticeH\x00R\x06notice\x125\n" +
 	"\x05query\x18\x04 \x01(\v2\x1d.raftlock.link.v1.QueryAnswerH\x00R\x05queryB\a\n" +
-	"\x05frame\"\x90\x01\n" +
+	"\x05frame\"\xa8\x01\n" +
 	"\n" +
 	"BeatAnswer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
@@ -4778,7 +4798,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
 	"membership\x18\x03 \x01(\x0e2\x1c.raftlock.link.v1.MembershipR\n" +
 	"membership\x12\x12\n" +
-	"\x04mark\x18\x04 \x01(\rR\x04mark\"\x92\x03\n" +
+	"\x04mark\x18\x04 \x01(\rR\x04mark\x12\x16\n" +
+	"\x06awaits\x18\x05 \x01(\tR\x06awaits\"\x92\x03\n" +
 	"\bProposed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12<\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\".raftlock.link.v1.Proposed.OutcomeR\aoutcome\x123\n" +

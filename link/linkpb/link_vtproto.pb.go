@@ -580,6 +580,16 @@ func (m *Beat) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Starting {
+		i--
+		if m.Starting {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x40
+	}
 	if m.Stalled {
 		i--
 		if m.Stalled {
@@ -1510,6 +1520,13 @@ func (m *BeatAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.Awaits) > 0 {
+		i -= len(m.Awaits)
+		copy(dAtA[i:], m.Awaits)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Awaits)))
+		i--
+		dAtA[i] = 0x2a
 	}
 	if m.Mark != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Mark))
@@ -4297,6 +4314,9 @@ func (m *Beat) SizeVT() (n int) {
 	if m.Stalled {
 		n += 2
 	}
+	if m.Starting {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -4679,6 +4699,10 @@ func (m *BeatAnswer) SizeVT() (n int) {
 	}
 	if m.Mark != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Mark))
+	}
+	l = len(m.Awaits)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7208,6 +7232,26 @@ func (m *Beat) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Stalled = bool(v != 0)
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Starting", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Starting = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9199,6 +9243,38 @@ func (m *BeatAnswer) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 5:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Awaits", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Awaits = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

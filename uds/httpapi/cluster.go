@@ -14,6 +14,8 @@ type healthBody struct {
 	// Behind is how many entries of the log are still missing at a voter that is
 	// catching up.
 	Behind uint64 `json:"behind,omitempty"`
+	// Detail says what a starting agent waits for.
+	Detail string `json:"detail,omitempty"`
 }
 
 func (h *Handler) alive(w http.ResponseWriter, _ *http.Request) {
@@ -27,6 +29,14 @@ func (h *Handler) ready(w http.ResponseWriter, _ *http.Request) {
 	}
 	if behind := h.c.Behind(); behind > 0 {
 		answer(w, http.StatusServiceUnavailable, healthBody{Status: "catching up", Behind: behind})
+		return
+	}
+	if h.c.Draining() {
+		answer(w, http.StatusServiceUnavailable, healthBody{Status: "draining"})
+		return
+	}
+	if awaits := h.c.Starting(); awaits != "" {
+		answer(w, http.StatusServiceUnavailable, healthBody{Status: "starting", Detail: awaits})
 		return
 	}
 	answer(w, http.StatusOK, healthBody{Status: "ready"})

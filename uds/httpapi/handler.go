@@ -21,7 +21,7 @@ const (
 	answerTimeout = 30 * time.Second
 )
 
-// Config has what a Handler needs. API, Reach, Behind and Now are required.
+// Config has what a Handler needs. API, Reach, Behind, Starting, Draining and Now are required.
 type Config struct {
 	// API executes the requests. It gets the request's context. Its errors are gRPC
 	// statuses with an ErrorInfo of domain "raftlock".
@@ -32,6 +32,10 @@ type Config struct {
 	// Behind is how many entries of the log this voter still lacks; 0 if it has caught
 	// up. It is for /readyz and must be quick.
 	Behind func() uint64
+	// Starting says for /readyz why the agent has not been ready since its start; "" if it has.
+	// Draining reports whether it refuses new locks. Both must be quick.
+	Starting func() string
+	Draining func() bool
 	// Metrics serves /metrics. If it is nil, that path does not exist.
 	Metrics http.Handler
 	// Now reads the wall clock.

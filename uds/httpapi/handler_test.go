@@ -178,6 +178,14 @@ func TestOtherPaths(t *testing.T) {
 	mustJSON(t, ask(c, http.MethodGet, "/readyz", "", nil), `{"status":"ready"}`)
 	mustJSON(t, ask(c, http.MethodHead, "/readyz", "", nil), `{"status":"ready"}`) // a real server removes the body of an answer to HEAD
 	mustJSON(t, ask(c, http.MethodGet, "/metrics", "", nil), `metrics`)
+	c.Starting = func() string { return "waiting" }
+	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"starting","detail":"waiting"}` {
+		t.Errorf("an agent that starts: %d %s", w.Code, w.Body)
+	}
+	c.Draining = func() bool { return true }
+	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"draining"}` {
+		t.Errorf("an agent that is drained: %d %s", w.Code, w.Body)
+	}
 	c.Behind = func() uint64 { return 4711 }
 	w := ask(c, http.MethodGet, "/readyz", "", nil)
 	if w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"catching up","behind":4711}` {

@@ -918,7 +918,10 @@ type DrainResponse struct {
 	Leads bool `protobuf:"varint,6,opt,name=leads,proto3" json:"leads,omitempty"`
 	// What keeps the agent from being ready, or what its stop means for the cluster; a
 	// sentence each, for people.
-	Outlook       []string `protobuf:"bytes,7,rep,name=outlook,proto3" json:"outlook,omitempty"`
+	Outlook []string `protobuf:"bytes,7,rep,name=outlook,proto3" json:"outlook,omitempty"`
+	// The cluster cannot do without this agent until another host is back. Until then the agent
+	// goes on granting locks, and revokes none.
+	WaitsForTurn  bool `protobuf:"varint,8,opt,name=waits_for_turn,json=waitsForTurn,proto3" json:"waits_for_turn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1000,6 +1003,13 @@ func (x *DrainResponse) GetOutlook() []string {
 		return x.Outlook
 	}
 	return nil
+}
+
+func (x *DrainResponse) GetWaitsForTurn() bool {
+	if x != nil {
+		return x.WaitsForTurn
+	}
+	return false
 }
 
 // LocalHold is a lock that a process on this agent's host holds.
@@ -1766,7 +1776,7 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\aoutlook\x18\x03 \x03(\tR\aoutlook\">\n" +
 	"\fDrainRequest\x12\x16\n" +
 	"\x06cancel\x18\x01 \x01(\bR\x06cancel\x12\x16\n" +
-	"\x06revoke\x18\x02 \x01(\bR\x06revoke\"\xc3\x01\n" +
+	"\x06revoke\x18\x02 \x01(\bR\x06revoke\"\xe9\x01\n" +
 	"\rDrainResponse\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05holds\x18\x02 \x01(\x04R\x05holds\x12\x14\n" +
@@ -1774,7 +1784,8 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x04held\x18\x04 \x03(\v2\x16.raftlock.v1.LocalHoldR\x04held\x12\x14\n" +
 	"\x05votes\x18\x05 \x01(\bR\x05votes\x12\x14\n" +
 	"\x05leads\x18\x06 \x01(\bR\x05leads\x12\x18\n" +
-	"\aoutlook\x18\a \x03(\tR\aoutlook\"w\n" +
+	"\aoutlook\x18\a \x03(\tR\aoutlook\x12$\n" +
+	"\x0ewaits_for_turn\x18\b \x01(\bR\fwaitsForTurn\"w\n" +
 	"\tLocalHold\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x14\n" +

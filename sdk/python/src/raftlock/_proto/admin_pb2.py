@@ -13,7 +13,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1b\x61pi/raftlock/v1/admin.proto\x12\x0braftlock.v1\"n\n\nMayRequest\x12\x0c\n\x04verb\x18\x01 \x01(\t\x12\x0c\n\x04lock\x18\x02 \x01(\t\x12\x0c\n\x04http\x18\x03 \x01(\x08\x12\x0b\n\x03uid\x18\x04 \x01(\r\x12\x0e\n\x06groups\x18\x05 \x03(\r\x12\x0c\n\x04unit\x18\x06 \x01(\t\x12\x0b\n\x03pod\x18\x07 \x01(\t\",\n\x0bMayResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x0c\n\x04text\x18\x02 \x01(\t\"I\n\x0eRecoverRequest\x12\x0c\n\x04look\x18\x01 \x01(\x08\x12\x0b\n\x03now\x18\x02 \x01(\x08\x12\r\n\x05\x65mpty\x18\x03 \x01(\x08\x12\r\n\x05\x61\x62ove\x18\x04 \x01(\x04\"\xf2\x02\n\x0fRecoverResponse\x12\x0f\n\x07refusal\x18\x01 \x01(\t\x12(\n\tsurvivors\x18\x02 \x03(\x0b\x32\x15.raftlock.v1.Survivor\x12\x0f\n\x07missing\x18\x03 \x03(\t\x12\x0e\n\x06voters\x18\x04 \x01(\r\x12\x18\n\x10lease_left_nanos\x18\x05 \x01(\x04\x12\x12\n\ncluster_id\x18\x06 \x01(\t\x12\x11\n\tfollowers\x18\x07 \x03(\t\x12\x41\n\x0bleft_behind\x18\x08 \x03(\x0b\x32,.raftlock.v1.RecoverResponse.LeftBehindEntry\x12\x12\n\nbelongs_to\x18\t \x01(\t\x12\x0e\n\x06leader\x18\n \x01(\x08\x12\x12\n\nlocks_held\x18\x0b \x01(\x04\x12\x14\n\x0ctokens_above\x18\x0c \x01(\x04\x1a\x31\n\x0fLeftBehindEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"g\n\x08Survivor\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05voter\x18\x02 \x01(\x08\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\r\n\x05index\x18\x04 \x01(\x04\x12\x0c\n\x04here\x18\x05 \x01(\x08\x12\x13\n\x0brecommended\x18\x06 \x01(\x08\"#\n\rFollowRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"$\n\x0e\x46ollowResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\x0f\n\rDisownRequest\"$\n\x0e\x44isownResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\"\n\x10SetVotersRequest\x12\x0e\n\x06voters\x18\x01 \x01(\r\"$\n\x11SetVotersResponse\x12\x0f\n\x07outlook\x18\x01 \x03(\t\"#\n\x13RemoveServerRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"K\n\x14RemoveServerResponse\x12\x11\n\tserver_id\x18\x01 \x01(\t\x12\x0f\n\x07removed\x18\x02 \x01(\x08\x12\x0f\n\x07outlook\x18\x03 \x03(\t\".\n\x0c\x44rainRequest\x12\x0e\n\x06\x63\x61ncel\x18\x01 \x01(\x08\x12\x0e\n\x06revoke\x18\x02 \x01(\x08\"\x91\x01\n\rDrainResponse\x12\r\n\x05ready\x18\x01 \x01(\x08\x12\r\n\x05holds\x18\x02 \x01(\x04\x12\r\n\x05waits\x18\x03 \x01(\x04\x12$\n\x04held\x18\x04 \x03(\x0b\x32\x16.raftlock.v1.LocalHold\x12\r\n\x05votes\x18\x05 \x01(\x08\x12\r\n\x05leads\x18\x06 \x01(\x08\x12\x0f\n\x07outlook\x18\x07 \x03(\t\"U\n\tLocalHold\x12\x0c\n\x04lock\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x04\x12\r\n\x05owner\x18\x03 \x01(\t\x12\x0b\n\x03pid\x18\x04 \x01(\x05\x12\x0f\n\x07revoked\x18\x05 \x01(\x08\"\x16\n\x14\x46inishUpgradeRequest\"S\n\x15\x46inishUpgradeResponse\x12\x0f\n\x07version\x18\x01 \x01(\r\x12\x18\n\x10version_possible\x18\x02 \x01(\r\x12\x0f\n\x07outlook\x18\x03 \x03(\t\"$\n\x13SaveSnapshotRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"2\n\x14SaveSnapshotResponse\x12\x0c\n\x04size\x18\x01 \x01(\x04\x12\x0c\n\x04part\x18\x02 \x01(\x0c\"P\n\x16RestoreSnapshotRequest\x12\x0c\n\x04look\x18\x01 \x01(\x08\x12\x0b\n\x03now\x18\x02 \x01(\x08\x12\x0c\n\x04part\x18\x03 \x01(\x0c\x12\r\n\x05\x61\x62ove\x18\x04 \x01(\x04\"i\n\x13\x46orceReleaseRequest\x12\x0c\n\x04lock\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x04\x12\x0b\n\x03now\x18\x03 \x01(\x08\x12\x0b\n\x03why\x18\x04 \x01(\t\x12\x0e\n\x06holder\x18\x05 \x01(\x0c\x12\x0b\n\x03one\x18\x06 \x01(\x08\".\n\x11\x41skReleaseRequest\x12\x0c\n\x04lock\x18\x01 \x01(\t\x12\x0b\n\x03why\x18\x03 \x01(\t\"\"\n\x12\x41skReleaseResponse\x12\x0c\n\x04held\x18\x01 \x01(\x08\"T\n\x14\x46orceReleaseResponse\x12\x0c\n\x04held\x18\x01 \x01(\x08\x12\r\n\x05token\x18\x02 \x01(\x04\x12\x0f\n\x07holders\x18\x03 \x01(\x04\x12\x0e\n\x06unused\x18\x04 \x01(\x08\"*\n\x14\x46orgetFounderRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\x17\n\x15\x46orgetFounderResponse2\xa2\x07\n\x05\x41\x64min\x12S\n\x0c\x46orceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12\x38\n\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12V\n\rForgetFounder\x12!.raftlock.v1.ForgetFounderRequest\x1a\".raftlock.v1.ForgetFounderResponse\x12J\n\tSetVoters\x12\x1d.raftlock.v1.SetVotersRequest\x1a\x1e.raftlock.v1.SetVotersResponse\x12S\n\x0cRemoveServer\x12 .raftlock.v1.RemoveServerRequest\x1a!.raftlock.v1.RemoveServerResponse\x12>\n\x05\x44rain\x12\x19.raftlock.v1.DrainRequest\x1a\x1a.raftlock.v1.DrainResponse\x12V\n\rFinishUpgrade\x12!.raftlock.v1.FinishUpgradeRequest\x1a\".raftlock.v1.FinishUpgradeResponse\x12U\n\x0cSaveSnapshot\x12 .raftlock.v1.SaveSnapshotRequest\x1a!.raftlock.v1.SaveSnapshotResponse0\x01\x12V\n\x0fRestoreSnapshot\x12#.raftlock.v1.RestoreSnapshotRequest\x1a\x1c.raftlock.v1.RecoverResponse(\x01\x12\x44\n\x07Recover\x12\x1b.raftlock.v1.RecoverRequest\x1a\x1c.raftlock.v1.RecoverResponse\x12\x41\n\x06\x46ollow\x12\x1a.raftlock.v1.FollowRequest\x1a\x1b.raftlock.v1.FollowResponse\x12\x41\n\x06\x44isown\x12\x1a.raftlock.v1.DisownRequest\x1a\x1b.raftlock.v1.DisownResponseB9Z7github.com/raftlock/raftlock/api/raftlock/v1;raftlockv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1b\x61pi/raftlock/v1/admin.proto\x12\x0braftlock.v1\"n\n\nMayRequest\x12\x0c\n\x04verb\x18\x01 \x01(\t\x12\x0c\n\x04lock\x18\x02 \x01(\t\x12\x0c\n\x04http\x18\x03 \x01(\x08\x12\x0b\n\x03uid\x18\x04 \x01(\r\x12\x0e\n\x06groups\x18\x05 \x03(\r\x12\x0c\n\x04unit\x18\x06 \x01(\t\x12\x0b\n\x03pod\x18\x07 \x01(\t\",\n\x0bMayResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x0c\n\x04text\x18\x02 \x01(\t\"I\n\x0eRecoverRequest\x12\x0c\n\x04look\x18\x01 \x01(\x08\x12\x0b\n\x03now\x18\x02 \x01(\x08\x12\r\n\x05\x65mpty\x18\x03 \x01(\x08\x12\r\n\x05\x61\x62ove\x18\x04 \x01(\x04\"\xf2\x02\n\x0fRecoverResponse\x12\x0f\n\x07refusal\x18\x01 \x01(\t\x12(\n\tsurvivors\x18\x02 \x03(\x0b\x32\x15.raftlock.v1.Survivor\x12\x0f\n\x07missing\x18\x03 \x03(\t\x12\x0e\n\x06voters\x18\x04 \x01(\r\x12\x18\n\x10lease_left_nanos\x18\x05 \x01(\x04\x12\x12\n\ncluster_id\x18\x06 \x01(\t\x12\x11\n\tfollowers\x18\x07 \x03(\t\x12\x41\n\x0bleft_behind\x18\x08 \x03(\x0b\x32,.raftlock.v1.RecoverResponse.LeftBehindEntry\x12\x12\n\nbelongs_to\x18\t \x01(\t\x12\x0e\n\x06leader\x18\n \x01(\x08\x12\x12\n\nlocks_held\x18\x0b \x01(\x04\x12\x14\n\x0ctokens_above\x18\x0c \x01(\x04\x1a\x31\n\x0fLeftBehindEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"g\n\x08Survivor\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05voter\x18\x02 \x01(\x08\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\r\n\x05index\x18\x04 \x01(\x04\x12\x0c\n\x04here\x18\x05 \x01(\x08\x12\x13\n\x0brecommended\x18\x06 \x01(\x08\"#\n\rFollowRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"$\n\x0e\x46ollowResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\x0f\n\rDisownRequest\"$\n\x0e\x44isownResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\"\n\x10SetVotersRequest\x12\x0e\n\x06voters\x18\x01 \x01(\r\"$\n\x11SetVotersResponse\x12\x0f\n\x07outlook\x18\x01 \x03(\t\"#\n\x13RemoveServerRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"K\n\x14RemoveServerResponse\x12\x11\n\tserver_id\x18\x01 \x01(\t\x12\x0f\n\x07removed\x18\x02 \x01(\x08\x12\x0f\n\x07outlook\x18\x03 \x03(\t\".\n\x0c\x44rainRequest\x12\x0e\n\x06\x63\x61ncel\x18\x01 \x01(\x08\x12\x0e\n\x06revoke\x18\x02 \x01(\x08\"\xa9\x01\n\rDrainResponse\x12\r\n\x05ready\x18\x01 \x01(\x08\x12\r\n\x05holds\x18\x02 \x01(\x04\x12\r\n\x05waits\x18\x03 \x01(\x04\x12$\n\x04held\x18\x04 \x03(\x0b\x32\x16.raftlock.v1.LocalHold\x12\r\n\x05votes\x18\x05 \x01(\x08\x12\r\n\x05leads\x18\x06 \x01(\x08\x12\x0f\n\x07outlook\x18\x07 \x03(\t\x12\x16\n\x0ewaits_for_turn\x18\x08 \x01(\x08\"U\n\tLocalHold\x12\x0c\n\x04lock\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x04\x12\r\n\x05owner\x18\x03 \x01(\t\x12\x0b\n\x03pid\x18\x04 \x01(\x05\x12\x0f\n\x07revoked\x18\x05 \x01(\x08\"\x16\n\x14\x46inishUpgradeRequest\"S\n\x15\x46inishUpgradeResponse\x12\x0f\n\x07version\x18\x01 \x01(\r\x12\x18\n\x10version_possible\x18\x02 \x01(\r\x12\x0f\n\x07outlook\x18\x03 \x03(\t\"$\n\x13SaveSnapshotRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"2\n\x14SaveSnapshotResponse\x12\x0c\n\x04size\x18\x01 \x01(\x04\x12\x0c\n\x04part\x18\x02 \x01(\x0c\"P\n\x16RestoreSnapshotRequest\x12\x0c\n\x04look\x18\x01 \x01(\x08\x12\x0b\n\x03now\x18\x02 \x01(\x08\x12\x0c\n\x04part\x18\x03 \x01(\x0c\x12\r\n\x05\x61\x62ove\x18\x04 \x01(\x04\"i\n\x13\x46orceReleaseRequest\x12\x0c\n\x04lock\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x04\x12\x0b\n\x03now\x18\x03 \x01(\x08\x12\x0b\n\x03why\x18\x04 \x01(\t\x12\x0e\n\x06holder\x18\x05 \x01(\x0c\x12\x0b\n\x03one\x18\x06 \x01(\x08\".\n\x11\x41skReleaseRequest\x12\x0c\n\x04lock\x18\x01 \x01(\t\x12\x0b\n\x03why\x18\x03 \x01(\t\"\"\n\x12\x41skReleaseResponse\x12\x0c\n\x04held\x18\x01 \x01(\x08\"T\n\x14\x46orceReleaseResponse\x12\x0c\n\x04held\x18\x01 \x01(\x08\x12\r\n\x05token\x18\x02 \x01(\x04\x12\x0f\n\x07holders\x18\x03 \x01(\x04\x12\x0e\n\x06unused\x18\x04 \x01(\x08\"*\n\x14\x46orgetFounderRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\x17\n\x15\x46orgetFounderResponse2\xa2\x07\n\x05\x41\x64min\x12S\n\x0c\x46orceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12\x38\n\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12V\n\rForgetFounder\x12!.raftlock.v1.ForgetFounderRequest\x1a\".raftlock.v1.ForgetFounderResponse\x12J\n\tSetVoters\x12\x1d.raftlock.v1.SetVotersRequest\x1a\x1e.raftlock.v1.SetVotersResponse\x12S\n\x0cRemoveServer\x12 .raftlock.v1.RemoveServerRequest\x1a!.raftlock.v1.RemoveServerResponse\x12>\n\x05\x44rain\x12\x19.raftlock.v1.DrainRequest\x1a\x1a.raftlock.v1.DrainResponse\x12V\n\rFinishUpgrade\x12!.raftlock.v1.FinishUpgradeRequest\x1a\".raftlock.v1.FinishUpgradeResponse\x12U\n\x0cSaveSnapshot\x12 .raftlock.v1.SaveSnapshotRequest\x1a!.raftlock.v1.SaveSnapshotResponse0\x01\x12V\n\x0fRestoreSnapshot\x12#.raftlock.v1.RestoreSnapshotRequest\x1a\x1c.raftlock.v1.RecoverResponse(\x01\x12\x44\n\x07Recover\x12\x1b.raftlock.v1.RecoverRequest\x1a\x1c.raftlock.v1.RecoverResponse\x12\x41\n\x06\x46ollow\x12\x1a.raftlock.v1.FollowRequest\x1a\x1b.raftlock.v1.FollowResponse\x12\x41\n\x06\x44isown\x12\x1a.raftlock.v1.DisownRequest\x1a\x1b.raftlock.v1.DisownResponseB9Z7github.com/raftlock/raftlock/api/raftlock/v1;raftlockv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'api.raftlock.v1.admin_pb2', globals())
@@ -54,31 +54,31 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _DRAINREQUEST._serialized_start=1073
   _DRAINREQUEST._serialized_end=1119
   _DRAINRESPONSE._serialized_start=1122
-  _DRAINRESPONSE._serialized_end=1267
-  _LOCALHOLD._serialized_start=1269
-  _LOCALHOLD._serialized_end=1354
-  _FINISHUPGRADEREQUEST._serialized_start=1356
-  _FINISHUPGRADEREQUEST._serialized_end=1378
-  _FINISHUPGRADERESPONSE._serialized_start=1380
-  _FINISHUPGRADERESPONSE._serialized_end=1463
-  _SAVESNAPSHOTREQUEST._serialized_start=1465
-  _SAVESNAPSHOTREQUEST._serialized_end=1501
-  _SAVESNAPSHOTRESPONSE._serialized_start=1503
-  _SAVESNAPSHOTRESPONSE._serialized_end=1553
-  _RESTORESNAPSHOTREQUEST._serialized_start=1555
-  _RESTORESNAPSHOTREQUEST._serialized_end=1635
-  _FORCERELEASEREQUEST._serialized_start=1637
-  _FORCERELEASEREQUEST._serialized_end=1742
-  _ASKRELEASEREQUEST._serialized_start=1744
-  _ASKRELEASEREQUEST._serialized_end=1790
-  _ASKRELEASERESPONSE._serialized_start=1792
-  _ASKRELEASERESPONSE._serialized_end=1826
-  _FORCERELEASERESPONSE._serialized_start=1828
-  _FORCERELEASERESPONSE._serialized_end=1912
-  _FORGETFOUNDERREQUEST._serialized_start=1914
-  _FORGETFOUNDERREQUEST._serialized_end=1956
-  _FORGETFOUNDERRESPONSE._serialized_start=1958
-  _FORGETFOUNDERRESPONSE._serialized_end=1981
-  _ADMIN._serialized_start=1984
-  _ADMIN._serialized_end=2914
+  _DRAINRESPONSE._serialized_end=1291
+  _LOCALHOLD._serialized_start=1293
+  _LOCALHOLD._serialized_end=1378
+  _FINISHUPGRADEREQUEST._serialized_start=1380
+  _FINISHUPGRADEREQUEST._serialized_end=1402
+  _FINISHUPGRADERESPONSE._serialized_start=1404
+  _FINISHUPGRADERESPONSE._serialized_end=1487
+  _SAVESNAPSHOTREQUEST._serialized_start=1489
+  _SAVESNAPSHOTREQUEST._serialized_end=1525
+  _SAVESNAPSHOTRESPONSE._serialized_start=1527
+  _SAVESNAPSHOTRESPONSE._serialized_end=1577
+  _RESTORESNAPSHOTREQUEST._serialized_start=1579
+  _RESTORESNAPSHOTREQUEST._serialized_end=1659
+  _FORCERELEASEREQUEST._serialized_start=1661
+  _FORCERELEASEREQUEST._serialized_end=1766
+  _ASKRELEASEREQUEST._serialized_start=1768
+  _ASKRELEASEREQUEST._serialized_end=1814
+  _ASKRELEASERESPONSE._serialized_start=1816
+  _ASKRELEASERESPONSE._serialized_end=1850
+  _FORCERELEASERESPONSE._serialized_start=1852
+  _FORCERELEASERESPONSE._serialized_end=1936
+  _FORGETFOUNDERREQUEST._serialized_start=1938
+  _FORGETFOUNDERREQUEST._serialized_end=1980
+  _FORGETFOUNDERRESPONSE._serialized_start=1982
+  _FORGETFOUNDERRESPONSE._serialized_end=2005
+  _ADMIN._serialized_start=2008
+  _ADMIN._serialized_end=2938
 # @@protoc_insertion_point(module_scope)

@@ -38,7 +38,7 @@ class DrainRequest(_message.Message):
     def __init__(self, cancel: bool = ..., revoke: bool = ...) -> None: ...
 
 class DrainResponse(_message.Message):
-    __slots__ = ["held", "holds", "leads", "outlook", "ready", "votes", "waits"]
+    __slots__ = ["held", "holds", "leads", "outlook", "ready", "votes", "waits", "waits_for_turn"]
     HELD_FIELD_NUMBER: _ClassVar[int]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
     LEADS_FIELD_NUMBER: _ClassVar[int]
@@ -46,6 +46,7 @@ class DrainResponse(_message.Message):
     READY_FIELD_NUMBER: _ClassVar[int]
     VOTES_FIELD_NUMBER: _ClassVar[int]
     WAITS_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_TURN_FIELD_NUMBER: _ClassVar[int]
     held: _containers.RepeatedCompositeFieldContainer[LocalHold]
     holds: int
     leads: bool
@@ -53,7 +54,8 @@ class DrainResponse(_message.Message):
     ready: bool
     votes: bool
     waits: int
-    def __init__(self, ready: bool = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., held: _Optional[_Iterable[_Union[LocalHold, _Mapping]]] = ..., votes: bool = ..., leads: bool = ..., outlook: _Optional[_Iterable[str]] = ...) -> None: ...
+    waits_for_turn: bool
+    def __init__(self, ready: bool = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., held: _Optional[_Iterable[_Union[LocalHold, _Mapping]]] = ..., votes: bool = ..., leads: bool = ..., outlook: _Optional[_Iterable[str]] = ..., waits_for_turn: bool = ...) -> None: ...
 
 class FinishUpgradeRequest(_message.Message):
     __slots__ = []

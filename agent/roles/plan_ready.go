@@ -1,0 +1,65 @@
+package roles
+
+import (
+	"slices"
+	"time"
+)
+
+// An autoscaler or a disruption budget stops the next host as soon as a new agent is ready. So a
+// starting agent is ready only when the cluster can bear that stop, and while it waits, the leader
+// repairs sooner what the last stop has broken.
+
+// silentMax is how long a voter may be silent while a starting agent waits for it, unless an
+// administrator has set Situation.ReplaceAfter.
+const silentMax = 10 * time.Second
+
+// patience returns how long a voter may be silent while a starting agent waits for it.
+func (s Situation) patience() time.Duration {
+	if s.ReplaceSooner {
+		return min(silentMax, s.ReplaceAfter)
+	}
+	return s.ReplaceAfter
+}
+
+// overdue reports whether a voter has kept a starting agent waiting for too long. If its agent
+// runs, it may just have been restarted, and gets more time.
+func (s Situation) overdue(v Server) bool {
+	if v.Awaited == 0 || s.ReplaceAfter == 0 {
+		return false
+	}
+	return !v.Running && v.Away >= s.patience() || v.Awaited >= max(s.patience(), restart)
+}
+
+// readiness decides, for one situation, whether starting agents are ready.
+type readiness struct {
+	Situation
+	// repairable: the leader is going to fill a missing vote, or to remove a dead voter.
+	repairable bool
+}
+
+func (s Situation) readiness() readiness {
+	now := s.with(Voter)
+	later := s.future().with(Voter)
+	halfDone := len(now)%2 == 0 && len(later) < len(now) // a replacement, of which the removal is left
+	return readiness{s.sorted(), s.Settling || len(without(later, now)) > 0 || halfDone}
+}
+
+// awaits says what the starting agent with this server id waits for, or "" if it is ready. entry is
+// the index of a log entry that was written after the agent had linked to the leader.
+func (r readiness) awaits(id string, entry uint64) string {
+	voters := r.with(Voter)
+	lacking := filter(voters, func(v Server) bool { return v.Has < entry && !r.leads(v) })
+	if has(lacking, Server{ID: id}) {
+		return "waiting until this voter has caught up with the leader"
+	}
+	if r.ReplaceAfter == 0 {
+		return ""
+	}
+	if i := slices.IndexFunc(lacking, func(v Server) bool { return v.expected() || r.repairable }); i >= 0 {
+		return "waiting until voter " + lacking[i].Name + " has caught up with the leader or is replaced"
+	}
+	if len(voters) < r.Voters && r.repairable {
+		return "waiting for more voters: " + r.wanted()
+	}
+	return ""
+}
