@@ -266,6 +266,9 @@ type Status struct {
 	// Behind is how many log entries this voter still lacks while it catches up. It is 0
 	// if it has caught up, or is not a voter.
 	Behind uint64 `json:"behind"`
+	// Starting says what the agent waits for before it is ready for the first time. Locks work
+	// meanwhile, but no other agent should be stopped.
+	Starting string `json:"starting,omitempty"`
 	// Draining: an administrator is draining the agent, so that it can be stopped (raftlock
 	// admin drain). It accepts no new sessions and acquires.
 	Draining bool `json:"draining"`
@@ -503,7 +506,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 		Sessions: r.GetSessions(), Holds: r.GetHolds(), Waits: r.GetWaits(), Nodes: []Node{}, Behind: r.GetBehind(),
 		Draining: r.GetDraining(), Outlook: append([]string{}, r.GetOutlook()...), VotersWanted: r.GetVotersWanted(),
 		ClusterVersion: r.GetClusterVersion(), ClusterVersionPossible: r.GetClusterVersionPossible(),
-		Keys: []Key{}, Plaintext: r.GetPlaintext(),
+		Keys: []Key{}, Plaintext: r.GetPlaintext(), Starting: r.GetStarting(),
 	}
 	if nanos := r.GetCertificateExpiresUnixNanos(); nanos != 0 {
 		s.CertificateExpires = time.Unix(0, nanos).UTC()

@@ -133,6 +133,8 @@ class Status:
     keys: tuple[Key, ...] = ()
     plaintext: bool = False  # this agent also accepts agents without a key
     certificate_expires: datetime | None = None  # None if this agent has no certificate
+    # What the agent waits for before it is ready for the first time. Locks work meanwhile.
+    starting: str = ""
 
 
 def holder(m: read_pb2.Holder, mode: int) -> Holder:
@@ -204,6 +206,7 @@ def status(m: read_pb2.StatusResponse) -> Status:
         waits=m.waits,
         nodes=tuple(_node(n) for n in m.nodes),
         behind=m.behind,
+        starting=m.starting,
         draining=m.draining,
         outlook=tuple(m.outlook),
         cluster_version=m.cluster_version,
