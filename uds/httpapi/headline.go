@@ -45,6 +45,8 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	}
 	const held = "Locks that are held stay held until they expire."
 	switch {
+	case st.Doing != "" && st.ClusterId != "" && !st.HasQuorum:
+		return Down, "This agent is not ready.", sentence(st.Doing)
 	case st.ClusterId == "" || st.Doing != "":
 		return Degraded, "This agent is not ready.", sentence(st.Doing)
 	case st.Reach == api.Reason_REASON_NO_QUORUM:
@@ -53,6 +55,8 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	case !st.HasQuorum:
 		return Down, "This agent reaches no leader.", "Meanwhile nobody on this host gets a lock. An election takes a few seconds. " +
 			"If this stays, see whether another agent reaches one. " + held
+	case st.Draining:
+		return Down, "This agent is being drained.", "Nobody on this host gets a new lock. Locks that are held stay held."
 	case len(missing) > 0:
 		is := " is missing."
 		if len(missing) > 1 {
