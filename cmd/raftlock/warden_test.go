@@ -269,6 +269,7 @@ func TestSignalArrivesOnce(t *testing.T) {
 		"the runner":       func(runner, _, _, _ int) []int { return []int{runner} },
 		"the group":        func(runner, _, _, _ int) []int { return []int{-runner} },
 		"the job's parent": func(_, warden, _, _ int) []int { return []int{warden} },
+		"pkill -P":         func(_, warden, witness, _ int) []int { return []int{witness, warden} },
 		// systemd begins with the runner. That order would need a host that is not busy.
 		"a whole service": func(runner, warden, witness, job int) []int { return []int{witness, job, runner, warden} },
 	} {

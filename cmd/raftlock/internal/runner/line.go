@@ -20,9 +20,11 @@ type order struct {
 	SentToGroup      bool
 }
 
-// report is a message from the warden to the runner. There are at most two, so a suspended runner
-// never makes the warden wait.
+// report is a message from the warden to the runner. The goroutine that supervises the job sends
+// none, so a suspended runner never makes it wait.
 type report struct {
+	// Signal was sent to the warden. The runner decides whether the job has it too.
+	Signal syscall.Signal
 	// Pass asks the runner to join the session. It is never put in an argument or an environment
 	// variable, because others can read those.
 	Pass string

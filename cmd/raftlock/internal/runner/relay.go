@@ -18,9 +18,18 @@ const (
 	sameWithin = 500 * time.Millisecond
 )
 
+// wardenSignal is a signal that the warden got.
+type wardenSignal struct{ number syscall.Signal }
+
+func (s wardenSignal) Signal()        {}
+func (s wardenSignal) String() string { return s.number.String() }
+
 // relay passes the runner's signals to the warden until ctx ends, so that the job gets each of
 // them once.
 func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *line) {
+	// own says when the runner itself last got each signal. One that only its children got, the
+	// witness and the warden, has not reached the job.
+	own := map[syscall.Signal]time.Time{}
 	for {
 		var gathered []syscall.Signal
 		var first time.Time
@@ -35,14 +44,20 @@ func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *li
 				if over == nil {
 					first, over = time.Now(), time.After(gatherFor)
 				}
-				s := caught.(syscall.Signal)
+				s, isOwn := caught.(syscall.Signal)
+				if isOwn {
+					own[s] = time.Now()
+				} else {
+					s = caught.(wardenSignal).number
+				}
 				warden.send(order{Arrived: s})
 				gathered = append(slices.DeleteFunc(gathered, func(old syscall.Signal) bool { return old == s }), s)
 			}
 		}
 		w.catchUp()
 		for _, s := range gathered {
-			toGroup := w.saw(s).After(first.Add(-sameWithin))
+			since := first.Add(-sameWithin)
+			toGroup := w.saw(s).After(since) && own[s].After(since)
 			warden.send(order{Forward: s, SentToGroup: toGroup})
 			// After Ctrl-Z the shell waits for this process to stop, unless "fg" has come already.
 			if s == syscall.SIGTSTP && toGroup && w.saw(s).After(w.saw(syscall.SIGCONT)) {

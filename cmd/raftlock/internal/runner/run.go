@@ -89,6 +89,13 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 			_, _ = w.process.Wait()
 			return outcomeOf(r, witness), nil
 		}
+		if r.Signal != 0 {
+			select {
+			case signals <- wardenSignal{r.Signal}:
+			default: // see signalsMax
+			}
+			continue
+		}
 		granted = true
 		goroutines.Go(func() { w.line.send(join(ctx, cfg, r.Pass, witness)) })
 	}

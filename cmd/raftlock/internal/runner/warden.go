@@ -52,14 +52,9 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 	} else if err != nil {
 		return err
 	}
-	signalRunner := func(s syscall.Signal) {
-		if os.Getppid() == runner {
-			_ = unix.Kill(runner, s)
-		}
-	}
 	go func() {
-		for s := range own { // as from "kill $PPID" in the job
-			signalRunner(s.(syscall.Signal))
+		for s := range own { // as from "kill $PPID" in the job, or "pkill -P" with the runner's id
+			w.line.send(report{Signal: s.(syscall.Signal)})
 		}
 	}()
 	go w.readOrders()
@@ -69,7 +64,9 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 		r.Error = err.Error()
 	}
 	w.line.send(r)
-	signalRunner(syscall.SIGCONT) // a suspended runner has nothing left to wait for
+	if os.Getppid() == runner {
+		_ = unix.Kill(runner, syscall.SIGCONT) // a suspended runner has nothing left to wait for
+	}
 	return nil
 }
 
