@@ -111,6 +111,7 @@ func Finish(disk Disk) error {
 	}
 	n := *rec.Next
 	if !n.PutAway {
+		n.Identity.VersionFirst = membership.VersionFirstOf(disk)
 		// Until this is done, all files with these names are old ones.
 		for _, name := range append(membership.Files(), MemberFile, RaftFolder) {
 			if err := disk.Move(name, oldPrefix+n.Parent+"/"+name); err != nil {
