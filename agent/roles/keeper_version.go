@@ -76,7 +76,7 @@ func (s survey) mayBeRaisedSoon() bool {
 }
 
 // planVersion finds out which version the cluster has and could have, and for which one the members
-// have to mark their data directories. s.Servers has only members.
+// have to mark their data directories. s.Servers has only members. The caller holds mu.
 func (k *Keeper) planVersion(s *survey, now time.Duration) {
 	s.possible, s.mark = command.VersionNewest, s.version
 	first, marked := s.possible, s.version
@@ -88,6 +88,7 @@ func (k *Keeper) planVersion(s *survey, now time.Duration) {
 	}
 	if s.possible <= s.version {
 		s.possible, k.oldUntil = s.version, now
+		k.finish = false // the order has failed, and must not take effect days later
 		return
 	}
 	if s.possible > k.last.possible && k.last.possible > s.version {

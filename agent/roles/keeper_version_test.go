@@ -50,3 +50,13 @@ func TestTheDayBeginsAnewForAHigherVersion(t *testing.T) {
 		t.Errorf("version %d after a day", s.mark)
 	}
 }
+
+// The order to finish is accepted just after a member went back to an older release.
+func TestAFailedFinishIsForgotten(t *testing.T) {
+	k, a := newKeeper(), memberOf("a", 3, 0, 1)
+	k.finish = true
+	version(k, 0, a, leader.Agent{Name: "b"})
+	if s, _ := version(k, time.Hour, a, memberOf("b", 3, 0, 1)); s.mark != 1 {
+		t.Errorf("version %d", s.mark)
+	}
+}

@@ -117,9 +117,17 @@ func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
 func (a *agent) refusesToFinish(old *agent) {
 	t := a.c.t
 	t.Helper()
-	if err := a.finishUpgrade(); err == nil || !strings.Contains(err.Error(), old.name) {
-		t.Errorf("while %s runs the last release, finish-upgrade says: %v", old.name, err)
-	}
+	until(t, formTime, "finish-upgrade names "+old.name, func() error {
+		err := a.finishUpgrade()
+		if err == nil {
+			t.Fatalf("finish-upgrade succeeds while %s runs the last release", old.name)
+		}
+		// The leader needs a moment to notice the change. An older leader names nobody.
+		if strings.Contains(err.Error(), old.name) || a.c.roles().leader == old && strings.Contains(err.Error(), "older release") {
+			return nil
+		}
+		return err
+	})
 }
 
 func (a *agent) finishUpgrade() error {
