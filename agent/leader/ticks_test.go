@@ -106,3 +106,26 @@ func TestRestartsOfTheOnlyVoter(t *testing.T) {
 		}
 	})
 }
+
+// Tokens that are far ahead of the clock jump no more. Plain leases must start again all the same.
+func TestRestartWithoutAJump(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVoter(t)
+		v.start()
+		defer func() { v.stop() }()
+		v.setVersion(3)
+		v.apply(&command.Command{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: 3 << 30}}})
+		v.takePlain("x", 20*time.Second)
+		time.Sleep(15 * time.Second)
+		v.stop()
+		v.start()
+		if after := v.freedAfter("x", time.Now()); after < 20*time.Second {
+			t.Errorf("free %v after the restart", after)
+		}
+		v.node.Inspect(func(s *fsm.State) {
+			if s.Token() != 3<<51+1 {
+				t.Errorf("the token counter has jumped to %d", s.Token())
+			}
+		})
+	})
+}
