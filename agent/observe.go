@@ -40,7 +40,7 @@ func (a *Agent) observed() telemetry.State {
 		Role: a.role(), Raft: a.raft.Measured(), ClusterID: a.ClusterID(),
 		Serving: a.Reach() == api.Reason_REASON_OK && !draining,
 		Problems: map[string]bool{
-			telemetry.ProblemDraining: draining, telemetry.ProblemDisk: a.diskHangs(),
+			telemetry.ProblemDraining: a.sessions.Leaving(), telemetry.ProblemDisk: a.diskHangs(),
 			telemetry.ProblemGossip: a.gossipProblem() != "", telemetry.ProblemOther: a.Doing() != "",
 		},
 	}

@@ -25,7 +25,7 @@ const (
 
 // udpFailure matches the lines in which memberlist says that a node answered over TCP only, or
 // that a packet could not be sent. It reports these in no other way. The group is the node's agent.
-var udpFailure = regexp.MustCompile(`^\[\w+\] memberlist: (?:Was able to connect to (.+)#\w+ over TCP but UDP probes failed|.*write udp .*: operation not permitted)`)
+var udpFailure = regexp.MustCompile(`^\[\w+\] memberlist: (?:Was able to connect to (.{1,128})#\w+ over TCP but UDP probes failed|.*write udp .*: operation not permitted)`)
 
 // udpWatch finds out from memberlist's log that UDP is blocked, and logs that once in place of a
 // line for each packet. It may be used from any goroutine.
@@ -34,6 +34,7 @@ type udpWatch struct {
 	last     time.Time  // of the last failure
 	failures int
 	agents   []string // those that answered over TCP only
+	unsent   bool     // a packet did not leave this host
 }
 
 // udpFilter passes the library's log on, with the failures of UDP at level debug.
@@ -61,11 +62,12 @@ func (w *udpWatch) failed(agent string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if time.Since(w.last) >= udpQuiet {
-		w.failures, w.agents = 0, nil
+		w.failures, w.agents, w.unsent = 0, nil, false
 	}
 	w.last = time.Now()
 	w.failures++
-	if agent != "" && len(agent) <= nameBytesMax && len(w.agents) < udpNamesMax && !slices.Contains(w.agents, agent) {
+	w.unsent = w.unsent || agent == ""
+	if agent != "" && len(w.agents) < udpNamesMax && !slices.Contains(w.agents, agent) {
 		w.agents = append(w.agents, agent)
 		slices.Sort(w.agents)
 	}
@@ -82,7 +84,7 @@ func (p *Pool) UDPProblem() string {
 		return ""
 	}
 	cause := "this host's firewall does not let gossip send UDP"
-	if len(w.agents) > 0 {
+	if !w.unsent {
 		cause = "gossip reaches " + strings.Join(w.agents, ", ") + " over TCP, but not over UDP"
 	}
 	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, news of hosts spread slowly", cause, port)

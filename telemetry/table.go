@@ -139,10 +139,10 @@ var table = []Metric{
 	{roleNow, Gauge, "", []Label{{"role", roles}},
 		"1 for this agent's role, 0 for the others. An agent that belongs to no cluster yet is fresh."},
 	{servingNow, Gauge, "", nil,
-		"1 if this host's applications can get a lock, whether or not one asks: the leader answers this agent's heartbeats, and the agent is not being drained. " +
+		"1 if this host's applications can get a lock, whether or not one asks: the leader answers this agent's heartbeats, and no drain refuses locks. " +
 			"At the leader it is also 0 if its own disk hangs, or those of too many voters."},
 	{problemNow, Gauge, "", []Label{{"problem", problems}},
-		"1 for each problem that this agent has: it is being drained; a write to its disk has hung for 2 s (voters and standbys only); " +
+		"1 for each problem that this agent has: it was told to drain; a write to its disk has hung for 2 s (voters and standbys only); " +
 			"UDP is blocked, or gossip does not hear the leader; or another one, which the first line of raftlock status names."},
 	{voterMissing, Gauge, "", []Label{{Name: "voter"}},
 		"At the leader, for each voter by name: 1 if it does not answer, sends no heartbeats, or its disk hangs; otherwise 0."},

@@ -33,7 +33,7 @@ type Seen struct {
 func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResponse, error) {
 	out := &api.StatusResponse{
 		Agent: s.a.Name(), Version: s.cfg.Version, Doing: s.a.Doing(),
-		ServerId: s.a.ServerID(), ClusterId: s.a.ClusterID(), Reach: s.a.Reach(), Behind: s.a.Behind(),
+		ServerId: s.a.ServerID(), ClusterId: s.a.ClusterID(), Reach: s.a.Reach(), Behind: s.a.Behind(), Starting: s.a.Starting(),
 	}
 	_, out.Draining = s.a.Sessions().Draining()
 	sessions, holds, waits := s.a.Sessions().Count()
@@ -152,8 +152,8 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		if n.Version == "" && old[a.Name] {
 			n.Version = versionOlder
 		}
-		if m := raft[a.ServerID]; m.GetSilent() || m.GetStalled() || m.GetUnlinked() {
-			n.Alive = false // gossip notices a dead server later, and a useless one never
+		if m := raft[a.ServerID]; m.GetSilent() || m.GetStalled() {
+			n.Alive = false // gossip notices a dead server later, and a hanging disk never
 		}
 		switch m := raft[a.ServerID]; {
 		case m.GetVoter():

@@ -104,6 +104,19 @@ func TestMeasured(t *testing.T) {
 			a.cancel(2)
 			s.applied(s.proposal(), &command.Result{})
 		}, "queued in 0s, acquired cancelled, waited 1s: cancelled"},
+		{"gives up because there is no quorum", func(s *side, a *app) {
+			s.h.SetReach(api.Reason_REASON_NO_QUORUM)
+			s.pass(time.Second)
+			a.cancel(2)
+		}, "acquired error, error in 1s"},
+		{"another application gives up its open", func(s *side, _ *app) {
+			s.h.SetReach(api.Reason_REASON_NO_QUORUM)
+			b := s.connect(nil)
+			b.id = ID{2}
+			b.open(1, ttl)
+			b.Close()
+			s.frames()
+		}, "acquired error"},
 		{"cancelled after it was granted", func(s *side, a *app) {
 			s.applied(s.proposal(), held(2, "x", 5))
 			a.cancel(2)

@@ -122,11 +122,15 @@ func TestStatus(t *testing.T) {
 		{"it sees nobody, so nothing is said of a recovery", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.Nodes = raftlockv1.Reason_REASON_NO_QUORUM, false, nodes("+--")
 		}, 1, []string{"no: no quorum", "1 wait\n\nNODE  "}, 1},
+		{"the agent knows why it has no quorum", func(s *raftlockv1.StatusResponse) {
+			s.Reach, s.HasQuorum, s.Nodes, s.Doing = raftlockv1.Reason_REASON_NO_QUORUM, false, nodes("+--"), "sees no other agent"
+		}, 1, []string{"no: no quorum (missing: n2, n3); sees no other agent\n"}, 1},
 		{"short-lived hosts have died", func(s *raftlockv1.StatusResponse) {
 			for range 30 {
 				s.Nodes = append(s.Nodes, &raftlockv1.Node{Name: "job", Role: raftlockv1.Node_ROLE_FORWARDER})
 			}
 		}, 0, []string{"healthy:  yes\n", "-\nand 30 dead agents: see raftlock members\n"}, 0},
+		{"it starts", func(s *raftlockv1.StatusResponse) { s.Starting = "waiting for n3" }, 1, []string{"degraded: starting: waiting for n3\n"}, 1},
 		{"fewer voters than wanted", func(s *raftlockv1.StatusResponse) { s.VotersWanted = 5 }, 1, []string{"degraded: only 3 of 5 voters\n"}, 0},
 		{"a host alone", func(s *raftlockv1.StatusResponse) { s.VotersWanted, s.Nodes = 1, nodes("+") }, 0, []string{"healthy:  yes\n"}, 0},
 		{"no leader", func(s *raftlockv1.StatusResponse) { s.HasQuorum, s.LeaderName = false, "" }, 1, []string{"no: no leader", "none known"}, 1},

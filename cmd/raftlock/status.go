@@ -70,7 +70,7 @@ restart all the others.`,
 		},
 	})
 	cmd.Flags().StringVar(&want, "want", want,
-		"exit with 0 if the agent is alive (it answers), serving (it reaches a leader, and has caught up if it votes), or healthy (no voter is missing either)")
+		"exit with 0 if the agent is alive (it answers), serving (as /readyz: it grants locks, has finished starting, and has caught up if it votes), or healthy (no voter is missing either)")
 	// It fails only for a flag that does not exist, which a test would see.
 	_ = cmd.RegisterFlagCompletionFunc("want", cobra.FixedCompletions(wantValues, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -96,7 +96,7 @@ func agentAnswered(err error) bool {
 // exitStatus returns the exit status for a value of --want.
 func (v health) exitStatus(want string, s raftlock.Status) int {
 	switch {
-	case want == wantAlive, want == wantServing && s.HasQuorum && s.Reach == "OK" && s.Behind == 0 && !s.Draining:
+	case want == wantAlive, want == wantServing && s.HasQuorum && s.Reach == "OK" && s.Behind == 0 && !s.Draining && s.Starting == "":
 		return 0
 	}
 	return v.code
@@ -136,6 +136,8 @@ func assessHealth(s raftlock.Status) health {
 	switch {
 	case s.ClusterID == "":
 		v.code, v.text = exitDegraded, "no: "+cmp.Or(s.Doing, "this agent belongs to no cluster yet")
+	case s.Doing != "" && s.Reach == "NO_QUORUM":
+		v.code, v.text = exitDegraded, "no: no quorum"+missing+"; "+s.Doing
 	case s.Doing != "":
 		v.code, v.text = exitDegraded, "no: "+s.Doing
 	case s.Reach == "NO_QUORUM":
@@ -145,6 +147,8 @@ func assessHealth(s raftlock.Status) health {
 		v.code, v.text = exitDegraded, "no: no leader at the moment"+missing
 	case s.Draining:
 		v.code, v.text = exitDegraded, "no: this agent is being drained; raftlock admin drain --cancel ends that"
+	case s.Starting != "":
+		v.code, v.text = exitDegraded, "degraded: starting: "+s.Starting
 	case s.Behind > 0:
 		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
 	case v.alive < v.voters:
