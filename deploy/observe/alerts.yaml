@@ -14,8 +14,53 @@ groups:
         annotations:
           summary: No agent leads, so nobody gets a lock
           description: An election takes up to 3 seconds, and this lasts longer. Locks that are held stay valid until they expire.
-          action: Run "raftlock status" on two hosts. If it says "no quorum", start voters until a majority runs. Otherwise check the network between the voters (TCP 7950).
+          action: Run "raftlock status" on two hosts. If it says "no quorum", start voters until a majority runs. Otherwise check the network between the voters (TCP 7950). Do not recover a cluster whose voters may still run.
           runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+
+      - alert: RaftLockHostGetsNoLocks
+        # A drain is planned, so it has the two rules below.
+        expr: raftlock_serving == 0 unless on (job, instance) raftlock_problem{problem="draining"} == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: Applications at {{ $labels.instance }} get no locks
+          description: The agent reaches no leader, or it leads and a disk hangs. Locks that are held stay valid until they expire.
+          action: Run "raftlock status" on that host. It names the cause and the hosts that do not answer.
+          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+
+      - alert: RaftLockAllHostsDrain
+        expr: min by (job) (raftlock_problem{problem="draining"}) == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: All agents of the cluster {{ $labels.job }} are being drained
+          description: No agent is left to take over. Each refuses new locks when it is its turn.
+          action: Start new agents, or run "raftlock admin drain --cancel" on the hosts that are to stay.
+          runbook: docs/hosts.md#stop-a-host
+
+      - alert: RaftLockAgentHasProblem
+        expr: raftlock_problem == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The agent at {{ $labels.instance }} has a problem: {{ $labels.problem }}"
+          description: A drain does not end, its disk hangs, a gossip port is blocked, or something else needs a person.
+          action: Run "raftlock status" on that host, and search the page for what it says.
+          runbook: docs/operate.md#when-something-fails
+
+      - alert: RaftLockTwoClusters
+        expr: count by (job) (count by (job, cluster_id) (raftlock_cluster_info)) > 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The agents of {{ $labels.job }} belong to {{ $value }} clusters
+          description: Each cluster grants locks by itself, so two applications may hold the same lock.
+          action: The metric raftlock_cluster_info says which hosts belong to which. Stop the agents of the cluster that nobody needs. If the clusters are meant to be separate, give each a job of its own.
+          runbook: docs/operate.md#a-first-start
 
       - alert: RaftLockNoMetrics
         expr: |
@@ -31,20 +76,15 @@ groups:
           runbook: docs/metrics.md#dashboard-and-alerts
 
       - alert: RaftLockVoterMissing
-        # It ends as soon as another agent has taken the voter's place. The last line counts the voters
-        # that there have been for ten minutes: if the label of an instance changes, there seem to be
-        # more for a moment.
-        expr: |
-          (last_over_time(raftlock_role{role="voter"}[1h]) == 1 unless raftlock_role{role="voter"})
-          and on (job) sum by (job) (raftlock_role{role="voter"})
-          < max_over_time(min_over_time(sum by (job) (raftlock_role{role="voter"})[10m:1m])[1h:1m])
+        # Only the leader has this metric. Without "instance", the time counts on through elections.
+        expr: max by (job, voter) (raftlock_voter_missing) == 1
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: The voter {{ $labels.instance }} is missing
-          description: The cluster works, but fewer voters may fail now. After ten minutes another agent takes its place, if there is one.
-          action: Start the agent on that host again. If it stops again, its log says why, such as a full disk. "raftlock status" on another host says how many more may fail. If it says 0, that is urgent.
+          summary: The voter {{ $labels.voter }} is missing
+          description: It is down or cut off, or its disk hangs, so fewer voters may fail now. If it does not answer for ten minutes, another agent takes its place, if there is one.
+          action: Run "raftlock status" on another host. It names the cause if the voter still runs, and says how many more may fail. If it says 0, that is urgent. If the agent is down, start it; if it stops again, its log says why.
           runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
 
       - alert: RaftLockLocksLost
@@ -69,7 +109,8 @@ groups:
           runbook: docs/operate.md#when-something-fails
 
       - alert: RaftLockManyElections
-        expr: max by (job) (changes(raft_term[1h])) > 5
+        # A rolling restart may cost one election for each voter, and there are at most seven.
+        expr: max by (job) (changes(raft_term[1h])) > 7
         labels:
           severity: warning
         annotations:

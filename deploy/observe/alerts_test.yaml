@@ -16,6 +16,11 @@ tests:
       - {series: 'raftlock_role{job="healthy", instance="n2", role="voter"}', values: 1x120}
       - {series: 'raftlock_role{job="healthy", instance="n3", role="voter"}', values: 1x120}
       - {series: 'raftlock_role{job="healthy", instance="web-1", role="voter"}', values: 0x120}
+      - {series: 'raftlock_serving{job="healthy", instance="n1"}', values: 1x120}
+      - {series: 'raftlock_problem{job="healthy", instance="n1", problem="draining"}', values: 0x120}
+      - {series: 'raftlock_voter_missing{job="healthy", instance="n1", voter="n2"}', values: 0x120}
+      - {series: 'raftlock_cluster_info{job="healthy", instance="n1", cluster_id="a"}', values: 1x120}
+      - {series: 'raftlock_cluster_info{job="healthy", instance="n2", cluster_id="a"}', values: 1x120}
       - {series: 'lock_release_total{job="healthy", instance="n1", how="lost"}', values: 5x120}
       - {series: 'lock_release_total{job="healthy", instance="n1", how="released"}', values: 0+9x120}
       - {series: 'lock_acquire_total{job="healthy", instance="n1", outcome="error"}', values: 2x120}
@@ -31,22 +36,27 @@ tests:
 
       - {series: 'raftlock_role{job="all away", instance="n1", role="voter"}', values: 1x100 _x20}
 
-      - {series: 'raft_state{job="voter away", instance="n1"}', values: 2x120}
-      - {series: 'raftlock_role{job="voter away", instance="n1", role="voter"}', values: 1x120}
-      - {series: 'raftlock_role{job="voter away", instance="n2", role="voter"}', values: 1x110 _x10}
+      # The leader changes while the voter is away.
+      - {series: 'raftlock_voter_missing{job="voter away", instance="n1", voter="n2"}', values: 0x115 1x2 stale}
+      - {series: 'raftlock_voter_missing{job="voter away", instance="n3", voter="n2"}', values: _x118 1x2}
+      - {series: 'raftlock_voter_missing{job="voter replaced", instance="n1", voter="n2"}', values: 0x100 1x10 stale}
 
-      - {series: 'raft_state{job="voter replaced", instance="n1"}', values: 2x120}
-      - {series: 'raftlock_role{job="voter replaced", instance="n1", role="voter"}', values: 1x120}
-      - {series: 'raftlock_role{job="voter replaced", instance="n2", role="voter"}', values: 1x100 _x20}
-      - {series: 'raftlock_role{job="voter replaced", instance="n3", role="voter"}', values: 0x110 1x10}
+      - {series: 'raftlock_serving{job="host cut off", instance="n1"}', values: 1x120}
+      - {series: 'raftlock_serving{job="host cut off", instance="web-1"}', values: 1x110 0x10}
 
-      - {series: 'raft_state{job="voter renamed", instance="n1"}', values: 2x120}
-      - {series: 'raftlock_role{job="voter renamed", instance="n1", role="voter"}', values: 1x120}
-      - {series: 'raftlock_role{job="voter renamed", instance="n2", role="voter"}', values: 1x105 stale}
-      - {series: 'raftlock_role{job="voter renamed", instance="web-2", role="voter"}', values: _x104 1x16}
+      - {series: 'raftlock_serving{job="one drains", instance="n1"}', values: 1x117 0x3}
+      - {series: 'raftlock_problem{job="one drains", instance="n1", problem="draining"}', values: 0x117 1x3}
+      - {series: 'raftlock_problem{job="one drains", instance="n2", problem="draining"}', values: 0x120}
+      - {series: 'raftlock_problem{job="all drain", instance="n1", problem="draining"}', values: 0x117 1x3}
+      - {series: 'raftlock_problem{job="all drain", instance="n2", problem="draining"}', values: 0x117 1x3}
 
+      - {series: 'raftlock_cluster_info{job="two clusters", instance="n1", cluster_id="a"}', values: 1x120}
+      - {series: 'raftlock_cluster_info{job="two clusters", instance="n2", cluster_id="b"}', values: _x110 1x10}
+
+      - {series: 'raftlock_problem{job="disk hangs", instance="n1", problem="disk"}', values: 0x110 1x10}
       - {series: 'lock_release_total{job="a lock lost", instance="n1", how="lost"}', values: 5x115 6x5}
       - {series: 'lock_acquire_total{job="errors", instance="n1", outcome="error"}', values: 0+1x120}
+      - {series: 'raft_term{job="rolling restart", instance="n1"}', values: 0x100 1+1x6 7x13}
       - {series: 'raft_term{job="elections", instance="n1"}', values: 0x100 1+1x20}
       - {series: 'raftlock_commit_duration_seconds_bucket{job="slow disks", instance="n1", le="0.01"}', values: 0x120}
       - {series: 'raftlock_commit_duration_seconds_bucket{job="slow disks", instance="n1", le="1"}', values: 0+9x120}
@@ -60,6 +70,10 @@ tests:
           - {value: 1, labels: '{job="voters away", alertname="RaftLockNoLeader"}'}
           - {value: 1, labels: '{job="all away", alertname="RaftLockNoMetrics"}'}
           - {value: 1, labels: '{job="voter away", alertname="RaftLockVoterMissing"}'}
+          - {value: 1, labels: '{job="host cut off", alertname="RaftLockHostGetsNoLocks"}'}
+          - {value: 1, labels: '{job="all drain", alertname="RaftLockAllHostsDrain"}'}
+          - {value: 1, labels: '{job="two clusters", alertname="RaftLockTwoClusters"}'}
+          - {value: 1, labels: '{job="disk hangs", alertname="RaftLockAgentHasProblem"}'}
           - {value: 1, labels: '{job="a lock lost", alertname="RaftLockLocksLost"}'}
           - {value: 1, labels: '{job="errors", alertname="RaftLockAcquiresFail"}'}
           - {value: 1, labels: '{job="elections", alertname="RaftLockManyElections"}'}

@@ -22,6 +22,10 @@ import (
 type cage struct {
 	// broken makes syncs, and writes at an offset, fail with EIO.
 	broken atomic.Bool
+	// frozen makes them wait.
+	frozen atomic.Bool
+	// realClock leaves the wall clock alone, which makes the process much faster.
+	realClock bool
 	// shift is added to the wall clock, in nanoseconds.
 	shift atomic.Int64
 }
@@ -145,13 +149,22 @@ func (c *cage) keep(door *os.File) error {
 		return err
 	}
 	defer func() { _ = unix.Close(listener) }()
+	var held []notice // they wait for the frozen disk
 	for {
+		for ; len(held) > 0 && !c.frozen.Load(); held = held[1:] {
+			if err := c.answer(listener, held[0]); err != nil {
+				return err
+			}
+		}
 		ready := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-		if _, err := unix.Poll(ready, -1); err != nil && !errors.Is(err, unix.EINTR) {
+		if _, err := unix.Poll(ready, thawMillis); err != nil && !errors.Is(err, unix.EINTR) {
 			return err
 		}
 		if ready[0].Revents&unix.POLLHUP != 0 {
 			return nil
+		}
+		if ready[0].Revents&unix.POLLIN == 0 {
+			continue
 		}
 		var n notice
 		switch _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno {
@@ -161,13 +174,25 @@ func (c *cage) keep(door *os.File) error {
 		default:
 			return errno
 		}
-		v := c.judge(n)
-		v.id = n.id
-		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&v)))
-		if errno != 0 && errno != unix.ENOENT {
-			return errno
+		if c.frozen.Load() && n.call != archPrctl && n.call != unix.SYS_CLOCK_GETTIME {
+			held = append(held, n)
+		} else if err := c.answer(listener, n); err != nil {
+			return err
 		}
 	}
+}
+
+// thawMillis is how soon a cage notices that its disk is not frozen any more.
+const thawMillis = 100
+
+func (c *cage) answer(listener int, n notice) error {
+	v := c.judge(n)
+	v.id = n.id
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&v)))
+	if errno != 0 && errno != unix.ENOENT {
+		return errno
+	}
+	return nil
 }
 
 func receive(door *os.File) (listener int, err error) {
@@ -192,6 +217,9 @@ func (c *cage) judge(n notice) verdict {
 	goOn := verdict{flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 	switch n.call {
 	case archPrctl:
+		if c.realClock {
+			break
+		}
 		if err := hideVDSO(n.pid); err != nil {
 			complain(err)
 		}

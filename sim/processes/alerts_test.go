@@ -1,0 +1,194 @@
+package processes
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
+)
+
+// In these tests no application asks for a lock, unless the test says so.
+
+const (
+	noLocks      = "RaftLockHostGetsNoLocks "
+	voterMissing = "RaftLockVoterMissing "
+	hasProblem   = "RaftLockAgentHasProblem "
+	// outagesFaster is by how much the rules run faster in tests that wait for alerts.
+	outagesFaster = 60
+)
+
+// says waits until raftlock status prints all these texts at the agent.
+func (a *agent) says(t testing.TB, texts ...string) {
+	t.Helper()
+	until(t, alertTime, fmt.Sprintf("status at %s says %q", a.name, texts), func() error {
+		p := a.types(t, "status")
+		_ = p.cmd.Wait() // the texts say more than the exit status
+		out := p.out.String()
+		if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }) {
+			pass(300 * time.Millisecond)
+			return fmt.Errorf("it says\n%s%s", out, &p.errors)
+		}
+		t.Logf("status at %s:\n%s", a.name, out)
+		return nil
+	})
+}
+
+func TestAlertsForFirewalls(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "prometheus", "nft")
+	t.Parallel()
+	c := formed(t, plan{agents: 4, expect: 3, forwarders: 1, apart: true})
+	p := startPrometheus(t, outagesFaster, c.agents...)
+	forwarder := c.agents[3]
+	peerPort := func(a *agent) string { return c.net.address(a.index) + ":7950" }
+	for _, action := range []string{"drop", "reject"}[:min(trials(t, 1), 2)] {
+		// Nobody can link to the leader, so it hands over.
+		r := c.roles()
+		lift := r.leader.block(t, rule{protocol: "tcp", port: 7950, direction: "in", action: action})
+		p.fires(voterMissing + r.leader.name)
+		forwarder.says(t, "1 of 3 voters missing: "+r.leader.name, "no answer from "+r.leader.name+" at "+peerPort(r.leader))
+		lift()
+		p.calm()
+
+		// A voter and a forwarder reach no leader. The voter still hears it.
+		r = c.roles()
+		out := rule{protocol: "tcp", port: 7950, direction: "out", action: action}
+		liftVoter, liftForwarder := r.voters[0].block(t, out), forwarder.block(t, out)
+		p.fires(noLocks+r.voters[0].name, noLocks+forwarder.name, voterMissing+r.voters[0].name)
+		r.voters[0].says(t, "healthy:  no: ", "cannot connect to the leader "+r.leader.name+" at "+peerPort(r.leader))
+		forwarder.says(t, "healthy:  no: ", "no answer from agent1 at "+peerPort(c.agents[0]))
+		r.leader.says(t, r.voters[0].name+" answers the leader, but has no connection to it")
+		liftVoter()
+		liftForwarder()
+		p.calm()
+	}
+
+	// A voter is cut off altogether.
+	r := c.roles()
+	c.net.split(t, []int{r.voters[0].index})
+	p.fires(noLocks+r.voters[0].name, voterMissing+r.voters[0].name)
+	r.voters[0].says(t, "healthy:  no: ")
+	r.leader.says(t, "1 of 3 voters missing: "+r.voters[0].name)
+}
+
+func TestAlertForBlockedUDP(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "prometheus", "nft")
+	t.Parallel()
+	c := formed(t, plan{agents: 3, expect: 3, apart: true})
+	p := startPrometheus(t, outagesFaster, c.agents...)
+	deaf, mute := c.agents[0], c.agents[1]
+	deaf.block(t, rule{protocol: "udp", port: 7946, direction: "in", action: "drop"})
+	mute.block(t, rule{protocol: "udp", port: 7946, direction: "out", action: "drop"})
+	p.fires(hasProblem+deaf.name+" gossip", hasProblem+mute.name+" gossip")
+	deaf.says(t, "agent3 over TCP, but not over UDP: allow UDP port 7946")
+	mute.says(t, "does not let gossip send UDP: allow UDP port 7946")
+	for _, a := range []*agent{deaf, mute} {
+		log, err := os.ReadFile(a.log.Name())
+		must(t, err)
+		if lines := strings.Count(strings.ToLower(string(log)), " udp "); lines == 0 || strings.Count(string(log), "UDP is blocked") != 1 || lines > 3 {
+			t.Errorf("%s does not speak of UDP in one line:\n%s", a.name, log)
+		}
+	}
+}
+
+func TestAlertsForDisksDrainsAndNoQuorum(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "prometheus")
+	t.Parallel()
+	three := plan{agents: 3, expect: 3}
+	c := newCluster(t, three)
+	for _, a := range c.agents {
+		if cageable {
+			a.cage = &cage{realClock: true}
+		}
+	}
+	c.form(three)
+	p := startPrometheus(t, outagesFaster, c.agents...)
+	if cageable {
+		freezeDisks(t, c, p)
+	}
+
+	var drains []*typed
+	for _, a := range c.agents {
+		drains = append(drains, a.types(t, "admin", "drain", "--admin-socket", a.adminSocket()))
+	}
+	p.fires("RaftLockAllHostsDrain")
+	for i, a := range c.agents {
+		_ = drains[i].cmd.Process.Kill() // if it still waits, it would ask for the drain again
+		_ = drains[i].cmd.Wait()
+		a.types(t, "admin", "drain", "--cancel", "--admin-socket", a.adminSocket()).exits(0)
+	}
+	p.calm()
+
+	last := c.agents[2]
+	c.agents[0].leave()
+	c.agents[1].leave()
+	p.fires("RaftLockNoLeader", noLocks+last.name)
+	last.says(t, "healthy:  no: no quorum", "missing: agent1, agent2")
+	before := c.scrape()
+	last.types(t, "acquire", "a", "--owner", "me", "--wait", "1s", "--timeout", "1s").exits(75)
+	last.types(t, "run", "--wait", "1s", "a", "--", "true").exits(75)
+	until(t, alertTime, "both acquires count as errors", func() error {
+		const failed, cancelled = `lock_acquire_total{outcome="error"}`, `lock_acquire_total{outcome="cancelled"}`
+		if now := c.scrape(); now.sum(failed) < before.sum(failed)+2 || now.sum(cancelled) != before.sum(cancelled) {
+			return fmt.Errorf("%v errors, %v cancelled", now.sum(failed), now.sum(cancelled))
+		}
+		return nil
+	})
+}
+
+// freezeDisks freezes the disk of one follower, then of both, and then only that of the leader.
+func freezeDisks(t *testing.T, c *cluster, p *prometheus) {
+	r := c.roles()
+	one, other := r.voters[0], r.voters[1]
+	one.cage.frozen.Store(true)
+	p.fires(hasProblem+one.name+" disk", voterMissing+one.name)
+	other.says(t, "1 of 3 voters missing: "+one.name, "the disk of "+one.name+" hangs")
+
+	other.cage.frozen.Store(true)
+	p.fires(noLocks + r.leader.name)
+	r.leader.says(t, "healthy:  no: ", "the disk of "+other.name+" hangs")
+	one.cage.frozen.Store(false)
+	other.cage.frozen.Store(false)
+	p.calm()
+
+	r = c.roles()
+	r.leader.cage.frozen.Store(true)
+	p.fires(hasProblem+r.leader.name+" disk", voterMissing+r.leader.name)
+	r.voters[0].says(t, "the disk of "+r.leader.name+" hangs")
+	r.leader.cage.frozen.Store(false)
+	p.calm()
+}
+
+// First a healthy cluster is restarted, one agent after the other. Then hosts come whose settings
+// are wrong: one finds nobody, and one makes a cluster of its own.
+func TestAlertsForStrayHostsButNotForRestarts(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "prometheus")
+	t.Parallel()
+	c := formed(t, plan{agents: 4, expect: 3, forwarders: 1})
+	p := startPrometheus(t, 3, c.agents...) // 10 s are left for a restart on a busy machine
+	p.calm()
+	for _, a := range c.agents {
+		a.leave()
+		a.start()
+		a.says(t, "healthy:  yes")
+	}
+	pass(2 * time.Second) // for a scrape of the last agent
+	p.calm()
+	if fired, err := p.query(`last_over_time(ALERTS{alertstate="firing"}[1h]) or ALERTS`); err != nil || len(fired) > 0 {
+		t.Errorf("a rolling restart has fired %q, %v", fired, err)
+	}
+
+	lonely, second := newCluster(t, plan{agents: 1, expect: 3}).agents[0], formed(t, plan{agents: 1, expect: 1}).agents[0]
+	lonely.start()
+	lonely.name, second.name = "lonely", "second"
+	p = startPrometheus(t, outagesFaster, c.agents[0], lonely, second)
+	p.fires("RaftLockTwoClusters", noLocks+"lonely")
+	lonely.says(t, "healthy:  no: ")
+}
