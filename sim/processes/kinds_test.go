@@ -85,7 +85,7 @@ func (c *client) http(ctx context.Context, method, path string, body any) (r rep
 	switch {
 	case response.StatusCode == http.StatusOK:
 		return r, fire.Done
-	case r.Error.Reason == "HELD":
+	case r.Error.Reason == "HELD" && r.Error.Applied != "unknown": // unknown: a late grant was given back
 		return r, fire.Held
 	case r.Error.Applied == "no":
 		return r, fire.Void
