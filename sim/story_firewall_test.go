@@ -51,13 +51,14 @@ func (c *Cluster) settledLeader() (leader *Member, term uint64, others []*Member
 func (c *Cluster) pauseAt(m *Member, fault func()) time.Duration {
 	stop, cancel := context.WithCancel(context.Background())
 	p := c.paced(c.open(m, "paced", 10*time.Second), stop)
+	defer func() {
+		cancel()
+		c.W.Net.Heal()
+		<-p.done
+	}()
 	fault()
 	time.Sleep(6 * time.Second)
-	pause := p.pause()
-	cancel()
-	c.W.Net.Heal()
-	<-p.done
-	return pause
+	return p.pause()
 }
 
 // mustStillLead ends the story if there was an election.
@@ -215,6 +216,20 @@ func TestStoryTransferBlockedToo(t *testing.T) {
 		c.W.Net.Firewall("out of the leader", Wall{OnlyNew: true, Also: "raft/TimeoutNow"}, outOf(leader))
 		c.breakLinks(others...)
 		c.Wait(6*time.Second, "another voter leads", func() bool { return c.Leader() != nil && c.Leader() != leader })
+	}, asShipped(3))
+}
+
+// A leader that stops hands over to a voter that can win the election, and not to one that can make no
+// connections.
+func TestStoryHandOverBesideABlockedVoter(t *testing.T) {
+	story(t, func(c *Cluster) {
+		leader, term, others := c.settledLeader()
+		c.W.Net.Firewall("out of a follower", Wall{Reject: true}, outOf(others[0]))
+		time.Sleep(2 * time.Second)
+		c.W.Net.HoldTo(others[1].Host, c.W.Now()+20*time.Millisecond) // so the blocked one answers first
+		c.must("hand over", leader.Agent().HandOver(context.Background()))
+		time.Sleep(500 * time.Millisecond)
+		c.mustStillLead(others[1], term+1)
 	}, asShipped(3))
 }
 

@@ -68,6 +68,12 @@ func (s *Server) successor(ctx context.Context, node *consensus.Node) *consensus
 	servers = slices.DeleteFunc(servers, func(m consensus.Server) bool {
 		return !m.Voter || m.ID == s.cfg.Consensus.ServerID || node.Silent(m.ID)
 	})
+	// A voter without a link may be unable to connect to anybody, and would then lose the election.
+	if l, links := node.Leadership(), s.Leader(); l != nil && links != nil {
+		if unlinked := s.unlinked(l, links, servers); len(unlinked) < len(servers) {
+			servers = slices.DeleteFunc(servers, func(m consensus.Server) bool { return slices.Contains(unlinked, m) })
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	type answer struct {

@@ -22,7 +22,7 @@ const (
 )
 
 // A cell is one rule, at a host with one role: leader, follower or forwarder. A "winner" is a follower
-// that is elected while it has the rule, because the leader is killed and started again.
+// that is elected while it has the rule, after the leader was killed.
 type cell struct {
 	role string
 	rule
@@ -59,7 +59,11 @@ func TestFirewall(t *testing.T) {
 	for _, x := range firewallCells() {
 		t.Run(x.role+"/"+x.String(), func(t *testing.T) {
 			t.Parallel()
-			x.try(t, formed(t, plan{agents: 4, expect: 3, forwarders: 1, apart: true}))
+			voters := 3
+			if x.role == "winner" {
+				voters = 5 // a majority is left without the killed leader and the winner
+			}
+			x.try(t, formed(t, plan{agents: voters + 1, expect: voters, forwarders: 1, apart: true}))
 		})
 	}
 }
@@ -69,21 +73,14 @@ func (x cell) try(t *testing.T, c *cluster) {
 	at := map[string]*agent{"leader": r.leader, "follower": r.voters[0], "winner": r.voters[0], "forwarder": r.others[0]}[x.role]
 	var elsewhere []*agent
 	for _, a := range c.agents {
-		if a != at && (x.role != "winner" || a != r.leader) {
+		if a != at && (x.role != "winner" || a == r.others[0]) { // any voter may be killed
 			elsewhere = append(elsewhere, a)
 		}
 	}
 	stop := grantAllTheTime(t, elsewhere)
 	at.block(t, x.rule)
-	if x.role == "winner" { // the other follower cannot ask it for its vote, so it wins
-		r.leader.proc.kill()
-		until(t, formTime, at.name+" leads", func() error {
-			if st, err := at.status(); err != nil || st.LeaderName != at.name {
-				return errors.Join(errStill, err)
-			}
-			return nil
-		})
-		r.leader.start()
+	if x.role == "winner" {
+		killLeadersUntil(c, at)
 	}
 	pass(span(t, "RAFTLOCK_FIREWALL", 4*time.Second))
 	pause := stop()
@@ -106,8 +103,29 @@ func (x cell) try(t *testing.T, c *cluster) {
 	} else {
 		statusOf(t, at)
 	}
-	figure(t, "pause elsewhere %s (aim: %s), new leader: %v; there: %s; elsewhere: %s",
-		pause.Round(10*time.Millisecond), firewallAim, leader != r.leader, at.verdict(t), elsewhere[0].verdict(t))
+	figure(t, "pause elsewhere %s (aim: %s); there: %s; elsewhere: %s",
+		pause.Round(10*time.Millisecond), firewallAim, at.verdict(t), elsewhere[0].verdict(t))
+}
+
+// killLeadersUntil kills the leader, and starts it again, until a voter has won an election and has
+// handed over. The first voter by name wins most of these elections.
+func killLeadersUntil(c *cluster, winner *agent) {
+	for range 10 {
+		old := c.roles().leader
+		old.proc.kill()
+		until(c.t, formTime, "a third voter leads", func() error {
+			if name := statusOf(c.t, c.agents[len(c.agents)-1]).LeaderName; name == old.name || name == winner.name {
+				return errStill
+			}
+			return nil
+		})
+		old.start()
+		c.whole(formTime, 5)
+		if winner.hasLogged("handing over", "") == nil {
+			return
+		}
+	}
+	c.t.Fatalf("%s has won no election", winner.name)
 }
 
 // statusOf waits until an agent reaches a leader, and returns its status.
