@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -149,7 +150,7 @@ func (a *Agent) report(b *linkpb.Beat) {
 
 // answered takes the answer to a heartbeat.
 func (a *Agent) answered(b *linkpb.BeatAnswer) {
-	a.startup.heard(b.Awaits)
+	a.startup.heard(cmp.Or(b.Awaits, a.doubts()))
 	a.member.Heard(a.router.Link().Term, b)
 }
 

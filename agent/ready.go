@@ -1,6 +1,10 @@
 package agent
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/raftlock/raftlock/telemetry"
+)
 
 // startup remembers whether this agent has been ready since its start.
 type startup struct {
@@ -28,6 +32,16 @@ func (s *startup) waitsFor() string {
 		return "waiting for a leader"
 	}
 	return s.awaits
+}
+
+// doubts says what a starting voter waits for while it has not verified its log. An election that
+// needs the vote of such a voter takes seconds longer.
+func (a *Agent) doubts() string {
+	node := a.Node()
+	if node == nil || a.startup.waitsFor() == "" || node.CaughtUp() || a.raft.Role() != telemetry.Voter {
+		return ""
+	}
+	return "waiting until this voter has verified its log"
 }
 
 // Starting says why this agent has not been ready yet since its start. It is empty from the moment

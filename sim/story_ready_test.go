@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 )
@@ -33,15 +34,16 @@ func TestStoryNewAgentWaitsForAVoterThatWasSwitchedOff(t *testing.T) {
 }
 
 // A voter's disk is wiped. Its old server is removed before the new one can be added, and the agent
-// is not ready in between.
+// is not ready in between. Then its vote counts fully, so the next election is a fast one.
 func TestStoryWipedVoterIsReadyWhenItVotes(t *testing.T) {
 	withSpareHost(t, func(c *Cluster, _ *Member) {
-		m := c.otherThan(c.Leader())
-		m.Host.Crash()
-		m.startEmpty(false, false)
-		c.waitReady(15*time.Second, m)
-		if voters, _ := c.roles(); len(voters) != 3 || !voters[m.Host.Name] {
-			c.Fatal("%s is ready, and the voters are %v", m.Host.Name, voters)
+		for _, m := range slices.Repeat(c.Voters, 3) {
+			m.Host.Crash()
+			m.startEmpty(false, false)
+			c.waitReady(15*time.Second, m)
+			if voters, _ := c.roles(); len(voters) != 3 || !voters[m.Host.Name] || !m.node().CaughtUp() {
+				c.Fatal("%s is ready, and the voters are %v; it has verified its log: %t", m.Host.Name, voters, m.node() != nil && m.node().CaughtUp())
+			}
 		}
 	})
 }

@@ -149,12 +149,12 @@ func (d *Admin) FinishUpgrade(ctx context.Context, _ *api.FinishUpgradeRequest) 
 	if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}); err != nil {
 		return nil, err
 	}
-	if before.Version == before.VersionPossible && before.Version < command.VersionNewest {
-		// A leader of this release would have refused. An older one thinks that nothing is left to do.
-		return nil, notNow("the leader runs an older release; install the new one on all hosts first")
-	}
 	d.s.log.Warn("the upgrade is to be finished")
 	now := d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Version != 0 && m.Version == m.VersionPossible })
+	if now.Version == before.Version && now.Version == now.VersionPossible && now.Version < command.VersionNewest {
+		// A leader of 0.2.0 accepts the order and does nothing. Or a member has just stopped, or gone back.
+		return nil, notNow("the upgrade is not finished: the leader or another member runs an older release, or cannot be reached; install the new one on all hosts first")
+	}
 	return &api.FinishUpgradeResponse{Version: now.Version, VersionPossible: now.VersionPossible, Outlook: now.Outlook}, nil
 }
 

@@ -184,9 +184,14 @@ func TestRemoveServerTwice(t *testing.T) {
 
 func TestFinishUpgrade(t *testing.T) {
 	withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
-		a.members = members(2)
+		a.members = &linkpb.MembersAnswer{Version: 1, VersionPossible: 1}
+		if _, err := d.FinishUpgrade(t.Context(), &api.FinishUpgradeRequest{}); status.Code(err) != codes.FailedPrecondition {
+			t.Errorf("with a leader that knows no newer version: %v", err)
+		}
+		const newest = command.VersionNewest
+		a.members = &linkpb.MembersAnswer{Version: newest, VersionPossible: newest}
 		r, err := d.FinishUpgrade(t.Context(), &api.FinishUpgradeRequest{})
-		if err != nil || r.Version != 2 || r.VersionPossible != 2 || !a.ordered[0].GetFinishUpgrade() {
+		if err != nil || r.Version != newest || r.VersionPossible != newest || !a.ordered[0].GetFinishUpgrade() {
 			t.Errorf("%v, %v; ordered: %v", r, err, a.ordered)
 		}
 		a.refusal = "n3 cannot be reached; start it"
