@@ -42,11 +42,15 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	return members, obstacle
 }
 
-// leadersView explains what the leader has said of the members that gossip still hears.
+// leadersView names the members about which the leader and gossip disagree.
 func (a *Agent) leadersView(members *linkpb.MembersAnswer) (causes []string) {
 	for _, m := range members.Servers {
 		switch name := a.nameOfMember(m); {
 		case !a.hears(m.ServerId):
+			// Software is set if the leader has answered. Of the leader itself, gossipProblem speaks.
+			if m.Software != "" && m.ServerId != a.router.Link().ServerID && !m.Silent && !m.Unlinked {
+				causes = append(causes, name+" answers the leader, but gossip does not hear it"+checkGossipPort)
+			}
 		case m.Silent:
 			causes = append(causes, fmt.Sprintf("the leader gets no answer from %s at %s%s", name, m.Address, checkPort))
 		case m.Unlinked:
@@ -56,9 +60,12 @@ func (a *Agent) leadersView(members *linkpb.MembersAnswer) (causes []string) {
 	return causes
 }
 
-// checkPort ends a sentence about a host that gossip hears. Gossip needs some seconds to notice
-// that a host has died.
-const checkPort = "; if that stays, check the firewall (TCP, the peer port)"
+// These end a sentence about a host that answers at only one of its ports. That also seems so for
+// some seconds after a host has stopped or started.
+const (
+	checkPort       = "; if that stays, check the firewall (TCP, the peer port)"
+	checkGossipPort = "; if that stays, check the firewall (UDP and TCP, the gossip port)"
+)
 
 // askVoters asks all agents that may vote who leads. It marks the members that do not answer. If
 // this agent has no list of the members, it takes that of another one.
@@ -94,7 +101,11 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 		}
 	}
 	if len(blocked) > 0 {
-		causes = append(causes, "this agent gets no answer from "+someOf(blocked)+checkPort)
+		cause := "this agent gets no answer from " + someOf(blocked) + checkPort
+		if len(members.Servers) == 0 {
+			return nil, cause // nothing says that a voter is down
+		}
+		causes = append(causes, cause)
 	}
 	if id := newest.LeaderId; id != "" && !answered[id] {
 		obstacle = fmt.Sprintf("cannot connect to the leader %s at %s", cmp.Or(a.nameOf(id), id), newest.LeaderAddress)
@@ -134,7 +145,7 @@ func (a *Agent) gossipProblem() string {
 		}
 	}
 	if id := a.router.Link().ServerID; id != "" && id != a.ServerID() && a.Reach() == api.Reason_REASON_OK && !a.hears(id) {
-		return "the leader " + cmp.Or(a.nameOf(id), id) + " answers, but gossip does not hear it; if that stays, check the firewall (UDP and TCP, the gossip port)"
+		return "the leader " + cmp.Or(a.nameOf(id), id) + " answers, but gossip does not hear it" + checkGossipPort
 	}
 	return ""
 }

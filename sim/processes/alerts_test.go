@@ -60,19 +60,25 @@ func TestAlertsForFirewalls(t *testing.T) {
 		liftVoter, liftForwarder := r.voters[0].block(t, out), forwarder.block(t, out)
 		p.fires(noLocks+r.voters[0].name, noLocks+forwarder.name, voterMissing+r.voters[0].name)
 		r.voters[0].says(t, "healthy:  no: ", "cannot connect to the leader "+r.leader.name+" at "+peerPort(r.leader))
-		forwarder.says(t, "healthy:  no: ", "no answer from agent1 at "+peerPort(c.agents[0]))
+		forwarder.says(t, "healthy:  no: no quorum; this agent gets no answer from agent1 at "+peerPort(c.agents[0]))
 		r.leader.says(t, r.voters[0].name+" answers the leader, but has no connection to it")
 		liftVoter()
 		liftForwarder()
 		p.calm()
 	}
 
-	// A voter is cut off altogether.
+	// One voter is cut off altogether, and the other one from gossip.
 	r := c.roles()
-	c.net.split(t, []int{r.voters[0].index})
-	p.fires(noLocks+r.voters[0].name, voterMissing+r.voters[0].name)
-	r.voters[0].says(t, "healthy:  no: ")
-	r.leader.says(t, "1 of 3 voters missing: "+r.voters[0].name)
+	cut, deaf := r.voters[0], r.voters[1]
+	c.net.split(t, []int{cut.index})
+	for _, blocked := range []rule{{protocol: "udp", direction: "in"}, {protocol: "tcp", direction: "in"}, {protocol: "tcp", direction: "out"}} {
+		blocked.port, blocked.action = 7946, "drop"
+		deaf.block(t, blocked)
+	}
+	p.fires(noLocks+cut.name, voterMissing+cut.name)
+	cut.says(t, "healthy:  no: ")
+	r.leader.says(t, "healthy:  degraded", cut.name, deaf.name+" answers the leader, but gossip does not hear it")
+	p.fires(hasProblem + deaf.name + " gossip")
 }
 
 func TestAlertForBlockedUDP(t *testing.T) {
