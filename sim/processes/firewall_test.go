@@ -107,6 +107,33 @@ func (x cell) try(t *testing.T, c *cluster) {
 		pause.Round(10*time.Millisecond), firewallAim, at.verdict(t), elsewhere[0].verdict(t))
 }
 
+// The port takes no new connections on any host, and the followers have lost their links. No other leader
+// would be better, so there is no transfer. When the followers' firewalls are fixed, one of them takes over.
+func TestPortClosedOnEveryHost(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "nft")
+	t.Parallel()
+	c := formed(t, plan{agents: 3, expect: 3, apart: true})
+	r := c.roles()
+	closed := rule{"tcp", peerPort, "in", "drop", true}
+	var lifts []func()
+	for _, a := range r.voters {
+		lifts = append(lifts, a.block(t, closed))
+		a.block(t, rule{"tcp", peerPort, "out", "reset", false})
+	}
+	r.leader.block(t, closed)
+	pass(5 * time.Second)
+	if r.leader.hasLogged("handing over", "") == nil {
+		t.Errorf("%s has handed over", r.leader.name)
+	}
+	for _, lift := range lifts {
+		lift()
+	}
+	opened := clock()
+	grantAllTheTime(t, r.voters)()
+	figure(t, "from opening the port at the followers to grants at both: %s", (clock() - opened).Round(10*time.Millisecond))
+}
+
 // killLeadersUntil kills the leader, and starts it again, until a voter has won an election and has
 // handed over. The first voter by name wins most of these elections.
 func killLeadersUntil(c *cluster, winner *agent) {
