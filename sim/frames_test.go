@@ -65,7 +65,8 @@ func TestFrames(t *testing.T) {
 	used = processorTime(t) - used
 	t.Logf("%d runs, %d of them missed their frame; %.0f virtual s in %.1f s of processor time",
 		sum.runs, sum.missed, sum.virtual.Seconds(), used.Seconds())
-	if sum.missed*100 > sum.runs*(100-framesHitsMin) {
+	// The sample of -short is too small for a percentage.
+	if sum.missed*100 > sum.runs*(100-framesHitsMin) && !testing.Short() {
 		t.Errorf("%d of %d runs missed their frame", sum.missed, sum.runs)
 	}
 }
