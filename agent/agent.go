@@ -150,7 +150,7 @@ func (a *Agent) report(b *linkpb.Beat) {
 
 // answered takes the answer to a heartbeat.
 func (a *Agent) answered(b *linkpb.BeatAnswer) {
-	a.startup.heard(cmp.Or(b.Awaits, a.doubts()))
+	a.startup.heard(cmp.Or(b.Awaits, a.doubts(b)))
 	a.member.Heard(a.router.Link().Term, b)
 }
 

@@ -3,6 +3,7 @@ package agent
 import (
 	"sync"
 
+	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -36,7 +37,10 @@ func (s *startup) waitsFor() string {
 
 // doubts says what a starting voter waits for while it has not verified its log. An election that
 // needs the vote of such a voter takes seconds longer.
-func (a *Agent) doubts() string {
+func (a *Agent) doubts(b *linkpb.BeatAnswer) string {
+	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE {
+		return "" // a voter that was replaced while it was away does not learn that from Raft
+	}
 	node := a.Node()
 	if node == nil || a.startup.waitsFor() == "" || node.CaughtUp() || a.raft.Role() != telemetry.Voter {
 		return ""

@@ -12,7 +12,7 @@ import (
 
 // readyWithin is how long a new agent may take to become ready with default settings: an election,
 // ten seconds for a silent voter, and Raft's back-off towards a voter that was away.
-const readyWithin = 40 * time.Second
+const readyWithin = 25 * time.Second
 
 // byDefault is a cluster of three voters and a forwarder, with the default of --replace-after.
 func byDefault(cfg *ClusterConfig) {
