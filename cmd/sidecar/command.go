@@ -167,7 +167,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.Var(&words{to: &o.Initial}, "initial", "names (see --name) of the voters that start a new cluster; the same on every agent (default: the first that find each other)")
 	s.StringVar(&o.Role, "role", o.Role, "auto: the agent may become a voter; forwarder: it never does")
 	s.StringVar(&o.Zone, "zone", o.Zone, "where this host is, such as a data center or a rack. Voters are spread over the zones, so that losing one zone of three does not stop the cluster")
-	s.Var(&o.ReplaceAfter, "replace-after", "how long a voter must be away before another agent takes its place; off: never. Give the same on every agent")
+	s.Var(&o.ReplaceAfter, "replace-after", "how long a voter must be away before another agent takes its place; off: never. If it is not given, 10s is enough while a starting agent waits. Give the same on every agent")
 	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "file with the key by which agents recognize each other; the same on every host (raftlock-sidecar key new makes one). Needed if other hosts can reach --bind. The agent notices changes while it runs")
 	s.BoolVar(&o.InsecurePlaintext, "insecure-plaintext", o.InsecurePlaintext, "also accept agents without a key. Traffic with them is not encrypted, and anybody who reaches the ports can take any lock")
 	s.BoolVar(&o.RequireKey, "require-key", o.RequireKey, "accept only agents with a key, even if --insecure-plaintext is given")
