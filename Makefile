@@ -398,7 +398,7 @@ minimise: ## leave faults out of a failing seed while it still fails (SEED=n)
 # "make test" leaves them out, and "make search" runs them.
 SEARCHES := ^(TestSchedules|TestUnderFire)$$
 # These are tests too: there with fixed seeds, here with fresh ones.
-DRAWING  := ^(TestLife|TestReplacement|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances)$$
+DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances)$$
 
 # How long schedules are begun, such as 1m. If it is empty, RAFTLOCK_SCHEDULES of them run.
 SEARCH ?=
