@@ -226,6 +226,9 @@ func (a *Agent) Doing() string {
 		if boot.List != "" {
 			doing += " (list " + boot.List + " of " + boot.Founder + ")"
 		}
+		if a.cfg.Joins && a.peers.Alone() {
+			doing += findsNobody
+		}
 		return doing
 	case a.isolated():
 		return seesNobody

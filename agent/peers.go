@@ -12,6 +12,10 @@ import (
 const seesNobody = "sees no other agent, and the cluster may work without this host: " +
 	"check the network, and that --join names a host that runs"
 
+// findsNobody ends the status of a new agent whose join hosts do not answer. Without it, the
+// operator would start more new agents or change --initial, and get a second cluster.
+const findsNobody = "; sees no other agent: if the cluster exists already, check that --join names a host of it that runs"
+
 // newPeers makes the part that remembers the addresses of other agents.
 func (a *Agent) newPeers(self membership.Self) *membership.Peers {
 	return membership.NewPeers(membership.PeersConfig{
