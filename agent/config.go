@@ -32,7 +32,7 @@ type Gossip interface {
 	// Claims returns the peer addresses of other agents that say they are that Raft
 	// server. These are hints: an earlier run of this same agent may be among them.
 	Claims(serverID string) []string
-	// Join makes one pool of this agent's and that of the agent at a gossip address.
+	// Join merges this agent's gossip pool with that of the agent at a gossip address.
 	Join(ctx context.Context, gossipAddress string) error
 }
 
@@ -97,9 +97,9 @@ type Config struct {
 	// Limits describes what Admit allows, for the text of errors.
 	Limits string
 
-	// DiskHangs reports whether a write to the data directory hangs. UDPProblem says for people
-	// that gossip's packets are blocked, or is empty. NameOfStopped returns the name of an agent
-	// that has left the gossip, or "". Each may be nil, and must be quick.
+	// DiskHangs reports whether a write to the data directory hangs. UDPProblem returns a message
+	// if gossip's packets are blocked, or "". NameOfStopped returns the name of an agent that has
+	// left the gossip pool, or "". Each may be nil, and must be quick.
 	DiskHangs     func() bool
 	UDPProblem    func() string
 	NameOfStopped func(serverID string) string

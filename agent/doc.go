@@ -1,8 +1,8 @@
 // Package agent builds RaftLock on one host. It makes the parts, starts and stops them,
 // and answers the peer port by handing each question to its part. An [Agent] has these
 // parts:
-//   - agent/membership finds the agent's cluster, or founds it, and looks for other agents
-//     that run on a copy of this agent's data.
+//   - agent/membership finds the agent's cluster, or founds it, remembers the addresses of other
+//     agents, and looks for agents that run on a copy of this agent's data.
 //   - agent/replica runs the Raft server, if the agent is a member of the cluster's Raft
 //     group. While that server leads, agent/leader does the leader's work.
 //   - agent/route finds the leader and keeps one link to it.

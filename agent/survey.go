@@ -15,9 +15,9 @@ import (
 // namedMax is how many agents one sentence names.
 const namedMax = 7
 
-// Survey is Members for people. It names the members, and adds to the outlook why those that run
-// are of no use. If no leader is reached, it asks the voters itself, and marks those as silent that
-// do not answer. obstacle says why this host's programs get no lock, if Reach does not explain it.
+// Survey returns the members for raftlock status: with their names, and with blocked ports and
+// hanging disks in the outlook. If no leader is reached, it asks the voters itself, and marks those that
+// do not answer as silent. obstacle says why this host's programs get no lock, if Reach does not explain it.
 func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string) {
 	members = a.Members(ctx, leader)
 	if members == nil {
@@ -27,7 +27,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	if a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK {
 		causes, obstacle = a.askVoters(ctx, members)
 	} else {
-		causes, obstacle = a.leadersView(members), a.diskObstacle(members, a.router.Link().ServerID)
+		causes, obstacle = a.blockedPorts(members), a.diskObstacle(members, a.router.Link().ServerID)
 	}
 	for _, m := range members.Servers {
 		m.Name = a.nameOfMember(m)
@@ -42,28 +42,28 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	return members, obstacle
 }
 
-// leadersView names the members about which the leader and gossip disagree.
-func (a *Agent) leadersView(members *linkpb.MembersAnswer) (causes []string) {
+// blockedPorts describes the members that answer either the leader or gossip, but not both.
+func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 	for _, m := range members.Servers {
 		switch name := a.nameOfMember(m); {
-		case !a.hears(m.ServerId):
-			// Software is set if the leader has answered. Of the leader itself, gossipProblem speaks.
+		case !a.aliveInGossip(m.ServerId):
+			// Software is set only if the list came from the leader. gossipProblem covers the leader itself.
 			if m.Software != "" && m.ServerId != a.router.Link().ServerID && !m.Silent && !m.Unlinked {
 				causes = append(causes, name+" answers the leader, but gossip does not hear it"+checkGossipPort)
 			}
 		case m.Silent:
-			causes = append(causes, fmt.Sprintf("the leader gets no answer from %s at %s%s", name, m.Address, checkPort))
+			causes = append(causes, fmt.Sprintf("the leader gets no answer from %s at %s%s", name, m.Address, checkPeerPort))
 		case m.Unlinked:
-			causes = append(causes, name+" answers the leader, but has no connection to it"+checkPort)
+			causes = append(causes, name+" answers the leader, but has no connection to it"+checkPeerPort)
 		}
 	}
 	return causes
 }
 
-// These end a sentence about a host that answers at only one of its ports. That also seems so for
-// some seconds after a host has stopped or started.
+// This advice is for a host that answers at only one of its ports. A host that has just stopped
+// or started looks the same for some seconds.
 const (
-	checkPort       = "; if that stays, check the firewall (TCP, the peer port)"
+	checkPeerPort   = "; if that stays, check the firewall (TCP, the peer port)"
 	checkGossipPort = "; if that stays, check the firewall (UDP and TCP, the gossip port)"
 )
 
@@ -101,7 +101,7 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 		}
 	}
 	if len(blocked) > 0 {
-		cause := "this agent gets no answer from " + someOf(blocked) + checkPort
+		cause := "this agent gets no answer from " + someOf(blocked) + checkPeerPort
 		if len(members.Servers) == 0 {
 			return nil, cause // nothing says that a voter is down
 		}
@@ -137,21 +137,21 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) strin
 	return "too few voters can write, because the disk hangs on " + someOf(stalled)
 }
 
-// gossipProblem says what keeps gossip from working. It is empty if nothing is known to.
+// gossipProblem says what keeps gossip from working. It is empty if no problem is known.
 func (a *Agent) gossipProblem() string {
 	if a.cfg.UDPProblem != nil {
 		if problem := a.cfg.UDPProblem(); problem != "" {
 			return problem
 		}
 	}
-	if id := a.router.Link().ServerID; id != "" && id != a.ServerID() && a.Reach() == api.Reason_REASON_OK && !a.hears(id) {
+	if id := a.router.Link().ServerID; id != "" && id != a.ServerID() && a.Reach() == api.Reason_REASON_OK && !a.aliveInGossip(id) {
 		return "the leader " + cmp.Or(a.nameOf(id), id) + " answers, but gossip does not hear it" + checkGossipPort
 	}
 	return ""
 }
 
-// hears reports whether gossip takes the agent of a Raft server for alive.
-func (a *Agent) hears(serverID string) bool {
+// aliveInGossip reports whether gossip shows the agent of a Raft server as alive.
+func (a *Agent) aliveInGossip(serverID string) bool {
 	return slices.ContainsFunc(a.cfg.Gossip.Members(), func(m membership.Member) bool { return m.ServerID == serverID && !m.Dead })
 }
 

@@ -27,7 +27,8 @@ func (n *Node) jumpTokens(l *Leadership) error {
 	var token uint64
 	n.machine.inspect(func(s *fsm.State) { token = s.Token() })
 	if token > seconds<<21+tokensAhead {
-		// Tokens have jumped too often. This jump is refused, but it still restarts the plain leases.
+		// Tokens have jumped too often. The state machine refuses a jump to this time, but still
+		// restarts the plain leases.
 		seconds = math.MaxUint64
 	}
 	out, err := n.apply(l, []*command.Command{{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: seconds}}}})

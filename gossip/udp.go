@@ -16,7 +16,7 @@ const (
 	// udpFailuresMin is how many failures in a row show that UDP is blocked. Single packets
 	// get lost in every network.
 	udpFailuresMin = 3
-	// udpQuiet is the time without a failure that ends such a row. memberlist probes at least
+	// udpQuiet is the time without a failure after which the count starts again. memberlist probes at least
 	// every 8 seconds.
 	udpQuiet = 20 * time.Second
 	// udpNamesMax is how many agents a message names.
@@ -24,7 +24,7 @@ const (
 )
 
 // udpFailure matches the lines in which memberlist says that a node answered over TCP only, or
-// that a packet could not be sent. It reports these in no other way. The group is the node's agent.
+// that a packet could not be sent. It reports these in no other way. The submatch is the agent's name.
 var udpFailure = regexp.MustCompile(`^\[\w+\] memberlist: (?:Was able to connect to (.{1,128})#\w+ over TCP but UDP probes failed|.*write udp .*: operation not permitted)`)
 
 // udpWatch finds out from memberlist's log that UDP is blocked, and logs that once in place of a
@@ -74,7 +74,7 @@ func (w *udpWatch) failed(agent string) bool {
 	return w.failures == udpFailuresMin
 }
 
-// UDPProblem says for people that UDP is blocked, and what to do. It is empty if UDP works.
+// UDPProblem returns a message that says where UDP is blocked and what to do, or "" if UDP works.
 func (p *Pool) UDPProblem() string {
 	port := p.gossipAddress().Port()
 	w := &p.udp
@@ -87,5 +87,5 @@ func (p *Pool) UDPProblem() string {
 	if !w.unsent {
 		cause = "gossip reaches " + strings.Join(w.agents, ", ") + " over TCP, but not over UDP"
 	}
-	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, news of hosts spread slowly", cause, port)
+	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, agents learn late of hosts that come or go", cause, port)
 }
