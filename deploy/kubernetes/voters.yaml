@@ -115,6 +115,8 @@ spec:
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: gossip-tcp, containerPort: 7946, protocol: TCP}
             - {name: peer, containerPort: 7950, protocol: TCP}
+          # After a start, this succeeds only when the next voter may be stopped. The disruption
+          # budget and updates rely on that.
           readinessProbe:
             exec: {command: [/usr/bin/raftlock, status, --want, serving]}
             periodSeconds: 10
