@@ -48,6 +48,25 @@ func TestStoryWipedVoterIsReadyWhenItVotes(t *testing.T) {
 	})
 }
 
+// A voter is switched off, and a new host gets its address. The leader may still have the link of the
+// old agent, because nothing has closed it. The new agent waits for its vote all the same.
+func TestStoryNewAgentAtTheAddressOfAVoterThatWasSwitchedOff(t *testing.T) {
+	for _, pause := range []time.Duration{3 * time.Second, 6 * time.Second} {
+		t.Run(pause.String(), func(t *testing.T) {
+			withSpareHost(t, func(c *Cluster, _ *Member) {
+				m := c.otherThan(c.Leader())
+				m.Host.Lose()
+				time.Sleep(pause)
+				m.startEmpty(true, false)
+				c.waitReady(readyWithin, m)
+				if spare := c.spareVoters(); spare < 1 {
+					c.Fatal("%s is ready, and %d more voters may stop", m.Host.Name, spare)
+				}
+			})
+		})
+	}
+}
+
 // A voter was away for so long that Raft seldom tries to reach it. When it is back, it is ready only
 // when the leader counts it again, and it keeps its vote.
 func TestStoryRestartedVoterIsReadyWhenItCounts(t *testing.T) {

@@ -150,7 +150,7 @@ func (k *Keeper) member(m consensus.Server, agents map[string]linked, now time.D
 		x.Has = contact.Has
 		delete(k.lost, m.ID) // it has returned
 	} else {
-		x.Lost = k.lost[m.ID] || !linked && (k.isTaken(m.Address, agents) || contact.Silence >= succeededAfter && k.isSucceeded(x, agents))
+		x.Lost = k.lost[m.ID] || !x.Running && (k.isTaken(m.Address, agents) || contact.Silence >= succeededAfter && k.isSucceeded(x, agents))
 	}
 	return x
 }

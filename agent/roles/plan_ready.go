@@ -22,9 +22,10 @@ func (s Situation) patience() time.Duration {
 }
 
 // overdue reports whether a voter has kept a starting agent waiting for too long. If its agent
-// runs, it may just have been restarted, and gets more time.
+// runs, it may just have been restarted, and gets more time. A voter that is gone is not overdue:
+// it counts as failed already, so it would be removed although nobody takes its place.
 func (s Situation) overdue(v Server) bool {
-	if v.Awaited == 0 || s.ReplaceAfter == 0 {
+	if v.Awaited == 0 || s.ReplaceAfter == 0 || s.gone(v) {
 		return false
 	}
 	return !v.Running && v.Away >= s.patience() || v.Awaited >= max(s.patience(), restart)

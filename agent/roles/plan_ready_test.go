@@ -14,6 +14,8 @@ var awaiting = []rule{
 	{"a voter whose agent is back gets more time", "n1 n2 n3(away 5m, running, awaited 59s) / n4", 3, ""},
 	{"a voter that answers and stores nothing is replaced too", "n1 n2 n3(awaited 1m) / n4", 3, "promote n4, remove n3, add n3"},
 	{"without a standby it keeps its vote", "n1 n2 n3 n4(away 1m, awaited 1m) n5(away 1m, awaited 1m)", 5, ""},
+	{"also if it has been away for long", "n1 n2 n3(away 10m, awaited 1s)", 3, ""},
+	{"and until the standby has caught up", "n1 n2 n3(away 10m, awaited 1s) / n4(behind)", 3, ""},
 	{"a cluster that has too few voters ends with an odd number", "n1 n2 n3(away 10s, awaited 1s) / n4", 5, "promote n4, remove n3"},
 }
 
