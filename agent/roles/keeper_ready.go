@@ -94,8 +94,8 @@ func (k *Keeper) writeEntry(ctx context.Context, awaits map[uint64]string) bool 
 	if err != nil {
 		return false
 	}
-	// The entry is the list of members as it is, which every release understands. A voter that is
-	// added as a standby keeps its vote.
+	// The entry is the unchanged list of members, which every release understands: AddNonvoter
+	// does not take a voter's vote away.
 	self := slices.IndexFunc(c.Servers, func(m consensus.Server) bool { return m.ID == k.cfg.Self })
 	if self < 0 || c.AddNonvoter(ctx, k.cfg.Self, c.Servers[self].Address) != nil {
 		return false

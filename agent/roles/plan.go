@@ -23,8 +23,8 @@ type Server struct {
 	// Away says for how long the leader has heard nothing of it. 0: it is in contact. A
 	// leadership counts from its own beginning, because it does not know what was before.
 	Away time.Duration
-	// Running: its agent sends heartbeats, or its server answers. It can be away all the same, for
-	// example because its server is only starting.
+	// Running: its agent sends heartbeats, or its server answers. Away can still be above 0, for
+	// example while its server starts.
 	Running bool
 	// Has is the index up to which it has the leader's log. It is 0 while it does not answer.
 	Has uint64
@@ -49,7 +49,7 @@ type Situation struct {
 	HandedOver   bool          // this leadership has tried to hand over, and goes on all the same
 	Voters       int           // how many the cluster is to have: 1, 3, 5 or 7
 	ReplaceAfter time.Duration // a voter that is away for so long is replaced; 0: never
-	// ReplaceSooner: ReplaceAfter is only the default, and does not hold while a starting agent waits.
+	// ReplaceSooner: no administrator has set ReplaceAfter, so silentMax applies while a starting agent waits.
 	ReplaceSooner bool
 	// Settling: the leadership has just begun, so agents may be missing from Servers.
 	Settling bool

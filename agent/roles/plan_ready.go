@@ -6,8 +6,8 @@ import (
 )
 
 // An autoscaler or a disruption budget stops the next host as soon as a new agent is ready. So a
-// starting agent is ready only when the cluster can bear that stop, and while it waits, the leader
-// repairs sooner what the last stop has broken.
+// starting agent is ready only when the cluster can survive that stop. While it waits, the leader
+// replaces a dead voter early.
 
 // silentMax is how long a voter may be silent while a starting agent waits for it, unless an
 // administrator has set Situation.ReplaceAfter.
