@@ -1,7 +1,6 @@
 package load
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -57,20 +56,16 @@ func TestQuantiles(t *testing.T) {
 
 // A program that syncs its writes by a flag of the file is counted like one that calls fdatasync.
 func TestSyncsAreCounted(t *testing.T) {
-	c, err := countSyncs([]int{os.Getpid()})
-	if errors.Is(err, errNotCounted) {
-		return // the measurement says so too
+	if !CanCountSyncs() {
+		return // and the benchmark leaves them out
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.close()
 	f, err := os.OpenFile(filepath.Join(t.TempDir(), "synced"), os.O_CREATE|os.O_WRONLY|syscall.O_DSYNC, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if c, err = countSyncs([]int{os.Getpid()}); err != nil {
+	c, err := countSyncs([]int{os.Getpid()})
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.close()

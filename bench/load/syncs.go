@@ -30,6 +30,15 @@ type syncCounter struct {
 // errNotCounted: this user, or this kernel, cannot count system calls.
 var errNotCounted = errors.New("system calls cannot be counted: it needs root and tracefs (mount -t tracefs tracefs /sys/kernel/tracing)")
 
+// CanCountSyncs reports whether this user may count system calls on this host.
+func CanCountSyncs() bool {
+	c, err := countSyncs([]int{os.Getpid()})
+	if err == nil {
+		c.close()
+	}
+	return !errors.Is(err, errNotCounted)
+}
+
 func countSyncs(pids []int) (_ *syncCounter, err error) {
 	c := &syncCounter{}
 	defer func() {

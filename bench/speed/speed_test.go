@@ -51,9 +51,6 @@ func TestEveryLineIsPrinted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if !strings.Contains(args, "-measure") {
 				needs.Long(t)
-				if !needs.Root(t, "disk syncs are not counted") {
-					args += " -measure " + strings.ReplaceAll(join(parts), ",syncs", "")
-				}
 			}
 			t.Parallel()
 			everyLineIsPrinted(t, append(strings.Fields(args), "-sidecar", sidecar, "-duration", "40ms", "-rounds", "1"))
