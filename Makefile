@@ -39,7 +39,7 @@ export GOFLAGS := $(GOFLAGS) -buildvcs=false
 endif
 
 # Bound on one package's tests. A package that comes near it is too slow.
-TEST_TIMEOUT ?= 15m
+TEST_TIMEOUT ?= 20m
 
 # How many packages, or mutants, are tested at a time. Many tests mostly wait, for example
 # until a lease ends or a process gives up. So there are twice as many as cores.

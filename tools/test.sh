@@ -19,7 +19,7 @@ export PYTHONWARNINGS='ignore:This process:DeprecationWarning'
 
 # "make verify" vets. -count=1, because Go's cache does not know which programs a test starts.
 go_flags=(-vet=off -count=1 -timeout "$TEST_TIMEOUT" -skip "$SEARCHES")
-pytest=(-m pytest -q -rfE -p no:cacheprovider sdk/python/tests)
+pytest=(-m pytest -rfE -p no:cacheprovider sdk/python/tests)
 if [[ $form == short ]]; then
 	go_flags+=(-short)
 	pytest+=(-m 'not slow')
@@ -54,11 +54,10 @@ packages=$("$GO" list ./sim/processes ./internal/docs ./...) || exit
 mapfile -t virtual < <(grep -E "$simulated" <<<"$packages")
 mapfile -t real < <(grep -vE "$simulated" <<<"$packages")
 
-# Both sides stay in the foreground of a pipeline: bash makes background jobs ignore Ctrl-C.
+# Parts that run at the same time form a pipeline, because bash makes background jobs ignore Ctrl-C.
 exec 3>&1
 part simulated nice -n 5 "$GO" test "${go_flags[@]}" "${virtual[@]}" >&3 | {
-	python_part python python-venv
-	[[ $form == short ]] || python_part python-oldest python-oldest
+	if [[ $form == all ]]; then python_part python-oldest python-oldest >&3; fi | python_part python python-venv
 	part go "$GO" test "${go_flags[@]}" -p "$AT_ONCE" "${real[@]}"
 	part schemas "$GO" -C deploy/schematest test "${go_flags[@]}" ./...
 }
