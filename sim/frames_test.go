@@ -25,7 +25,7 @@ const (
 	// drawn for each story. RAFTLOCK_FRAMES=all takes every fault. With -short, only one in
 	// framesShort of all faults is taken.
 	framesSampled  = 100
-	framesShort    = 20
+	framesShort    = 4
 	framesAttempts = 5
 	framesRecords  = 5
 	framesHitsMin  = 90 // percent of the runs in which the frame of the fault must occur
@@ -65,8 +65,7 @@ func TestFrames(t *testing.T) {
 	used = processorTime(t) - used
 	t.Logf("%d runs, %d of them missed their frame; %.0f virtual s in %.1f s of processor time",
 		sum.runs, sum.missed, sum.virtual.Seconds(), used.Seconds())
-	// The sample of -short is too small for a percentage.
-	if sum.missed*100 > sum.runs*(100-framesHitsMin) && !testing.Short() {
+	if sum.missed*100 > sum.runs*(100-framesHitsMin) {
 		t.Errorf("%d of %d runs missed their frame", sum.missed, sum.runs)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // readyWithin is how long a new agent may take to become ready with default settings: an election,
@@ -56,6 +58,7 @@ func (m *Member) startEmpty(newName, newAddress bool) {
 // new host has started before an old one stops. It runs RAFTLOCK_REFRESHES clusters. The first seed
 // is RAFTLOCK_SEED.
 func TestRefresh(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	first := setting(t, "RAFTLOCK_SEED", 1)
 	for seed := first; seed < first+setting(t, "RAFTLOCK_REFRESHES", 4); seed++ {

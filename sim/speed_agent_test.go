@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // working runs a cluster without faults: five voters, two forwarders, and four applications.
@@ -32,6 +34,7 @@ func working(t *testing.T, virtual time.Duration) {
 // TestSpeedOfAgents prints how many seconds of a cluster's life are simulated in one second of
 // processor time. It fails if that number falls by an order of magnitude.
 func TestSpeedOfAgents(t *testing.T) {
+	needs.Long(t)
 	const virtual = 200 * time.Second
 	used := processorTime(t)
 	working(t, virtual)

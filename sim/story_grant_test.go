@@ -11,6 +11,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/link/linkpb"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -135,6 +136,7 @@ func TestStoryLongWait(t *testing.T) {
 // The leader's proposal queue is full while 1,000 sessions renew. No session is lost,
 // because a heartbeat never has to wait for that queue.
 func TestStoryFullQueue(t *testing.T) {
+	needs.Long(t)
 	const sessions, ttl = 1000, 3 * time.Second
 	story(t, func(c *Cluster) {
 		agent := c.StartRawAgent("many")

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // An application holds more locks than one command can name, or end. Its agent is restarted, and then the
 // leader is gone. The application keeps every lock. When it is killed, all of them are free.
 func TestStoryManyLocks(t *testing.T) {
+	needs.Long(t)
 	story(t, func(c *Cluster) {
 		c.Wait(5*time.Minute, "newest version", func() bool { return c.version() == command.VersionNewest })
 		f := c.Forwarders[0]

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // silence is what the others notice when the leader's host has lost its power. All times count
@@ -70,6 +71,7 @@ func leaderFallsSilent(c *Cluster) (s silence) {
 // silent. An election may fail by chance, so only the median is bounded. RAFTLOCK_SCHEDULES says how
 // often this is tried.
 func TestStorySilentLeader(t *testing.T) {
+	needs.Long(t)
 	var all []silence
 	first := setting(t, "RAFTLOCK_SEED", 1)
 	for seed := first; seed < first+setting(t, "RAFTLOCK_SCHEDULES", 7); seed++ {

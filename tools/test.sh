@@ -18,11 +18,14 @@ export RAFTLOCK_PYTHON=$PWD/.bin/python/bin/python
 export PYTHONWARNINGS='ignore:This process:DeprecationWarning'
 
 # "make verify" vets. -count=1, because Go's cache does not know which programs a test starts.
-go_flags=(-vet=off -count=1 -timeout "$TEST_TIMEOUT" -skip "$SEARCHES")
+go_flags=(-vet=off -count=1 -timeout "$TEST_TIMEOUT")
 pytest=(-m pytest -rfE -p no:cacheprovider sdk/python/tests)
 if [[ $form == short ]]; then
-	go_flags+=(-short)
+	# These two simulations are long even with -short, which "make race" runs them with.
+	go_flags+=(-short -skip "$SEARCHES|^(TestLife|TestFrames)\$")
 	pytest+=(-m 'not slow')
+else
+	go_flags+=(-skip "$SEARCHES")
 fi
 
 # part NAME COMMAND...: runs the command, prints one line for each package, and keeps the rest.

@@ -40,6 +40,7 @@ func command(t *testing.T, dir string, args ...string) *exec.Cmd {
 }
 
 func TestEveryLineIsPrinted(t *testing.T) {
+	needs.Long(t)
 	sidecar, err := buildSidecar(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -49,9 +50,6 @@ func TestEveryLineIsPrinted(t *testing.T) {
 		"with keys":        "-workers 1 -contenders 2 -measure pairs,hand-offs -keys",
 	} {
 		t.Run(name, func(t *testing.T) {
-			if !strings.Contains(args, "-measure") {
-				needs.Long(t)
-			}
 			t.Parallel()
 			everyLineIsPrinted(t, append(strings.Fields(args), "-sidecar", sidecar, "-duration", "40ms", "-rounds", "1"))
 		})

@@ -16,6 +16,7 @@ import (
 // request, while the others continue to work. When the network is healed, all agents must
 // report the same locks.
 func TestLeaderCutOff(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
 	c := formed(t, plan{agents: 7, expect: 5, forwarders: 1, apart: true})
 	var byVoter, byForwarder []time.Duration

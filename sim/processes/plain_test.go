@@ -333,6 +333,7 @@ func TestCrowdOfConnections(t *testing.T) {
 // If a user sends too many requests, the answer says when to try again. Requests that
 // release something are never refused for that.
 func TestLimitsOfAUser(t *testing.T) {
+	needs.Long(t)
 	c := newCluster(t, plan{agents: 1, expect: 1})
 	a := c.agents[0]
 	const burst = 300 // not too few, because the test also asks while the cluster forms

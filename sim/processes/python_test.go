@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 func pythonProgram(t testing.TB) string {
@@ -84,6 +85,7 @@ func killAcross(c *cluster, name string, ttl time.Duration, holder, next *applic
 // A Python process forks while it holds a lock, so the child has a copy of the handle.
 // Whatever the child does to it, the parent must keep the lock.
 func TestPythonFork(t *testing.T) {
+	needs.Long(t)
 	const ttl = 10 * time.Second // so long that the lock outlives an election on a busy host
 	c := usual(t)
 	r := c.roles()

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/needs"
 )
 
 // typed is a running command of the command-line tool.
@@ -121,6 +123,7 @@ func TestMembersAreListed(t *testing.T) {
 
 // The command bench leaves no lock behind, however it ends.
 func TestBenchLeavesNothing(t *testing.T) {
+	needs.Long(t)
 	c := usual(t)
 	a := c.roles().others[0]
 	for _, load := range []string{"--workers", "--contend"} {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/internal/spans"
 )
 
@@ -61,6 +62,7 @@ func TestTrace(t *testing.T) {
 // The same test with an application in Python, which waits for one in Go. Both SDKs must
 // make the same spans.
 func TestTraceOfPython(t *testing.T) {
+	needs.Long(t)
 	r := newReceiver(t)
 	c, at := tracedCluster(t, r)
 	const lock = "trace-python"
@@ -107,6 +109,7 @@ func tracedCluster(t *testing.T, r *receiver) (*cluster, roles) {
 // Plain requests, sent by curl, belong to the trace that their header traceparent names.
 // The span of a wait has a link to the holder's trace, as in sessions.
 func TestTraceOfPlainRequests(t *testing.T) {
+	needs.Long(t)
 	r := newReceiver(t)
 	c, at := tracedCluster(t, r)
 	acquire := func(a *agent, owner, trace string) *curl {

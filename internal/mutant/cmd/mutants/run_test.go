@@ -66,6 +66,7 @@ func TestAlwaysFails(t *testing.T) { t.Error("at all times") }
 // newRunner returns a runner for a module of its own, and the mutants with these names.
 func newRunner(t *testing.T, test string, names ...string) (*runner, []mutant.Mutant, *strings.Builder) {
 	t.Helper()
+	needs.Long(t)           // with other flags, Go compiles its standard library again
 	t.Setenv("GOFLAGS", "") // the flags of this repository's module do not apply to the module under test
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "go.mod"), "module example.test/guard\n\ngo 1.26\n")
@@ -127,7 +128,6 @@ func TestSeek(t *testing.T) {
 
 // go names the test binaries of both packages "same.test".
 func TestPackagesWithTheSameName(t *testing.T) {
-	needs.Long(t)
 	r, mutants, out := newRunner(t, guardTest, "noticed")
 	for _, folder := range []string{"one/same", "two/same"} {
 		write(t, filepath.Join(r.root, folder, "x_test.go"), "package same\n\nimport \"testing\"\n\nfunc TestOf"+folder[:3]+"(*testing.T) {}\n")
