@@ -34,7 +34,6 @@ func firewallCells() (cells []cell) {
 		return []cell{
 			{"leader", rule{"tcp", peerPort, "in", "drop", false}},
 			{"follower", rule{"tcp", peerPort, "out", "reset", false}},
-			{"winner", rule{"tcp", peerPort, "in", "reject", true}},
 		}
 	}
 	for _, role := range []string{"leader", "follower", "forwarder"} {
@@ -78,9 +77,10 @@ func (x cell) try(t *testing.T, c *cluster) {
 		}
 	}
 	stop := grantAllTheTime(t, elsewhere)
-	at.block(t, x.rule)
 	if x.role == "winner" {
-		killLeadersUntil(c, at)
+		killLeadersUntil(c, at, x.rule)
+	} else {
+		at.block(t, x.rule)
 	}
 	pass(span(t, "RAFTLOCK_FIREWALL", 4*time.Second))
 	pause := stop()
@@ -134,11 +134,13 @@ func TestPortClosedOnEveryHost(t *testing.T) {
 	figure(t, "from opening the port at the followers to grants at both: %s", (clock() - opened).Round(10*time.Millisecond))
 }
 
-// killLeadersUntil kills the leader, and starts it again, until a voter has won an election and has
-// handed over. The first voter by name wins most of these elections.
-func killLeadersUntil(c *cluster, winner *agent) {
+// killLeadersUntil kills the leader, and starts it again, until a voter with a firewall rule has won
+// an election and has handed over. The first voter by name wins most of these elections. If it
+// loses, the rule is lifted for a moment: otherwise it would get no more entries, and never win.
+func killLeadersUntil(c *cluster, winner *agent, r rule) {
 	for range 10 {
 		old := c.roles().leader
+		lift := winner.block(c.t, r)
 		old.proc.kill()
 		until(c.t, formTime, "a third voter leads", func() error {
 			if name := statusOf(c.t, c.agents[len(c.agents)-1]).LeaderName; name == old.name || name == winner.name {
@@ -151,6 +153,8 @@ func killLeadersUntil(c *cluster, winner *agent) {
 		if winner.hasLogged("handing over", "") == nil {
 			return
 		}
+		lift()
+		until(c.t, formTime, "the cluster is healthy", func() error { return winner.tries(c.t, "status") })
 	}
 	c.t.Fatalf("%s has won no election", winner.name)
 }
