@@ -200,6 +200,9 @@ func TestProgressStopsWithItsParts(t *testing.T) {
 			}
 		}
 
+		// Let the parts finish their start first. One that waited for a mutex whose holder hangs in
+		// the clock would stop the virtual time.
+		synctest.Wait()
 		hangs := make(chan struct{})
 		mu.Lock()
 		clockHangs = hangs
