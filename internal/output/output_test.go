@@ -35,7 +35,7 @@ func pipe(t *testing.T) (read, write *os.File) {
 
 // Nobody reads the pipe at first. Every Write returns, and warnings still find room
 // after a flood of other lines. When the test reads the pipe, the lines arrive in their
-// order, and one of them says how many are missing.
+// order, and reports say how many are missing.
 func TestPipeThatNobodyReads(t *testing.T) {
 	read, write := pipe(t)
 	w := on(t, write)
@@ -52,26 +52,29 @@ func TestPipeThatNobodyReads(t *testing.T) {
 	}
 	log.Warn("a warning")
 
-	in, next, leftOut, warned := bufio.NewScanner(read), 0, -1, false
-	for leftOut < 0 && in.Scan() {
+	// If the flood is faster than the Writer's goroutine, lines are left out before the pipe is
+	// full too. Then there are several gaps and reports.
+	in, last, came, leftOut, warned := bufio.NewScanner(read), -1, 0, 0, false
+	for (!warned || came+leftOut < flood) && in.Scan() {
 		var n int
 		switch text := in.Text(); {
 		case strings.Contains(text, "a warning"):
 			warned = true
 		case strings.Contains(text, "log lines were left out"):
 			_, rest, _ := strings.Cut(text, "lines=")
-			if _, err := fmt.Sscan(rest, &leftOut); err != nil {
+			if _, err := fmt.Sscan(rest, &n); err != nil {
 				t.Fatalf("%s: %v", text, err)
 			}
+			leftOut += n
 		default:
-			if _, err := fmt.Sscanf(text, "level=INFO msg=flood n=%d", &n); err != nil || n != next {
-				t.Fatalf("line %d is %q: %v", next, text, err)
+			if _, err := fmt.Sscanf(text, "level=INFO msg=flood n=%d", &n); err != nil || n <= last {
+				t.Fatalf("after line %d came %q: %v", last, text, err)
 			}
-			next++
+			last, came = n, came+1
 		}
 	}
-	if !warned || next+leftOut != flood {
-		t.Errorf("%d lines came and %d were reported as left out, of %d; warning: %v", next, leftOut, flood, warned)
+	if !warned || leftOut == 0 || came+leftOut != flood {
+		t.Errorf("%d lines came and %d were reported as left out, of %d; warning: %v", came, leftOut, flood, warned)
 	}
 	log.Info("after it")
 	if !in.Scan() || !strings.Contains(in.Text(), "after it") {
