@@ -310,7 +310,7 @@ generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## regenerate the Go and Pyth
 
 .PHONY: reference
 reference: ## regenerate docs/reference-*.md, from the help of the programs
-	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./cmd/raftlock ./cmd/sidecar
+	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./internal/cli ./internal/sidecar
 
 .PHONY: verify
 verify: lint verify-generated verify-tidy verify-structure ## check all but behaviour; changes nothing
@@ -346,11 +346,11 @@ $(ADAPTERS:%=verify-versions/%): verify-versions/%:
 
 .PHONY: verify-structure
 verify-structure:
-	$(GO) test ./internal/structure/... ./internal/mutant
+	$(GO) test ./tests/structure/... ./tests/mutant
 
 .PHONY: mutants
 mutants: ## take out each safety rule and show that a test notices (MUTANT=regexp)
-	$(simulate) ./internal/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
+	$(simulate) ./tests/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
 # docs/simulation.md. Seeds are random unless SEED says where to begin.
 SEEDS ?= 100
@@ -367,14 +367,14 @@ endef
 
 .PHONY: hunt
 hunt: ## take out each safety rule and look what random schedules notice (MUTANT=regexp SEEDS=100)
-	$(simulate) ./internal/mutant/cmd/mutants -run '$(MUTANT)' -seeds $(SEEDS)
+	$(simulate) ./tests/mutant/cmd/mutants -run '$(MUTANT)' -seeds $(SEEDS)
 
 # Rules that nearly every seed notices: in twenty, all of them do.
 SOON := fsm-(exclusive|end-waits|free-promote|end-promote|order|mark-wait|reentry|token-reuse|snapshot-token|plain-satisfied)|agent-(ending|expire)
 
 .PHONY: hunt-soon
 hunt-soon: ## make hunt for a dozen rules that are noticed soon
-	$(simulate) ./internal/mutant/cmd/mutants -run '^($(SOON))$$' -seeds 20
+	$(simulate) ./tests/mutant/cmd/mutants -run '^($(SOON))$$' -seeds 20
 
 .PHONY: sim
 sim: ## run random schedules of faults on a simulated cluster (SEEDS=100 SEED=first)

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/tests/devagent"
 )
 
 // bound is longer than any example takes. An example that hangs is ended after this time.

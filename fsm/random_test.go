@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // draw returns a random number below n. All random choices here are made with a draw.

@@ -11,9 +11,9 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/link/linkpb"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // When a process dies, the next waiter gets its lock within milliseconds.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // silence is what the others notice when the leader's host has lost its power. All times count

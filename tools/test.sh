@@ -51,9 +51,9 @@ fi
 
 # The simulated packages need much CPU time, but it does not matter when they get it. Most other
 # tests wait for real processes. So both run at the same time, and the others go first (nice).
-# sim/processes and internal/docs take the longest, so they begin first.
+# sim/processes and tests/docs take the longest, so they begin first.
 simulated='/raftlock/(fsm|sim|sim/replay)$'
-packages=$("$GO" list ./sim/processes ./internal/docs ./...) || exit
+packages=$("$GO" list ./sim/processes ./tests/docs ./...) || exit
 mapfile -t virtual < <(grep -E "$simulated" <<<"$packages")
 mapfile -t real < <(grep -vE "$simulated" <<<"$packages")
 

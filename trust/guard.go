@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/watch"
+	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -75,11 +75,11 @@ func Open(c Config) (*Guard, error) {
 	mistakes := c.missing()
 	var err error
 	if c.KeyFile != "" {
-		g.keyFile, err = watch.Read(c.KeyFile)
+		g.keyFile, err = filewatch.Read(c.KeyFile)
 		mistakes = append(mistakes, g.loadKeys(g.keyFile, err))
 	}
 	if c.Cert != "" && c.CertKey != "" && c.CA != "" {
-		g.certificateFiles, err = watch.Read(c.Cert, c.CertKey, c.CA)
+		g.certificateFiles, err = filewatch.Read(c.Cert, c.CertKey, c.CA)
 		mistakes = append(mistakes, g.loadCertificate(g.certificateFiles, err))
 	}
 	if err := errors.Join(mistakes...); err != nil {
@@ -100,11 +100,11 @@ func (g *Guard) Run(ctx context.Context) error {
 	}
 	var running sync.WaitGroup
 	if g.keyFile != nil {
-		running.Go(func() { watch.Run(ctx, g.keyFile, reload(g.loadKeys), g.config.KeyFile) })
+		running.Go(func() { filewatch.Run(ctx, g.keyFile, reload(g.loadKeys), g.config.KeyFile) })
 	}
 	if g.certificateFiles != nil {
 		running.Go(func() {
-			watch.Run(ctx, g.certificateFiles, reload(g.loadCertificate), g.config.Cert, g.config.CertKey, g.config.CA)
+			filewatch.Run(ctx, g.certificateFiles, reload(g.loadCertificate), g.config.Cert, g.config.CertKey, g.config.CA)
 		})
 	}
 	<-ctx.Done()

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/watch"
+	"github.com/raftlock/raftlock/internal/filewatch"
 )
 
 func TestOpenNamesEachMistake(t *testing.T) {
@@ -110,7 +110,7 @@ func TestKeysChangeWhileTheAgentRuns(t *testing.T) {
 		} {
 			changed, before := g.Changed(), g.Keys()
 			write(t, path, step.file)
-			time.Sleep(3 * watch.Interval)
+			time.Sleep(3 * filewatch.Interval)
 			synctest.Wait()
 			if got := g.Keys(); !slices.Equal(got, step.want) || isClosed(changed) == slices.Equal(before, got) {
 				t.Fatalf("%s: got %v, changed: %v", step.name, got, isClosed(changed))
@@ -169,7 +169,7 @@ func TestCertificatesExpireAndAreRenewed(t *testing.T) {
 		defer run(a)()
 		defer run(b)()
 		ours.issue(t, filepath.Dir(short.Cert), agentName, 24*time.Hour)
-		time.Sleep(3 * watch.Interval)
+		time.Sleep(3 * filewatch.Interval)
 		renewed := connect(b, a)
 		defer renewed.close()
 		if renewed.dialErr != nil || a.ExpiresSoon() {
@@ -180,19 +180,19 @@ func TestCertificatesExpireAndAreRenewed(t *testing.T) {
 		for _, c := range []Config{short, long} {
 			write(t, c.CA, ours.pem()+next.pem())
 		}
-		time.Sleep(3 * watch.Interval)
+		time.Sleep(3 * filewatch.Interval)
 		for _, c := range []Config{short, long} {
 			next.issue(t, filepath.Dir(c.Cert), agentName, 24*time.Hour)
 			write(t, c.CA, ours.pem()+next.pem())
 		}
-		time.Sleep(3 * watch.Interval)
+		time.Sleep(3 * filewatch.Interval)
 		if err := ping(renewed); err != nil {
 			t.Errorf("while both authorities are trusted: %v", err)
 		}
 		for _, c := range []Config{short, long} {
 			write(t, c.CA, next.pem())
 		}
-		time.Sleep(3 * watch.Interval)
+		time.Sleep(3 * filewatch.Interval)
 		if err := ping(renewed); err == nil {
 			t.Error("the connection outlives the authority that vouched for it")
 		}
@@ -213,7 +213,7 @@ func TestTheAuthorityRenewsItsCertificate(t *testing.T) {
 		defer run(b)()
 		ours.renew(t)
 		write(t, old.CA, ours.pem())
-		time.Sleep(3 * watch.Interval)
+		time.Sleep(3 * filewatch.Interval)
 		if err := ping(early); err != nil {
 			t.Errorf("a connection from before: %v", err)
 		}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/policy"
-	"github.com/raftlock/raftlock/internal/watch"
+	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/uds"
 )
 
@@ -78,7 +78,7 @@ func (o Options) policyRemarks() []string {
 
 // readPolicy reads a policy, and returns the content of its file too.
 func readPolicy(path string) (*policy.Policy, []string, error) {
-	content, err := watch.Read(path)
+	content, err := filewatch.Read(path)
 	if missing := (*fs.PathError)(nil); errors.As(err, &missing) {
 		return nil, nil, fmt.Errorf("--policy-file %s: %w", path, missing.Err)
 	} else if err != nil {
@@ -193,7 +193,7 @@ func (r *rules) run(ctx context.Context) error {
 	var names sync.WaitGroup
 	defer names.Wait()
 	names.Go(func() { r.followNames(ctx) })
-	watch.Run(ctx, r.known, func(content []string, err error) { r.changed(ctx, content, err) }, r.path)
+	filewatch.Run(ctx, r.known, func(content []string, err error) { r.changed(ctx, content, err) }, r.path)
 	return nil
 }
 

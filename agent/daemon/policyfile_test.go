@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/policy"
-	"github.com/raftlock/raftlock/internal/watch"
+	"github.com/raftlock/raftlock/internal/filewatch"
 )
 
 // The file is followed while the agent runs. A wrong edit changes nothing, and the log says
@@ -40,7 +40,7 @@ func TestPolicyFileIsFollowed(t *testing.T) {
 		} {
 			text.Reset()
 			write(t, path, step.file)
-			time.Sleep(3 * watch.Interval)
+			time.Sleep(3 * filewatch.Interval)
 			synctest.Wait()
 			for uid, name := range map[uint32]string{7: "7", 8: "8", 9: "9"} {
 				if why := r.refusal(policy.Caller{UID: uid}, policy.Take, "x"); (why == "") != (name == step.may) {

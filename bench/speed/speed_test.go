@@ -18,7 +18,7 @@ import (
 
 	"github.com/raftlock/raftlock/bench/bare"
 	"github.com/raftlock/raftlock/bench/load"
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // programVariable makes the test's binary the program.

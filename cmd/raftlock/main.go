@@ -1,83 +1,11 @@
-// Command raftlock is the command-line tool: it runs a command under a lock, shows locks
-// and the cluster, and starts a whole cluster to try things out. It is a client of the
-// agent's socket like any application, and can do nothing that an application cannot.
-// Only the commands below "raftlock admin" do more; they need the administrator's socket.
-//
-// Users can rely on three things: the exit statuses that "raftlock help" lists; errors go
-// to standard error and end with what to do next; and --json prints the Go SDK's types.
-// Everything that is printed without --json may change. What "raftlock run" and "raftlock
-// demo" promise is in internal/runner and internal/demo.
-//
-// Package main has a few goroutines of its own, and waits for all of them. One handles the
-// signals of a demo, a bench or an acquire. One reports what an acquire is waiting for.
-// "raftlock top" has three: they ask the agent, follow the changes, and read the keys.
+// Command raftlock is RaftLock's CLI. It runs a command under a lock, and shows locks and the
+// cluster. docs/reference-cli.md lists its commands; the code is in internal/cli.
 package main
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io"
 	"os"
-	"syscall"
 
-	"github.com/raftlock/raftlock/cmd/raftlock/internal/runner"
-	"github.com/raftlock/raftlock/internal/completion"
+	"github.com/raftlock/raftlock/internal/cli"
 )
 
-func main() {
-	os.Exit(execute(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
-}
-
-// execute is the whole program: it parses the arguments, runs the command, prints the
-// error if there is one, and returns the exit status.
-func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	root := newRoot()
-	root.SetArgs(args)
-	root.SetOut(stdout)
-	root.SetErr(stderr)
-	completion.Strict(root)
-	cmd, err := root.ExecuteContextC(ctx)
-	var exit *exitError
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &exit):
-	case isWriteError(err):
-		exit = &exitError{code: exitOutput, err: fmt.Errorf("the answer could not be written: %w", err)}
-	default:
-		// The commands return no other errors, so this one comes from cobra.
-		exit = &exitError{code: runner.ExitUsage, err: errors.New(usage(cmd.CommandPath(), err.Error()))}
-	}
-	if exit.err != nil {
-		// Write through a Log. If nobody reads standard error, a plain write could block,
-		// and the program would never return its exit status.
-		log := runner.OpenLog(stderr)
-		_, _ = fmt.Fprintf(log, "raftlock: %s\n", forPeople(exit.err.Error()))
-		log.Close()
-	}
-	if exit.signal != 0 {
-		dieOf(exit.signal)
-	}
-	return exit.code
-}
-
-// exitError ends the program with an exit status. err is nil if everything has been
-// printed already. If signal is not 0, the program dies of it instead.
-type exitError struct {
-	code   int
-	err    error
-	signal syscall.Signal
-}
-
-func (e *exitError) Error() string { return fmt.Sprintf("exit status %d: %v", e.code, e.err) }
-
-func (e *exitError) Unwrap() error { return e.err }
-
-// exit makes the error that a command returns.
-func exit(code int, err error) error {
-	if code == 0 && err == nil {
-		return nil
-	}
-	return &exitError{code: code, err: err}
-}
+func main() { os.Exit(cli.Main()) }

@@ -1,68 +1,13 @@
 //go:build linux
 
-// Command raftlock-sidecar is the agent that runs on every host. Applications ask it for
-// locks over a Unix socket. This package only handles flags, settings, output and
-// signals; the agent itself is package agent/daemon.
+// Command raftlock-sidecar is the agent that runs on every host. Applications ask it for locks
+// over a Unix socket. Its flags and signals are in internal/sidecar, the agent in agent/daemon.
 package main
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"os"
-	"os/signal"
-	"strings"
-	"syscall"
 
-	"github.com/spf13/cobra"
-
-	"github.com/raftlock/raftlock/internal/completion"
+	"github.com/raftlock/raftlock/internal/sidecar"
 )
 
-func main() {
-	relaxTimers()
-	limitGarbage()
-	// The first signal stops the agent cleanly. After it, signals are no longer caught,
-	// so a second one kills the process.
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop)
-	cmd := newCommand()
-	flush := serveOutput(cmd)
-	status := execute(ctx, cmd)
-	flush()
-	os.Exit(status)
-}
-
-// These are the exit statuses besides 0.
-const (
-	exitFailed = 1
-	exitUsage  = 64 // sysexits.h: EX_USAGE
-)
-
-// failure is an error that was not caused by wrong flags or settings.
-type failure struct{ error }
-
-func (f failure) Unwrap() error { return f.error }
-
-func asFailure(err error) error {
-	if err == nil {
-		return nil
-	}
-	return failure{err}
-}
-
-// execute runs the command, prints its errors, one a line, and returns the exit status.
-func execute(ctx context.Context, cmd *cobra.Command) int {
-	completion.Strict(cmd)
-	err := cmd.ExecuteContext(ctx)
-	if err == nil {
-		return 0
-	}
-	code, next := exitUsage, "\nraftlock-sidecar --help lists the flags"
-	if errors.As(err, new(failure)) {
-		code, next = exitFailed, ""
-	}
-	// If printing fails, there is no way to report that.
-	_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock-sidecar:\n  %s%s\n", strings.ReplaceAll(err.Error(), "\n", "\n  "), next)
-	return code
-}
+func main() { os.Exit(sidecar.Main()) }

@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/otlptranslator"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 type rule struct {

@@ -36,7 +36,8 @@ tool() { "$go" tool -modfile=tools/release/go.mod "$@"; }
 
 # program SYSTEM ARCHITECTURE PACKAGE FILE
 program() {
-	GOOS=$1 GOARCH=$2 "$go" build -trimpath -ldflags="-s -w -X main.version=$version -X main.commit=$commit" -o "$4" "$3"
+	local stamp=github.com/raftlock/raftlock/internal/version
+	GOOS=$1 GOARCH=$2 "$go" build -trimpath -ldflags="-s -w -X $stamp.release=$version -X $stamp.commit=$commit" -o "$4" "$3"
 }
 
 # programs ARCHITECTURE: both programs for Linux, once.

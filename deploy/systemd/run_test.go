@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // systemd stops a unit with a SIGTERM to each of its processes. The job of raftlock run must get

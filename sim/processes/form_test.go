@@ -7,7 +7,7 @@ import (
 	// This import is for the cache of go test. The test runs an agent that is built from
 	// this package, so a cached result must not be used after the package has changed.
 	_ "github.com/raftlock/raftlock/agent/daemon"
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // Nine new agents know only addresses and --expect 5. They must form one cluster with

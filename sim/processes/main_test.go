@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/internal/devagent"
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // This binary is started for several purposes. The variable partEnv says for which one.

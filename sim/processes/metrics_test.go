@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // fixed are the names of metrics that design section 10 prescribes.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // alertTime is how long a test waits for an alert to fire or to end.

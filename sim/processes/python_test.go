@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/internal/devagent"
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func pythonProgram(t testing.TB) string {

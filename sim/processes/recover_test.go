@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/sdk/go/guard"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // administers is supervised for a command below "raftlock admin".

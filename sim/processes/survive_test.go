@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // A lock is held, three applications wait for it, and a worker locks and unlocks another

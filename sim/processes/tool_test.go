@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/internal/needs"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // typed is a running command of the command-line tool.

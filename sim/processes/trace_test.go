@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/needs"
 	"github.com/raftlock/raftlock/internal/spans"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // commitShape is the shape of the spans of one proposal. The first is made by the agent

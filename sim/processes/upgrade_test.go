@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/internal/needs"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // A cluster of 0.1.0 is upgraded under load, agent by agent, as docs/hosts.md

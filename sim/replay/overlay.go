@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/raftlock/raftlock/internal/mutant"
+	"github.com/raftlock/raftlock/tests/mutant"
 )
 
 // writeOverlay writes changed copies of some files of the Go source tree into dir, and of
-// the files that the mutants change (internal/mutant). It also writes the file that "go
+// the files that the mutants change (tests/mutant). It also writes the file that "go
 // build -overlay" needs, and returns the path of that file.
 func writeOverlay(ctx context.Context, dir string) (string, error) {
 	goroot, err := goSays(ctx, "env", "GOROOT")

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftlock/raftlock/internal/mutant"
+	"github.com/raftlock/raftlock/tests/mutant"
 )
 
 // program is the simulator, built so that each seed always gives the same run.

@@ -10,9 +10,9 @@ import (
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
-	"github.com/raftlock/raftlock/internal/devagent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/kubelock"
+	"github.com/raftlock/raftlock/tests/devagent"
 )
 
 // bound is longer than anything here takes, and shorter than slow.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/devagent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/locker"
+	"github.com/raftlock/raftlock/tests/devagent"
 )
 
 // bound is longer than anything here takes.

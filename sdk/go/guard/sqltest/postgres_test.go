@@ -14,7 +14,7 @@ import (
 
 	_ "github.com/lib/pq"
 
-	"github.com/raftlock/raftlock/internal/devagent"
+	"github.com/raftlock/raftlock/tests/devagent"
 )
 
 // program returns the path of a program of PostgreSQL. Debian keeps them out of the PATH.

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+const (
+	// completionMax is how long a shell may have to wait after a person has pressed Tab.
+	completionMax = 500 * time.Millisecond
+	// completionsMax is how many names are offered at most. Nobody wants to read more.
+	completionsMax = 200
+)
+
+// lockNames offers the names of locks that the agent knows. If there is no agent, or if
+// it has a problem, lockNames offers nothing and prints no error.
+func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	const directive = cobra.ShellCompDirectiveNoFileComp
+	if len(args) > 0 {
+		return nil, directive
+	}
+	ctx := cmd.Context()
+	if _, limited := ctx.Deadline(); !limited { // tests set their own, because a busy host takes longer
+		var cancel func()
+		ctx, cancel = context.WithTimeout(ctx, completionMax)
+		defer cancel()
+	}
+	// Check first whether there is an agent. The client would wait for one until the time
+	// is over.
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", g.socket)
+	if err != nil {
+		return nil, directive
+	}
+	_ = conn.Close()
+	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
+	if err != nil {
+		return nil, directive
+	}
+	defer client.Close()
+	var names []string
+	// An old answer of a replica is good enough here, and does not need a quorum.
+	for l, err := range client.Locks(ctx, raftlock.Filter{Prefix: typed, Limit: completionsMax}, raftlock.Stale()) {
+		if err != nil || len(names) == completionsMax {
+			break
+		}
+		names = append(names, plain(l.Name))
+	}
+	return names, directive
+}
+
+// files lists the flags whose values are paths. For other flags nothing is offered,
+// unless they have a list of words.
+var files = map[string]cobra.ShellCompDirective{
+	"socket":       cobra.ShellCompDirectiveDefault,
+	"admin-socket": cobra.ShellCompDirectiveDefault,
+	"sidecar":      cobra.ShellCompDirectiveDefault,
+	"dir":          cobra.ShellCompDirectiveFilterDirs,
+}
+
+// words lists the flags that have only a few useful values.
+var words = map[string][]string{
+	"voters": {"1", "3", "5"},
+}
+
+// completeFlags sets what a shell offers after each flag of cmd and of all commands below
+// it.
+func completeFlags(cmd *cobra.Command) {
+	complete := func(f *pflag.Flag) {
+		directive, ok := files[f.Name]
+		if !ok {
+			directive = cobra.ShellCompDirectiveNoFileComp
+		}
+		// It fails only for a flag that does not exist.
+		_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(words[f.Name], directive))
+	}
+	cmd.LocalFlags().VisitAll(complete)
+	for _, below := range cmd.Commands() {
+		completeFlags(below)
+	}
+}

@@ -1,0 +1,205 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/runner"
+)
+
+const (
+	// drainPause is how long the command waits before it asks the agent again.
+	drainPause = time.Second
+	// heldShown is how many of the held locks are printed.
+	heldShown = 10
+)
+
+// drain is one run of "raftlock admin drain".
+type drain struct {
+	*admin
+	cancel      bool
+	wait        time.Duration // negative: for ever
+	revokeAfter time.Duration // negative: never
+	printed     string        // the last report
+}
+
+func newDrain(a *admin) *cobra.Command {
+	d := &drain{admin: a}
+	cmd := &cobra.Command{
+		Use:   "drain",
+		Short: "Get this host's agent ready to be stopped",
+		Long: `The agent accepts no new sessions and no new locks: callers are told to try again
+later. Those who hold a lock may finish, and another agent leads and votes instead.
+The command shows who still holds what, and ends when the agent can be stopped.
+
+If the cluster cannot do without this host until another one is back, the agent
+goes on granting locks, and the command waits for its turn.
+
+The agent stays drained until it is started again, or until --cancel. You can
+interrupt the command and run it again at any time.
+
+Exit status 75: the time given with --wait has passed, and the agent should not be
+stopped yet.`,
+		Example: `  raftlock admin drain && systemctl reboot
+  raftlock admin drain --revoke-after 10m --wait 15m
+  raftlock admin drain --cancel`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			given := cmd.Flags().Changed
+			switch {
+			case d.cancel && (given("wait") || given("revoke-after")):
+				return exit(runner.ExitUsage, errors.New("--cancel ends the drain at once; leave the other flags out"))
+			case d.wait < 0:
+				return exit(runner.ExitUsage, fmt.Errorf("--wait %v is negative; give 0 or more", d.wait))
+			case d.revokeAfter < 0:
+				return exit(runner.ExitUsage, fmt.Errorf("--revoke-after %v is negative; give 0 or more", d.revokeAfter))
+			}
+			if !given("wait") {
+				d.wait = -1
+			}
+			if !given("revoke-after") {
+				d.revokeAfter = -1
+			}
+			runner.SurviveLostOutput() // dying at a line of progress would leave the drain half done
+			ctx, done := interruptible(cmd.Context())
+			defer done()
+			cmd.SetContext(ctx)
+			return withSignalStatus(ctx, d.run(cmd))
+		},
+	}
+	durationVar(cmd.Flags(), &d.wait, "wait", "w", 0, "how long to wait until the agent can be stopped (default: for ever)")
+	durationVar(cmd.Flags(), &d.revokeAfter, "revoke-after", "", 0, "take away the locks that are still held here after this time (default: never)")
+	cmd.Flags().BoolVar(&d.cancel, "cancel", false, "end the drain: the agent accepts new locks again")
+	return cmd
+}
+
+// run asks the agent again and again how far the drain is.
+func (d *drain) run(cmd *cobra.Command) error {
+	begun := time.Now()
+	turn := begun // since when the agent refuses new locks; zero: it waits for its turn
+	for {
+		spent := time.Since(begun)
+		now, err := d.ask(cmd, d.revokeAfter >= 0 && !turn.IsZero() && time.Since(turn) >= d.revokeAfter)
+		switch {
+		case err != nil && cmd.Context().Err() != nil:
+			return d.interrupted()
+		case err != nil:
+			return err
+		case d.cancel:
+			return d.report(cmd, true, "the agent accepts new locks again", nil, map[string]any{"draining": false})
+		case now.GetReady():
+			return d.end(cmd, now)
+		case now.GetWaitsForTurn():
+			turn = time.Time{}
+		case turn.IsZero():
+			turn = time.Now()
+		}
+		d.progress(cmd, now)
+		if d.wait >= 0 && spent >= d.wait {
+			return d.end(cmd, now)
+		}
+		pause := drainPause
+		if d.wait >= 0 {
+			pause = min(pause, d.wait-spent)
+		}
+		select {
+		case <-time.After(pause):
+		case <-cmd.Context().Done():
+			return d.interrupted()
+		}
+	}
+}
+
+func (d *drain) interrupted() error {
+	return exit(runner.ExitNotAcquired, errors.New("the agent stays drained; run the command again to wait further, or with --cancel to end the drain"))
+}
+
+func (d *drain) ask(cmd *cobra.Command, revoke bool) (*raftlockv1.DrainResponse, error) {
+	var resp *raftlockv1.DrainResponse
+	err := d.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
+		resp, err = c.Drain(ctx, &raftlockv1.DrainRequest{Cancel: d.cancel, Revoke: revoke})
+		return err
+	})
+	return resp, err
+}
+
+// durations matches texts such as "1m30s".
+var durations = regexp.MustCompile(`\b(\d+[hms])+\b`)
+
+// progress prints what keeps the agent from being stopped, if that has changed. Durations change
+// each time, so they do not count.
+func (d *drain) progress(cmd *cobra.Command, now *raftlockv1.DrainResponse) {
+	var lines []string
+	if now.GetWaitsForTurn() {
+		lines = append(lines, "waiting for another host; until then this one goes on granting locks")
+	}
+	if now.GetHolds() > 0 {
+		lines = append(lines, fmt.Sprintf("locks that are still held on this host: %d", now.GetHolds()))
+	}
+	for i, h := range now.GetHeld() {
+		if i == heldShown {
+			lines = append(lines, fmt.Sprintf("  and %d more", now.GetHolds()-heldShown))
+			break
+		}
+		lines = append(lines, "  "+holdText(h))
+	}
+	if now.GetVotes() && len(now.GetOutlook()) > 0 {
+		lines = append(lines, "this agent still votes:")
+	}
+	for _, line := range now.GetOutlook() {
+		lines = append(lines, "  "+line)
+	}
+	for i, line := range lines {
+		lines[i] = plain(line)
+	}
+	text := strings.Join(lines, "\n")
+	if ageless := durations.ReplaceAllString(text, ""); ageless != d.printed && text != "" {
+		d.printed = ageless
+		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) // the exit status tells the result too
+	}
+}
+
+func holdText(h *raftlockv1.LocalHold) string {
+	text := fmt.Sprintf("%s: %s", h.GetLock(), h.GetOwner())
+	if h.GetPid() != 0 {
+		text += fmt.Sprintf(", process %d", h.GetPid())
+	}
+	if h.GetToken() != 0 {
+		text += fmt.Sprintf(", token %d", h.GetToken())
+	}
+	if h.GetRevoked() {
+		text += ", was asked to give it up"
+	}
+	return text
+}
+
+// end prints the result.
+func (d *drain) end(cmd *cobra.Command, now *raftlockv1.DrainResponse) error {
+	text, outlook := "this agent can be stopped", now.GetOutlook()
+	if !now.GetReady() {
+		text, outlook = "this agent should not be stopped yet", nil // progress has said why
+	} else if now.GetWaits() > 0 {
+		outlook = append(outlook, fmt.Sprintf("requests that wait for a lock here: %d; they keep their place if the agent is back soon", now.GetWaits()))
+	}
+	held := make([]map[string]any, 0, len(now.GetHeld()))
+	for _, h := range now.GetHeld() {
+		held = append(held, map[string]any{
+			"lock": h.GetLock(), "token": h.GetToken(), "owner": h.GetOwner(), "pid": h.GetPid(), "revoked": h.GetRevoked(),
+		})
+	}
+	if d.json {
+		outlook = now.GetOutlook()
+	}
+	return d.report(cmd, now.GetReady(), text, outlook, map[string]any{
+		"draining": true, "ready": now.GetReady(), "holds": now.GetHolds(), "waits": now.GetWaits(), "held": held,
+		"votes": now.GetVotes(), "leads": now.GetLeads(),
+	})
+}

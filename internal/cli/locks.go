@@ -1,0 +1,317 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// listMax is how many locks ls prints without --all.
+const listMax = 1000
+
+func newGet(g *global) *cobra.Command {
+	var stale bool
+	cmd := g.addRequestFlags(&cobra.Command{
+		Use:   "get NAME",
+		Short: "Show who holds a lock",
+		Long: `Show who holds the lock NAME, whether that process still runs, and who waits for the
+lock, in the order of the queue. If nobody holds it, the state is "free", and the exit
+status 0. The expected waits are estimates, made from how long the lock was held lately.
+
+The answer is up to date (a linearizable read). With --stale it comes from this
+agent's own copy and may be old, but a voter gives it without a quorum too.`,
+		SuggestFor: []string{"show", "info", "who", "holder"},
+		Example: `  raftlock get nightly-report
+  raftlock get nightly-report --json | jq .token`,
+		Args:              oneLock,
+		ValidArgsFunction: g.lockNames,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return g.read(cmd, func(ctx context.Context, c *raftlock.Client) error {
+				info, err := c.Get(ctx, args[0], append(options(stale), raftlock.WithPeople())...)
+				if err != nil {
+					return err
+				}
+				if g.json {
+					return printJSON(cmd.OutOrStdout(), info)
+				}
+				return printLock(cmd.OutOrStdout(), info)
+			})
+		},
+	})
+	staleFlag(cmd, &stale)
+	return cmd
+}
+
+func newLs(g *global) *cobra.Command {
+	var f raftlock.Filter
+	var stale, all, long bool
+	limit := listMax
+	cmd := g.addRequestFlags(&cobra.Command{
+		Use:   "ls [PREFIX]",
+		Short: "List the locks that are held or waited for",
+		Long: fmt.Sprintf(`List the first %d locks, sorted by name, or all of them with --all. If several
+conditions are given, a lock has to meet each of them. --json prints an array. --long
+adds the first ten holders and waiters of each lock, as raftlock get shows them.`, listMax),
+		SuggestFor: []string{"list", "locks"},
+		Example: `  raftlock ls backup/
+  raftlock ls --contested --long
+  raftlock ls --pattern '*/db?' --owner uid:1000@web-1 --json`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: g.lockNames,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				f.Prefix = args[0]
+			}
+			if f.Expiring < 0 {
+				return exit(runner.ExitUsage, fmt.Errorf("--expiring %v is negative; give the time within which the leases end", f.Expiring))
+			}
+			if limit < 1 {
+				return exit(runner.ExitUsage, fmt.Errorf("--limit %d lists no lock; give 1 or more", limit))
+			}
+			if all {
+				limit = math.MaxInt
+			}
+			return g.read(cmd, func(ctx context.Context, c *raftlock.Client) error {
+				opts := options(stale)
+				if long {
+					opts = append(opts, raftlock.WithPeople())
+				}
+				locks, more, err := list(ctx, c, f, limit, opts)
+				if err != nil {
+					return err
+				}
+				if more {
+					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: there are more than %d; --all lists them, a prefix narrows them, --after goes on after a name\n", limit)
+				}
+				if g.json {
+					return printJSON(cmd.OutOrStdout(), locks)
+				}
+				if long {
+					return printLong(cmd.OutOrStdout(), locks)
+				}
+				return printLocks(cmd.OutOrStdout(), locks)
+			})
+		},
+	})
+	cmd.Flags().BoolVar(&f.Contested, "contested", false, "only locks with waiters")
+	durationVar(cmd.Flags(), &f.Expiring, "expiring", "", 0, "only locks whose lease ends within this time if nobody renews them")
+	cmd.Flags().StringVar(&f.Owner, "owner", "", "only locks held by this owner (uid:1000@web-1)")
+	cmd.Flags().BoolVar(&f.Held, "held", false, "leave out locks that are only kept for their minimum time (--hold-at-least)")
+	cmd.Flags().StringToStringVar(&f.Metadata, "metadata", nil, "only locks whose holder has this `key=value`; repeatable")
+	cmd.Flags().Lookup("metadata").DefValue = "" // not "[]"
+	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match: * is any number of characters, ? is one")
+	cmd.Flags().BoolVar(&all, "all", false, "list all locks, however many there are")
+	cmd.Flags().IntVar(&limit, "limit", listMax, "list at most so many locks")
+	cmd.Flags().StringVar(&f.After, "after", "", "begin after this name: the last one of the list before")
+	cmd.Flags().BoolVarP(&long, "long", "l", false, "show the holders and the queue of each lock, ten of each at most")
+	staleFlag(cmd, &stale)
+	return cmd
+}
+
+func staleFlag(cmd *cobra.Command, stale *bool) {
+	cmd.Flags().BoolVar(stale, "stale", false, "answer from this agent's own copy: may be old, but needs no quorum")
+}
+
+func options(stale bool) []raftlock.ReadOption {
+	if stale {
+		return []raftlock.ReadOption{raftlock.Stale()}
+	}
+	return nil
+}
+
+// list reads up to limit locks, and reports whether there are more.
+func list(ctx context.Context, c *raftlock.Client, f raftlock.Filter, limit int, opts []raftlock.ReadOption) ([]raftlock.LockInfo, bool, error) {
+	locks := []raftlock.LockInfo{}
+	for l, err := range c.Locks(ctx, f, opts...) {
+		if err != nil {
+			return nil, false, err
+		}
+		if len(locks) == limit {
+			return locks, true, nil
+		}
+		locks = append(locks, l)
+	}
+	return locks, false, nil
+}
+
+func printLock(w io.Writer, l raftlock.LockInfo) error {
+	state := "free"
+	if l.Held {
+		state = cmp.Or(severalText(l), "held by "+who(l.Owner, l.Session, l.Agent))
+	}
+	if kept := runner.KeptText(l); kept != "" {
+		state = kept + ", after " + who(l.Owner, l.Session, l.Agent)
+	}
+	if l.Revoked {
+		state += ", revoked"
+	}
+	if l.Stale {
+		state += " (stale)"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "lock:     %s\nstate:    %s\n", plain(l.Name), plain(state))
+	if l.Held {
+		fmt.Fprintf(&b, "token:    %d\nttl:      %v\n", l.Token, l.TTL)
+	}
+	if l.Holders > 1 || l.Shared || l.Permit != nil {
+		for _, h := range l.HeldBy {
+			text := holderText(h)
+			if l.Shared && h.Session != "" { // the token does not tell them apart
+				text += ", session " + h.Session
+			}
+			fmt.Fprintf(&b, "holder:   %s\n", plain(text))
+		}
+	} else if len(l.HeldBy) == 1 && runner.KeptText(l) == "" {
+		if process := processText(l.HeldBy[0]); process != "" {
+			fmt.Fprintf(&b, "process:  %s\n", process)
+		}
+		if other := waitsForText(l.HeldBy[0]); other != "" {
+			fmt.Fprintf(&b, "waits:    for %s\n", plain(other))
+		}
+	}
+	fmt.Fprintf(&b, "waiters:  %d\n", l.Waiters)
+	for i, w := range l.Queue {
+		fmt.Fprintf(&b, "%8d: %s\n", i+1, plain(waiterText(w)))
+	}
+	if queue := runner.QueueText(l); queue != "" {
+		fmt.Fprintf(&b, "queue:    %s\n", plain(queue))
+	}
+	for _, k := range sortedKeys(l.Metadata) {
+		fmt.Fprintf(&b, "metadata: %s=%s\n", plain(k), plain(l.Metadata[k]))
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// printLong prints each lock as printLock does, with an empty line between two of them.
+func printLong(w io.Writer, locks []raftlock.LockInfo) error {
+	for i, l := range locks {
+		if i > 0 {
+			if _, err := fmt.Fprintln(w); err != nil {
+				return err
+			}
+		}
+		if err := printLock(w, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "NAME\tHOLDER\tTOKEN\tWAITERS\tAGENT\tTTL\tSTATE")
+	for _, l := range locks {
+		owner, token, agent, ttl, state := "-", "-", "-", "-", "free"
+		if l.Held {
+			owner, token, agent, ttl, state = plain(who(l.Owner, l.Session, "")), strconv.FormatUint(l.Token, 10), cmp.Or(plain(l.Agent), "-"), l.TTL.String(), "held"
+		}
+		switch {
+		case l.Revoked:
+			state = "revoked"
+		case l.Kept > 0:
+			state = "kept"
+		case l.Held:
+			state = cmp.Or(severalText(l), state)
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%s\t%s\n", plain(l.Name), owner, token, l.Waiters, agent, ttl, state)
+	}
+	return t.Flush()
+}
+
+// severalText says how many hold a lock, if it is one that several can hold. Otherwise it returns
+// "".
+func severalText(l raftlock.LockInfo) string {
+	switch holders := max(1, l.Holders); {
+	case l.Shared:
+		return fmt.Sprintf("shared by %d", holders)
+	case l.Permit != nil:
+		return fmt.Sprintf("permits taken: %d", holders)
+	}
+	return ""
+}
+
+// holderText describes one of several holders.
+func holderText(h raftlock.Holder) string {
+	text := who(h.Owner, h.Session, h.Agent) + fmt.Sprintf(", token %d", h.Token)
+	if h.Permit != nil {
+		text += fmt.Sprintf(", permit %d", *h.Permit)
+	}
+	if process := processText(h); process != "" {
+		text += ", " + process
+	}
+	if other := waitsForText(h); other != "" {
+		text += ", waits for " + other
+	}
+	return text
+}
+
+// processText says whether the holder's process lives. It returns "" if that is not known.
+func processText(h raftlock.Holder) string {
+	ends := fmt.Sprintf("; its lease ends in %v", h.LeaseLeft.Round(time.Second))
+	switch h.Process {
+	case "running":
+		return "running"
+	case "silent":
+		return "does not respond" + ends
+	case "unreachable":
+		return "on a host that does not respond" + ends
+	case "gone":
+		return "gone; its place stays taken for its minimum time"
+	}
+	return ""
+}
+
+// waitsForText names the lock for which a holder waits itself, and who holds that one.
+func waitsForText(h raftlock.Holder) string {
+	if h.WaitsFor == "" || h.WaitsForOwner == "" {
+		return h.WaitsFor
+	}
+	return h.WaitsFor + ", held by " + h.WaitsForOwner
+}
+
+func waiterText(w raftlock.Waiter) string {
+	text := who(w.Owner, w.Session, w.Agent)
+	if w.Priority != 0 {
+		text += fmt.Sprintf(", priority %d", w.Priority)
+	}
+	if w.ExpectedWait > 0 {
+		text += fmt.Sprintf(", expected wait %v", w.ExpectedWait.Round(time.Second))
+	}
+	return text
+}
+
+// who names a holder or a waiter, as far as it is known. A lock that was taken without a session
+// has no agent.
+func who(owner, session, agent string) string {
+	name := cmp.Or(owner, "somebody")
+	if owner == "" && session != "" {
+		name = "session " + session[:min(8, len(session))]
+	}
+	if agent != "" {
+		name += " on " + agent
+	}
+	return name
+}
+
+// plain replaces characters that are not printable. The text comes from other users and
+// could otherwise control the terminal.
+func plain(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !strconv.IsPrint(r) {
+			return '\uFFFD'
+		}
+		return r
+	}, s)
+}

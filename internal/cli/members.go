@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+func newMembers(g *global) *cobra.Command {
+	return g.addRequestFlags(&cobra.Command{
+		Use:   "members",
+		Short: "List the agents of the cluster",
+		Long: `List the agents that this one knows, by name: role, leader, address, and whether
+the agent answers. It works without a quorum. To see whether the cluster is
+healthy, use raftlock status.
+
+Columns hold one word each, and "-" if unknown, so that cut and awk can read them.
+If zones are set or versions differ, they come last. --json prints an array.`,
+		SuggestFor: []string{"nodes", "agents", "peers"},
+		Example: `  raftlock members
+  raftlock members --json | jq -r '.[] | select(.alive | not) | .name'`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return g.read(cmd, func(ctx context.Context, c *raftlock.Client) error {
+				s, err := c.Status(ctx)
+				if err != nil {
+					return err
+				}
+				if g.json {
+					return printJSON(cmd.OutOrStdout(), s.Nodes)
+				}
+				return printMembers(cmd.OutOrStdout(), s.Nodes)
+			})
+		},
+	})
+}
+
+func printMembers(w io.Writer, nodes []raftlock.Node) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	more := columns(nodes)
+	fmt.Fprint(t, "NAME\tROLE\tLEADER\tADDRESS\tALIVE\tID")
+	printColumns(t, more, nil)
+	for _, n := range nodes {
+		leader, alive := "-", "no"
+		if n.Leader {
+			leader = "leader"
+		}
+		if n.Alive {
+			alive = "yes"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s", plain(n.Name), n.Role, leader,
+			cmp.Or(plain(n.Address), "-"), alive, cmp.Or(plain(n.ServerID), "-"))
+		printColumns(t, more, &n)
+	}
+	return t.Flush()
+}

@@ -1,0 +1,211 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+const rootLong = `This tool asks the RaftLock agent on this host. To have a shell complete
+commands, flags and the names of locks, see raftlock completion --help.
+
+Exit statuses, unless the help of a command says otherwise:
+`
+
+// helpTemplate begins with the summary. cobra's own template leaves it out if there is a
+// description.
+const helpTemplate = `{{.Short}}.
+{{with .Long}}
+{{.}}
+{{end}}
+{{.UsageString}}`
+
+// global holds the flags that several commands share.
+type global struct {
+	socket  string
+	json    bool
+	timeout time.Duration
+}
+
+func newRoot() *cobra.Command {
+	g := &global{}
+	root := &cobra.Command{
+		Use:     "raftlock",
+		Version: versionText(),
+		Short:   "Distributed locks, freed the instant their holder dies",
+		Long:    rootLong + exitsText(),
+		Example: `  raftlock run nightly-report -- ./report.sh
+  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m)
+  raftlock ls --contested
+  raftlock status`,
+		SilenceUsage:  true,
+		SilenceErrors: true,
+	}
+	g.socket = raftlock.Socket()
+	root.PersistentFlags().Var((*socketPath)(&g.socket), "socket", "the agent's socket; also RAFTLOCK_SOCKET")
+	root.SetHelpTemplate(helpTemplate)
+	root.SetVersionTemplate("{{.Version}}\n")
+	root.SetHelpCommand(newHelp())
+	root.AddCommand(newAcquire(g), newRenew(g), newRelease(g),
+		newGet(g), newLs(g), newWatch(g), newAsk(g), newStatus(g), newMembers(g), newTrace(), newBench(g), newAdmin(g), newSnapshot(), newVersion(g))
+	root.AddCommand(linuxOnly(g)...)
+	completeFlags(root)
+	return root
+}
+
+// socketPath is a flag for the path of a Unix socket. It also accepts an address, such as
+// unix:///run/raftlock.sock.
+type socketPath string
+
+func (s *socketPath) Set(address string) error {
+	*s = socketPath(raftlock.SocketPath(address))
+	return nil
+}
+
+func (s *socketPath) String() string { return string(*s) }
+
+func (s *socketPath) Type() string { return "string" }
+
+// newHelp returns a help command like cobra's, except that it fails if there is no such
+// command.
+func newHelp() *cobra.Command {
+	return &cobra.Command{
+		Use:               "help [COMMAND]",
+		Short:             "Show the help of a command",
+		Example:           "  raftlock help run",
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			about, rest, err := cmd.Root().Find(args)
+			if err != nil || about == nil || len(rest) > 0 {
+				return exit(runner.ExitUsage, fmt.Errorf("there is no command %q%s", strings.Join(args, " "), didYouMean(suggestions(cmd.Root(), args[0]))))
+			}
+			about.InitDefaultHelpFlag()
+			about.InitDefaultVersionFlag()
+			return about.Help()
+		},
+	}
+}
+
+// suggestions returns the commands below cmd that the user may have meant.
+func suggestions(cmd *cobra.Command, typed string) []string {
+	if cmd.SuggestionsMinimumDistance <= 0 {
+		cmd.SuggestionsMinimumDistance = 2 // cobra's own default
+	}
+	return cmd.SuggestionsFor(typed)
+}
+
+// addRequestFlags adds the flags --json and --timeout to a command.
+func (g *global) addRequestFlags(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolVar(&g.json, "json", false, "print JSON")
+	durationVar(cmd.Flags(), &g.timeout, "timeout", "", 5*time.Second, "how long to wait for the agent and a leader")
+	return cmd
+}
+
+// checkTimeout refuses a --timeout of zero or less, because nothing can be done in that
+// time.
+func checkTimeout(timeout time.Duration) error {
+	if timeout > 0 {
+		return nil
+	}
+	return exit(runner.ExitUsage, fmt.Errorf("--timeout %v is not above zero; give a longer one", timeout))
+}
+
+// read calls f with a client, within --timeout. It is for commands that only show
+// something. If there is no agent, they fail after readPatience, so that the user is told
+// soon. If the user has set --timeout, they wait that long.
+func (g *global) read(cmd *cobra.Command, f func(context.Context, *raftlock.Client) error) error {
+	patience := g.timeout
+	if !cmd.Flags().Changed("timeout") {
+		patience = readPatience
+	}
+	return g.callWithin(cmd, patience, g.timeout, f)
+}
+
+// call is like read, but for commands that change something. They always look for an
+// agent during the whole --timeout, because it may be restarting. When the agent is
+// there, f may take --timeout plus longer.
+func (g *global) call(cmd *cobra.Command, longer time.Duration, f func(context.Context, *raftlock.Client) error) error {
+	return g.callWithin(cmd, g.timeout, g.timeout+longer, f)
+}
+
+func (g *global) callWithin(cmd *cobra.Command, reaching, asking time.Duration, f func(context.Context, *raftlock.Client) error) error {
+	if err := checkTimeout(g.timeout); err != nil {
+		return err
+	}
+	if err := g.reach(cmd.Context(), reaching); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), asking)
+	defer cancel()
+	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
+	if err != nil {
+		return g.explain(err)
+	}
+	defer client.Close()
+	return g.explain(f(ctx, client))
+}
+
+// checkAgent checks whether an agent listens on the socket; if not, obstacle says why. If
+// this user may not open the socket, denied is set too: waiting does not help then, so
+// the user is told at once.
+func (g *global) checkAgent(ctx context.Context) (obstacle, denied error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", g.socket)
+	switch {
+	case err == nil:
+		return nil, conn.Close()
+	case errors.Is(err, fs.ErrPermission):
+		return err, exit(runner.ExitDenied, fmt.Errorf("%w; %s", err, runner.KeptOutHint))
+	}
+	return err, nil
+}
+
+const (
+	// reachPause is the pause before the next try if nobody listens on the socket.
+	reachPause = 50 * time.Millisecond
+	// readPatience is how long commands that only show something look for an agent.
+	readPatience = time.Second
+)
+
+// reach returns when an agent listens on the socket. If there is no agent, the user
+// should not have to wait long for an answer, or for a lock.
+func (g *global) reach(ctx context.Context, patience time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	pause := time.NewTicker(reachPause)
+	defer pause.Stop()
+	var obstacle error
+	for {
+		met, denied := g.checkAgent(ctx)
+		if met == nil || denied != nil {
+			return denied
+		}
+		// A time-out does not tell the reason, so keep an earlier error.
+		if n, ok := errors.AsType[net.Error](met); obstacle == nil || !ok || !n.Timeout() {
+			obstacle = met
+		}
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+			return g.explain(fmt.Errorf("no agent for %v: %w", patience, obstacle))
+		}
+	}
+}
+
+// printJSON writes v as indented JSON.
+func printJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetIndent("", "  ")
+	e.SetEscapeHTML(false)
+	return e.Encode(v)
+}

@@ -1,0 +1,342 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// These are the exit statuses of "raftlock status".
+const (
+	exitDegraded = 1
+	exitUnknown  = 2
+)
+
+func newStatus(g *global) *cobra.Command {
+	want := wantHealthy
+	cmd := g.addRequestFlags(&cobra.Command{
+		Use:   "status",
+		Short: "Show this agent and its cluster",
+		Long: `Show whether the cluster is healthy, the leader, this agent and its role, how
+many more voters may fail, the sessions on this host, the keys that protect the traffic
+between hosts, and the agents. While voters or keys are being replaced, or an upgrade
+is not finished, it also says what is still needed. Dead agents that are neither voters
+nor standbys are only counted: raftlock members and --json list them.
+
+Exit status: 0 healthy; 1 degraded (there are fewer voters than the cluster is to
+have, or one is missing or catching up), or this host's programs get no lock; 2 unknown:
+no agent answers, or this user may not ask.
+
+In a liveness probe use --want alive. Otherwise one missing voter makes the probe
+restart all the others.`,
+		SuggestFor: []string{"health", "cluster"},
+		Example: `  raftlock status
+  raftlock status --want serving
+  raftlock status --json | jq .has_quorum`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !slices.Contains(wantValues, want) {
+				return exit(runner.ExitUsage, fmt.Errorf("--want %q: give one of %s", want, strings.Join(wantValues, ", ")))
+			}
+			var s raftlock.Status
+			err := g.read(cmd, func(ctx context.Context, c *raftlock.Client) (err error) {
+				s, err = c.Status(ctx)
+				return err
+			})
+			if err != nil {
+				var cannot *exitError
+				errors.As(err, &cannot) // read returns no other errors
+				if want == wantAlive && agentAnswered(err) {
+					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: alive, and no more is known: %s\n", forPeople(cannot.err.Error()))
+					return nil
+				}
+				return exit(exitUnknown, cannot.err)
+			}
+			v := assessHealth(s)
+			v.code = v.exitStatus(want, s)
+			return report(cmd.OutOrStdout(), s, v, g.json)
+		},
+	})
+	cmd.Flags().StringVar(&want, "want", want,
+		"exit with 0 if the agent is alive (it answers), serving (as /readyz: it grants locks, has finished starting, and has caught up if it votes), or healthy (no voter is missing either)")
+	// It fails only for a flag that does not exist, which a test would see.
+	_ = cmd.RegisterFlagCompletionFunc("want", cobra.FixedCompletions(wantValues, cobra.ShellCompDirectiveNoFileComp))
+	return cmd
+}
+
+// These are the values of --want.
+const (
+	wantAlive   = "alive"
+	wantServing = "serving"
+	wantHealthy = "healthy"
+)
+
+var wantValues = []string{wantAlive, wantServing, wantHealthy}
+
+// agentAnswered reports whether the error comes from the agent itself, which refuses
+// requests when it has too many, for example. Here, only errors of the agent have a
+// Detail.
+func agentAnswered(err error) bool {
+	var told *raftlock.Error
+	return errors.As(err, &told) && told.Detail != ""
+}
+
+// exitStatus returns the exit status for a value of --want.
+func (v health) exitStatus(want string, s raftlock.Status) int {
+	switch {
+	case want == wantAlive, want == wantServing && s.HasQuorum && s.Reach == "OK" && s.Behind == 0 && !s.Draining && s.Starting == "":
+		return 0
+	}
+	return v.code
+}
+
+// health is the cluster's health as one agent sees it.
+type health struct {
+	code   int
+	text   string
+	voters int
+	alive  int
+	gone   []string // voters that are missing
+	lost   bool     // too many are missing, perhaps for good, and this agent is not alone
+	role   string   // of the agent that was asked
+}
+
+func assessHealth(s raftlock.Status) health {
+	v := health{}
+	for _, n := range s.Nodes {
+		if n.Name == s.Agent && (s.ServerID == "" || n.ServerID == "" || n.ServerID == s.ServerID) {
+			v.role = n.Role
+		}
+		if n.Role != "voter" {
+			continue
+		}
+		v.voters++
+		if n.Alive {
+			v.alive++
+		} else {
+			v.gone = append(v.gone, n.Name)
+		}
+	}
+	missing := ""
+	if len(v.gone) > 0 {
+		missing = " (missing: " + strings.Join(v.gone, ", ") + ")"
+	}
+	switch {
+	case s.ClusterID == "":
+		v.code, v.text = exitDegraded, "no: "+cmp.Or(s.Doing, "this agent belongs to no cluster yet")
+	case s.Doing != "" && s.Reach == "NO_QUORUM":
+		v.code, v.text = exitDegraded, "no: no quorum"+missing+"; "+s.Doing
+	case s.Doing != "":
+		v.code, v.text = exitDegraded, "no: "+s.Doing
+	case s.Reach == "NO_QUORUM":
+		v.code, v.text = exitDegraded, "no: no quorum, bring voters back"+missing+"; holds stay valid to their deadlines"
+		v.lost = len(v.gone) > 0 && slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent })
+	case !s.HasQuorum || s.Reach == "NO_LEADER":
+		v.code, v.text = exitDegraded, "no: no leader at the moment"+missing
+	case s.Draining:
+		v.code, v.text = exitDegraded, "no: this agent is being drained; raftlock admin drain --cancel ends that"
+	case s.Starting != "":
+		v.code, v.text = exitDegraded, "degraded: starting: "+s.Starting
+	case s.Behind > 0:
+		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
+	case v.alive < v.voters:
+		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: %d of %d voters missing: %s", len(v.gone), v.voters, strings.Join(v.gone, ", "))
+	case v.alive < int(s.VotersWanted): // also while it grows: fewer may fail than an administrator wants
+		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: only %d of %d voters", v.alive, s.VotersWanted)
+	default:
+		v.text = "yes"
+	}
+	return v
+}
+
+func report(w io.Writer, s raftlock.Status, v health, asJSON bool) error {
+	if asJSON {
+		if err := printJSON(w, s); err != nil {
+			return err
+		}
+		return exit(v.code, nil)
+	}
+	drained := ""
+	if s.Draining {
+		drained = ", being drained: it accepts no new locks"
+	}
+	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s\n",
+		plain(v.text), leaderText(s), plain(s.Agent), cmp.Or(v.role, "unknown"), plain(cmp.Or(s.Version, "not known")), drained, quorumText(s, v),
+		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), security(s), changes(s, v))
+	if err != nil {
+		return err
+	}
+	if err := printNodes(w, s.Nodes); err != nil {
+		return err
+	}
+	return exit(v.code, nil)
+}
+
+func leaderText(s raftlock.Status) string {
+	if s.LeaderName == "" && s.LeaderID == "" {
+		return "none known"
+	}
+	return fmt.Sprintf("%s (term %d)", plain(cmp.Or(s.LeaderName, s.LeaderID)), s.Term)
+}
+
+// quorumText says how many voters there are, and how many more may fail.
+func quorumText(s raftlock.Status, v health) string {
+	if s.QuorumSize == 0 {
+		return "not known"
+	}
+	text := fmt.Sprintf("%s, %d there, %d needed", counted(v.voters, "voter", "voters"), v.alive, s.QuorumSize)
+	if s.HasQuorum { // without a leader, nobody knows yet who has just failed
+		text += fmt.Sprintf(": %d more may fail", max(v.alive-int(s.QuorumSize), 0))
+	}
+	return text
+}
+
+// counted returns a number with its noun: "1 voter", or "3 voters".
+func counted[N int | uint64](n N, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
+}
+
+// changes returns the lines about an upgrade that is not finished, about what the leader is going
+// to change or what else stands in the way, and about lost voters. There are none if all is as it should be.
+func changes(s raftlock.Status, v health) string {
+	var b strings.Builder
+	if others := otherVersions(s); len(others) > 0 {
+		fmt.Fprintf(&b, "upgrade:  not finished: %s\n", plain(strings.Join(others, ", ")))
+	}
+	lines := slices.Clone(s.Outlook)
+	if others := outside(s); len(others) > 0 {
+		lines = append(lines, "not in this cluster: "+strings.Join(others, ", ")+"; raftlock status there says why")
+	}
+	if s.ClusterID == "" && len(s.Nodes) == 1 && !betweenHosts(s.Nodes) {
+		lines = append(lines, "no other host can reach this agent, because it listens on a loopback address: set bind and join, and start it again")
+	}
+	title := "outlook:"
+	for _, line := range lines {
+		fmt.Fprintf(&b, "%-9s %s\n", title, plain(line))
+		title = ""
+	}
+	if v.lost { // last, because the lines above may name a reason that is easier to remove
+		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they are off for good, " +
+			"see \"When the majority is lost\" in recover.md\n")
+	}
+	return b.String()
+}
+
+// outside names the agents that could take part in this cluster, but belong to another one or
+// to none yet. After a recovery they may have to follow.
+func outside(s raftlock.Status) []string {
+	var out []string
+	for _, n := range s.Nodes {
+		switch {
+		case !s.HasQuorum || s.QuorumSize == 0 || !n.Alive || n.Role != "fresh" && n.Role != "unknown":
+		case len(out) == agentsNamed:
+			return append(out, "and others")
+		default:
+			out = append(out, n.Name)
+		}
+	}
+	return out
+}
+
+// agentsNamed is how many agents a line names.
+const agentsNamed = 5
+
+// versionOlder is the version of an agent whose program is too old to name its version.
+const versionOlder = "older"
+
+// otherVersions names the agents that run another version than the one that was asked. It
+// leaves out those whose version is not known, for example because they were just started.
+func otherVersions(s raftlock.Status) []string {
+	var out []string
+	for _, n := range s.Nodes {
+		switch {
+		case !n.Alive || n.Version == "" || n.Version == s.Version:
+		case len(out) == agentsNamed:
+			return append(out, "and others")
+		case n.Version == versionOlder:
+			out = append(out, n.Name+" runs an older version")
+		default:
+			out = append(out, n.Name+" runs "+n.Version)
+		}
+	}
+	return out
+}
+
+// column is a column of a table of agents that is only there if it says something.
+type column struct {
+	title string
+	of    func(raftlock.Node) string
+}
+
+// columns returns the zones if any is set, and the versions if those of living agents differ.
+func columns(nodes []raftlock.Node) []column {
+	var out []column
+	zoned, versions := false, map[string]bool{}
+	for _, n := range nodes {
+		zoned = zoned || n.Zone != ""
+		if n.Alive && n.Version != "" {
+			versions[n.Version] = true
+		}
+	}
+	if zoned {
+		out = append(out, column{"ZONE", func(n raftlock.Node) string { return n.Zone }})
+	}
+	if len(versions) > 1 {
+		out = append(out, column{"VERSION", func(n raftlock.Node) string { return n.Version }})
+	}
+	return out
+}
+
+// printColumns ends the line of a table. n is nil for the line with the titles.
+func printColumns(w io.Writer, all []column, n *raftlock.Node) {
+	for _, c := range all {
+		text := c.title
+		if n != nil {
+			text = cmp.Or(plain(c.of(*n)), "-")
+		}
+		fmt.Fprintf(w, "\t%s", text)
+	}
+	fmt.Fprintln(w)
+}
+
+// printNodes prints the table of agents. Dead ones that have no part in Raft are only counted,
+// because gossip remembers short-lived hosts for a day.
+func printNodes(w io.Writer, all []raftlock.Node) error {
+	nodes := slices.DeleteFunc(slices.Clone(all), func(n raftlock.Node) bool { return !n.Alive && n.Role != "voter" && n.Role != "standby" })
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	more := columns(nodes)
+	fmt.Fprint(t, "NODE\tROLE\tALIVE\tADDRESS\tID")
+	printColumns(t, more, nil)
+	for _, n := range nodes {
+		role, alive := n.Role, "no"
+		if n.Leader {
+			role += ", leader"
+		}
+		if n.Alive {
+			alive = "yes"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s", plain(n.Name), role, alive, plain(n.Address), cmp.Or(plain(n.ServerID), "-"))
+		printColumns(t, more, &n)
+	}
+	if dead := len(all) - len(nodes); dead > 0 {
+		fmt.Fprintf(t, "and %s: see raftlock members\n", counted(dead, "dead agent", "dead agents"))
+	}
+	return t.Flush()
+}
+
+func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }

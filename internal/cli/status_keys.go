@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// security returns the lines about keys and the certificate. There are none for agents that
+// talk in plaintext on one host.
+func security(s raftlock.Status) string {
+	var b strings.Builder
+	var keys []string
+	for _, k := range s.Keys {
+		on := "on all agents"
+		if some := k.Missing; len(some) > agentsNamed {
+			on = fmt.Sprintf("missing on %s and %d more", strings.Join(some[:agentsNamed], ", "), len(some)-agentsNamed)
+		} else if len(some) > 0 {
+			on = "missing on " + strings.Join(some, ", ")
+		}
+		keys = append(keys, k.ID+" "+on)
+	}
+	switch {
+	case len(keys) > 0 && s.Plaintext:
+		keys = append(keys, "agents without a key are accepted too")
+	case s.Plaintext && betweenHosts(s.Nodes):
+		keys = append(keys, "none: everybody who reaches the agents' ports can take any lock")
+	}
+	if len(keys) > 0 {
+		fmt.Fprintf(&b, "keys:     %s\n", plain(strings.Join(keys, "; ")))
+	}
+	if at := s.CertificateExpires; !at.IsZero() {
+		fmt.Fprintf(&b, "tls:      this agent's certificate expires at %s\n", at.UTC().Format(time.DateTime+" MST"))
+	}
+	return b.String()
+}
+
+// betweenHosts reports whether the agents talk over a network.
+func betweenHosts(nodes []raftlock.Node) bool {
+	for _, n := range nodes {
+		if at, err := netip.ParseAddrPort(n.Address); err == nil && !at.Addr().IsLoopback() {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	// These match the text that gRPC adds around an error message.
+	rpcStatus = regexp.MustCompile(`rpc error: code = \w+ desc = `)
+	rpcDial   = regexp.MustCompile(`connection error: desc = "(?:transport: )?(?:[Ee]rror while dialing:? )?([^"]*)"`)
+	unixDial  = regexp.MustCompile(`dial unix ([^:\s]+): `)
+)
+
+// forPeople removes from an error's text what is only useful to programmers, and what the
+// text says twice. If there are several problems, each one gets its own line.
+func forPeople(text string) string {
+	text = rpcDial.ReplaceAllString(rpcStatus.ReplaceAllString(text, ""), "$1")
+	for _, m := range unixDial.FindAllStringSubmatch(text, -1) {
+		if strings.Count(text, m[1]) > 1 {
+			text = strings.Replace(text, m[0], "", 1)
+		}
+	}
+	if strings.Contains(text, "\n") {
+		text = "\n" + text
+	}
+	return strings.ReplaceAll(text, "\n", "\n  ")
+}
+
+// socketHint returns a hint that names the socket, or nothing if the text contains it
+// already.
+func socketHint(socket string, text string) string {
+	if strings.Contains(text, socket) {
+		return ""
+	}
+	return "; this was " + socket
+}
+
+// These match how package strconv refuses a value.
+var (
+	notANumber = regexp.MustCompile(`strconv\.Parse(?:Int|Uint): parsing (".*"): invalid syntax`)
+	outOfRange = regexp.MustCompile(`strconv\.Parse(?:Int|Uint): parsing (".*"): value out of range`)
+	notABool   = regexp.MustCompile(`strconv\.ParseBool: parsing (".*"): invalid syntax`)
+)
+
+// usage turns cobra's error into one line. If cobra suggests other commands, its error
+// has six lines. command is what the user typed, as far as cobra has recognized it.
+func usage(command, text string) string {
+	text = strings.Replace(text, `required flag(s) "owner" not set`, "--owner is missing: a name of your choice for the lock's holder", 1)
+	text = strings.Replace(text, `required flag(s) "pid" not set`, "--pid is missing: the process for which the lock is held, such as $$", 1)
+	text = notANumber.ReplaceAllString(text, "$1 is not a whole number")
+	text = outOfRange.ReplaceAllString(text, "$1 is out of range")
+	text = notABool.ReplaceAllString(text, "$1 is neither true nor false")
+	what, meant, found := strings.Cut(text, "\n\nDid you mean this?\n")
+	if !found {
+		return what + "; " + command + " --help shows how"
+	}
+	return what + didYouMean(strings.Fields(meant))
+}
+
+// didYouMean returns the end of an error about an unknown command.
+func didYouMean(commands []string) string {
+	if len(commands) == 0 {
+		return "; raftlock help lists the commands"
+	}
+	slices.Sort(commands) // cobra repeats a command that is similar for two reasons
+	commands = slices.Compact(commands)
+	return "; did you mean raftlock " + strings.Join(commands, " or raftlock ") + "?"
+}

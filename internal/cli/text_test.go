@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+// If the arguments are wrong, the error names the help of the command that was typed.
+func TestWrongUseNamesTheWayOn(t *testing.T) {
+	for _, c := range []struct{ typed, want string }{
+		{"acquire deploy", "--owner is missing: a name of your choice for the lock's holder; raftlock acquire --help shows how"},
+		{"hold deploy", "--pid is missing: the process for which the lock is held, such as $$; raftlock hold --help shows how"},
+		{"hold --pid abc deploy", `invalid argument "abc" for "--pid" flag: "abc" is not a whole number; raftlock hold --help shows how`},
+		{"run --permits many p -- true", `"many" is not a whole number; raftlock run --help shows how`},
+		{"release p --owner me --token abc", `"abc" is not a whole number; raftlock release --help shows how`},
+		{"run -- sh -c true", "then --, then a command: raftlock run nightly-report -- ./report.sh; raftlock run --help shows how"},
+		{"run hello --tyr -- true", "unknown flag: --tyr; raftlock run --help shows how"},
+		{"--sokcet /s", "unknown flag: --sokcet; raftlock --help shows how"},
+		{"acquire a --owner me --ttl 100d", "--ttl 2400h0m0s is out of range; give 200ms to 24h0m0s"},
+		{"renew a --owner me --ttl -1", "--ttl -1s is out of range; give 200ms to 24h0m0s"},
+		{"acquire a --owner me -E 300", "--conflict-exit-code 300 is no exit status; give 0 to 255"},
+		{"acquire a --owner me --priority 99999999999", `"99999999999" is out of range; raftlock acquire --help shows how`},
+		{"acquire a --owner me --shared=ja", `"ja" is neither true nor false; raftlock acquire --help shows how`},
+		{"acquire a --owner me --shared true", `2 words were given: ["a" "true"]; raftlock acquire --help shows how`},
+		{"admin drain --revoke-after -1", "--revoke-after -1s is negative; give 0 or more"},
+		{"demo --page 127.0.0.1:99999", `--page "127.0.0.1:99999": give a loopback host:port, such as 127.0.0.1:8080, or off`},
+		{"list", "did you mean raftlock ls?"},
+	} {
+		if code, _, errs := typed(strings.Fields(c.typed)...); code != 64 || !strings.HasSuffix(errs, c.want+"\n") {
+			t.Errorf("%s: %d, %q, want %q", c.typed, code, errs, c.want)
+		}
+	}
+}
+
+func TestErrorsAreForPeople(t *testing.T) {
+	for _, c := range []struct{ text, want string }{
+		{"status: lost", "status: lost"},
+		{"get: rpc error: code = Unavailable desc = no such list; go", "get: no such list; go"},
+		{`call: rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial unix /s: connect: connection refused"; go`,
+			"call: dial unix /s: connect: connection refused; go"},
+		{"no connection to /s: dial unix /s: connect: no such file; go", "no connection to /s: connect: no such file; go"},
+		{"one\ntwo", "\n  one\n  two"},
+	} {
+		if got := forPeople(c.text); got != c.want {
+			t.Errorf("%q: %q, want %q", c.text, got, c.want)
+		}
+	}
+}

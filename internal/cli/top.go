@@ -1,0 +1,97 @@
+//go:build linux
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+func newTop(g *global) *cobra.Command {
+	return &cobra.Command{
+		Use:   "top [PREFIX]",
+		Short: "Show the cluster and its locks in a terminal, live",
+		Long: `Show the agents, the leader, and how many more voters may fail; the locks with their
+holders and queues, those with the most waiters first; and the last changes. With
+PREFIX, only locks whose names begin with it are shown. Press q or Ctrl-C to leave.
+
+If standard output is not a terminal, one picture is printed, without the changes. Set
+the variable NO_COLOR if you do not want colours.`,
+		SuggestFor: []string{"dashboard", "monitor"},
+		Example: `  raftlock top
+  raftlock top backup/`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: g.lockNames,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o := &overview{prefix: strings.Join(args, "")}
+			if out, ok := cmd.OutOrStdout().(*os.File); ok && isTerminal(out) && os.Getenv("TERM") != "dumb" {
+				return g.top(cmd, o, out)
+			}
+			g.timeout = topPatience
+			return g.callWithin(cmd, readPatience, topPatience, func(ctx context.Context, c *raftlock.Client) error {
+				if err := o.askStatus(ctx, c); err != nil {
+					return err
+				}
+				err := o.askLocks(ctx, c)
+				_, failed := io.WriteString(cmd.OutOrStdout(), o.picture(time.Now(), 0, 0).text())
+				return errors.Join(err, failed)
+			})
+		},
+	}
+}
+
+// top draws the overview again and again, until somebody presses q or a signal comes.
+func (g *global) top(cmd *cobra.Command, o *overview, out *os.File) error {
+	if err := g.reach(cmd.Context(), readPatience); err != nil {
+		return err
+	}
+	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
+	if err != nil {
+		return g.explain(err)
+	}
+	defer client.Close()
+	s, err := openScreen(os.Stdin, out)
+	if err != nil {
+		return exit(exitOutput, err)
+	}
+	defer s.close()
+	ctx, done := interruptible(cmd.Context())
+	defer done()
+	ctx, leave := context.WithCancel(ctx)
+	var others sync.WaitGroup
+	defer func() { leave(); others.Wait() }()
+	others.Go(func() { o.follow(ctx, client) })
+	others.Go(func() { o.ask(ctx, client) })
+	others.Go(func() {
+		if s.awaitKey(ctx, 'q') {
+			leave()
+		}
+	})
+	tick := time.NewTicker(drawPause)
+	defer tick.Stop()
+	for {
+		width, height := s.size()
+		if err := s.draw(o.picture(time.Now(), width, height)); err != nil {
+			return exit(exitOutput, err)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			var by interruptedBy
+			if errors.As(context.Cause(ctx), &by) {
+				return exit(runner.ExitSignal+int(by.signal), nil)
+			}
+			return nil
+		}
+	}
+}

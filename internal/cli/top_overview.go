@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+const (
+	// topPatience is how long one question to the agent may take.
+	topPatience = 2 * time.Second
+	// askPause is the pause between two questions to the agent.
+	askPause = time.Second
+	// drawPause is the pause between two looks at what has changed, and at the terminal's size.
+	drawPause = 200 * time.Millisecond
+	// locksRead is how many locks with waiters are read, and how many others.
+	locksRead = 100
+	// changesKept is how many changes are remembered.
+	changesKept = 100
+)
+
+// overview is what raftlock top knows.
+type overview struct {
+	prefix string // of the names of the locks
+
+	mu       sync.Mutex // guards the other fields, and is never held during a request
+	status   raftlock.Status
+	statusAt time.Time // when the agent has answered; zero before its first answer
+	silence  error     // why it does not answer now
+	locks    []raftlock.LockInfo
+	more     bool // there are more than these
+	locksAt  time.Time
+	noLocks  error // why the locks cannot be read now
+
+	changes   []timedChange // the newest last
+	noChanges error
+}
+
+type timedChange struct {
+	at time.Time
+	raftlock.Change
+}
+
+// ask asks the agent again and again, until ctx ends.
+func (o *overview) ask(ctx context.Context, c *raftlock.Client) {
+	pause := time.NewTicker(askPause)
+	defer pause.Stop()
+	for ctx.Err() == nil {
+		for _, question := range []func(context.Context, *raftlock.Client) error{o.askStatus, o.askLocks} {
+			asking, cancel := context.WithTimeout(ctx, topPatience)
+			_ = question(asking, c) // the picture shows the error
+			cancel()
+		}
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (o *overview) askStatus(ctx context.Context, c *raftlock.Client) error {
+	s, err := c.Status(ctx)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.silence = err
+	if err == nil {
+		o.status, o.statusAt = s, time.Now()
+	}
+	return err
+}
+
+// askLocks reads the locks that somebody waits for, and the first ones of the others.
+func (o *overview) askLocks(ctx context.Context, c *raftlock.Client) error {
+	f := raftlock.Filter{Prefix: o.prefix, Limit: locksRead}
+	all, err := c.List(ctx, f, raftlock.WithPeople())
+	var contested raftlock.Page
+	if err == nil {
+		f.Contested = true
+		contested, err = c.List(ctx, f, raftlock.WithPeople())
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.noLocks = err
+	if err != nil {
+		return err
+	}
+	locks := contested.Locks
+	slices.SortStableFunc(locks, func(a, b raftlock.LockInfo) int { return cmp.Compare(b.Waiters, a.Waiters) })
+	for _, l := range all.Locks {
+		if !slices.ContainsFunc(contested.Locks, func(c raftlock.LockInfo) bool { return c.Name == l.Name }) {
+			locks = append(locks, l)
+		}
+	}
+	o.locks, o.more, o.locksAt = locks, all.Next != "" || contested.Next != "", time.Now()
+	return nil
+}
+
+// follow notes the changes, until ctx ends. The watch begins with what is held, which is not new.
+func (o *overview) follow(ctx context.Context, c *raftlock.Client) {
+	isNew := false
+	for change, err := range c.Watch(ctx, raftlock.WatchFilter{Prefix: o.prefix}) {
+		o.mu.Lock()
+		o.noChanges = err
+		if err == nil && (isNew || change.What == raftlock.Missed) && change.What != raftlock.Current {
+			o.changes = append(o.changes, timedChange{time.Now(), change})
+			o.changes = o.changes[max(0, len(o.changes)-changesKept):]
+		}
+		o.mu.Unlock()
+		isNew = change.What == raftlock.Current || isNew && change.What != raftlock.Missed
+	}
+}
+
+// heldFor says for how long a lock is held, or "-" if that is not known.
+func (o *overview) heldFor(l raftlock.LockInfo, now time.Time) string {
+	if len(l.HeldBy) == 0 || l.HeldBy[0].HeldFor == 0 {
+		return "-"
+	}
+	d := l.HeldBy[0].HeldFor + now.Sub(o.locksAt)
+	if d >= time.Hour { // 26h3m and not 26h3m12s
+		return strings.TrimSuffix(d.Truncate(time.Minute).String(), "0s")
+	}
+	return d.Truncate(time.Second).String()
+}

@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+func TestRunWithoutAnAnswer(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	for _, c := range []struct {
+		name   string
+		reason raftlockv1.Reason
+		args   []string
+		says   string
+	}{
+		{"try, no quorum", raftlockv1.Reason_REASON_NO_QUORUM, []string{"--try"}, "no answer for 5s: no quorum; "},
+		{"wait", raftlockv1.Reason_REASON_NO_LEADER, []string{"--wait", "1s"}, "still waiting after 1s: no leader; "},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			a, socket := startAgent(t)
+			a.LoseReach(c.reason)
+			p := start(t, socket, append(append([]string{"run"}, c.args...), "a", "--", "echo", "started")...)
+			if out := p.rest(); out != "" {
+				t.Errorf("started: %q", out)
+			}
+			p.exits(75)
+			p.says(c.says)
+			if strings.Contains(p.stderr.String(), "context") {
+				t.Errorf("stderr %q is no text for people", p.stderr.String())
+			}
+		})
+	}
+}
+
+// Logs also get a message about the reason if the wait lasts.
+func TestRunTellsAnObstacleThatLasts(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	for _, c := range []struct {
+		name  string
+		spoil func(*fakeagent.Agent)
+		says  string
+	}{
+		{"no quorum", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_QUORUM) }, "no quorum"},
+		{"no leader", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_LEADER) }, "no leader"},
+		{"no agent", (*fakeagent.Agent).Close, "no agent answers"},
+		{"an agent that restarts", func(a *fakeagent.Agent) {
+			a.SetStatus(&raftlockv1.StatusResponse{Doing: "returning to its cluster"})
+		}, "the agent is not ready yet: returning to its cluster; raftlock status tells more"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			a, socket := startAgent(t)
+			a.StrangerTakes("a")
+			p := start(t, socket, "run", "a", "--", "true")
+			await(t, a, "wait a")
+			c.spoil(a)
+			p.stderr.await(patience)
+			p.signal(syscall.SIGTERM)
+			p.exits(143)
+			p.says(`still waiting for "a": ` + c.says)
+			if n := strings.Count(p.stderr.String(), "\n"); n != 1 {
+				t.Errorf("%d lines: %q", n, p.stderr.String())
+			}
+		})
+	}
+}
+
+// If this user may not open the socket, the error comes at once.
+func TestRunIsKeptOut(t *testing.T) {
+	t.Parallel()
+	socket := keptOut(t)
+	p := ordinary(t, "--socket", socket, "run", "a", "--", "echo", "started")
+	p.exits(77)
+	p.says("group that owns the socket")
+	if n := strings.Count(p.stderr.String(), socket); n != 1 {
+		t.Errorf("the socket is named %d times: %q", n, p.stderr.String())
+	}
+}
+
+// If the agent's text says what to do, raftlock run adds no advice of its own.
+func TestRunGivesAdviceOnce(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"the policy does not allow it; ask for a rule": "the policy does not allow it; ask for a rule\n",
+		"the policy does not allow it":                 "the policy does not allow it; ask who administers this host's agent\n",
+	} {
+		a, socket := startAgent(t)
+		a.RefuseAcquires(raftlockv1.Reason_REASON_DENIED, text)
+		p := start(t, socket, "run", "a", "--", "true")
+		p.exits(77)
+		if got := p.stderr.String(); !strings.HasSuffix(got, want) {
+			t.Errorf("%q, want an end with %q", got, want)
+		}
+	}
+}
+
+// keptOut returns the socket of an agent that only root can open.
+func keptOut(t *testing.T) string {
+	t.Helper()
+	_, socket := startAgent(t)
+	if err := errors.Join(os.Chmod(filepath.Dir(socket), 0o711), os.Chmod(socket, 0)); err != nil {
+		t.Fatal(err)
+	}
+	return socket
+}
+
+// ordinary starts the program as a user who cannot open that socket.
+func ordinary(t *testing.T, args ...string) *program {
+	t.Helper()
+	p := prepare(t, nil, args...)
+	if os.Geteuid() == 0 {
+		p.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+	}
+	p.begin()
+	return p
+}
+
+// The program can refuse a wrong name without an agent.
+func TestRunRefusesBadNames(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"", "a\nb", "\xff", strings.Repeat("a", 513)} {
+		p := start(t, t.TempDir()+"/nobody.sock", "run", name, "--", "true")
+		p.exits(64)
+		p.says("a lock's name")
+	}
+}
+
+// If --wait is 0, the program tries once: if the lock is free, it gets it.
+func TestRunWaitsForNothing(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	start(t, socket, "run", "--wait", "0", "a", "--", "true").exits(0)
+	start(t, socket, "run", "--try", "--timeout", "0", "a", "--", "true").exits(0)
+	a.StrangerTakes("a")
+	p := start(t, socket, "run", "--wait", "0", "a", "--", "true")
+	p.exits(75)
+	p.says(`lock is held by "stranger"`)
+}
+
+// A wait that was suspended until its session ended queues again.
+func TestRunWaitsOnAfterASuspension(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	a.StrangerTakes("a")
+	p := start(t, socket, "run", "a", "--", "true")
+	await(t, a, "wait a")
+	warden := helperOf(t, p, wardenVerb)
+	halt(t, warden)
+	a.EndSessions()
+	a.StrangerLeaves("a")
+	send(t, warden, syscall.SIGCONT)
+	p.exits(0)
+}
+
+// A wait limits the time in the queue, and not the time that the agent needs to answer.
+func TestRunWithATinyWait(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	for _, wait := range []string{"1ns", "1ms"} {
+		start(t, socket, "run", "--wait", wait, "a", "--", "true").exits(0)
+	}
+	a.StrangerTakes("a")
+	p := start(t, socket, "run", "--wait", "1ms", "-E", "9", "a", "--", "true")
+	p.exits(9)
+	p.says("still held after 1ms")
+}
+
+// With --try, the program does not wait for an agent either, unless --timeout is given.
+func TestTryWithoutAnAgent(t *testing.T) {
+	t.Parallel()
+	socket := t.TempDir() + "/nobody"
+	for _, c := range []struct {
+		flags    []string
+		from, to time.Duration
+	}{
+		{nil, 0, 5 * time.Second},
+		{[]string{"--timeout", "1.5"}, 1500 * time.Millisecond, 8 * time.Second},
+	} {
+		began := time.Now()
+		p := start(t, socket, append(append([]string{"run", "--try"}, c.flags...), "a", "--", "true")...)
+		p.exits(69)
+		p.says("no such file or directory")
+		if took := time.Since(began); took < c.from || took > c.to {
+			t.Errorf("%q: it took %v", c.flags, took)
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+func newWatch(g *global) *cobra.Command {
+	var f raftlock.WatchFilter
+	cmd := g.addRequestFlags(&cobra.Command{
+		Use:   "watch [PREFIX]",
+		Short: "Show each change of some locks as it happens",
+		Long: `Show who holds the locks whose names begin with PREFIX, and then each change once,
+in the order in which they happen, until you stop it with Ctrl-C.
+
+--json prints one object for each line. Its field "position" names the change: with
+--after POSITION, the command goes on after that change.`,
+		SuggestFor: []string{"follow", "tail", "events"},
+		Example: `  raftlock watch backup/
+  raftlock watch --json | jq -r 'select(.what == "freed") | .lock'`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: g.lockNames,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				f.Prefix = args[0]
+			}
+			return g.watch(cmd, f)
+		},
+	})
+	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match: * is any number of characters, ? is one")
+	cmd.Flags().StringVar(&f.After, "after", "", "go on after the change with this position, which --json shows")
+	return cmd
+}
+
+// watch prints changes until a signal comes. --timeout limits only the wait for the first
+// answer: unless the watch goes on after a position, the agent tells at once what is held.
+func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
+	if err := checkTimeout(g.timeout); err != nil {
+		return err
+	}
+	patience := g.timeout
+	if !cmd.Flags().Changed("timeout") {
+		patience = readPatience
+	}
+	if err := g.reach(cmd.Context(), patience); err != nil {
+		return err
+	}
+	ctx, done := interruptible(cmd.Context())
+	defer done()
+	watching, stop := context.WithCancel(ctx)
+	defer stop()
+	answered := func() {}
+	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
+	if err != nil {
+		return g.explain(err)
+	}
+	defer client.Close()
+	if f.After == "" {
+		late := time.AfterFunc(g.timeout, stop)
+		defer late.Stop()
+		answered = func() { late.Stop() }
+	}
+	isHeld := false
+	for change, err := range client.Watch(watching, f) {
+		answered()
+		if err == nil {
+			err = printChange(cmd.OutOrStdout(), change, g.json)
+		}
+		isHeld = isHeld || change.What == raftlock.Taken
+		if change.What == raftlock.Current && !isHeld && !g.json {
+			_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "raftlock: nothing is held; waiting for changes (Ctrl-C stops)")
+		}
+		if err != nil && ctx.Err() == nil {
+			if watching.Err() != nil { // no answer in time
+				err = cmp.Or(missingLeader(ctx, client), err)
+			}
+			return g.explain(err)
+		}
+	}
+	var by interruptedBy
+	if errors.As(context.Cause(ctx), &by) { // nothing else ends it
+		return exit(runner.ExitSignal+int(by.signal), nil)
+	}
+	return nil
+}
+
+// missingLeader returns an error if the agent finds no leader or no quorum. Its answer to a watch that
+// waits for them can come later than --timeout.
+func missingLeader(ctx context.Context, client *raftlock.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	defer cancel()
+	status, err := client.Status(ctx)
+	switch {
+	case err == nil && status.Reach == "NO_LEADER":
+		return raftlock.ErrNoLeader
+	case err == nil && status.Reach == "NO_QUORUM":
+		return raftlock.ErrNoQuorum
+	}
+	return nil
+}
+
+func printChange(w io.Writer, c raftlock.Change, asJSON bool) error {
+	if asJSON {
+		line, err := json.Marshal(c)
+		if err == nil {
+			_, err = fmt.Fprintf(w, "%s\n", line)
+		}
+		return err
+	}
+	text := changeText(c)
+	if text == "" {
+		return nil
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
+}
+
+// changeText describes a change to people. It returns "" for Current.
+func changeText(c raftlock.Change) string {
+	line := plain(c.Lock) + ": "
+	by := plain(who(c.Owner, c.Session, c.Agent))
+	how := fmt.Sprintf("token %d", c.Token)
+	if c.Permit != nil {
+		how += fmt.Sprintf(", permit %d", *c.Permit)
+	}
+	if c.Shared {
+		how += ", shared"
+	}
+	switch c.What {
+	case raftlock.Taken:
+		line += fmt.Sprintf("held by %s, %s", by, how)
+	case raftlock.Freed:
+		line += fmt.Sprintf("no longer held by %s, %s (%s)", by, how, c.Reason)
+	case raftlock.Converted:
+		mode := "held exclusively"
+		if c.Shared {
+			mode = "shared"
+		}
+		line += fmt.Sprintf("now %s by %s, %s", mode, by, how)
+	case raftlock.Asked:
+		line += fmt.Sprintf("%s was asked to give it up", by)
+	case raftlock.Revoked:
+		line += fmt.Sprintf("%s has to give it up", by)
+	case raftlock.Kept:
+		line += fmt.Sprintf("%s is done, and it stays taken for its minimum time", by)
+	case raftlock.Described:
+		line += fmt.Sprintf("%s has changed its metadata", by)
+	case raftlock.Current:
+		return ""
+	case raftlock.Missed:
+		line = "some changes were missed; what is held now:"
+	}
+	return line
+}

@@ -1,0 +1,393 @@
+package demo
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/demo/relay"
+	"github.com/raftlock/raftlock/internal/page"
+)
+
+// ErrAllGone: all agents have ended by themselves, so there is nothing left to show.
+var ErrAllGone = errors.New("all agents have exited")
+
+// Config says what to run. Only Dir has a default.
+type Config struct {
+	Voters, Forwarders int
+	// Dir is the directory for all files. If it is empty, Run makes a new one and removes
+	// it at the end. The directory is kept if Keep is set, or if somebody still needs it
+	// (see cluster.needed).
+	Dir  string
+	Keep bool
+	// Sidecar is the agent's executable.
+	Sidecar string
+	// Extra holds more flags, which every agent gets.
+	Extra []string
+	// Program is the name by which the user has called the command-line tool.
+	Program string
+	Out     io.Writer
+	// Page is the loopback address on which the page is served, or PageOff.
+	Page string
+	// Worker is the command that runs a worker in Go (see package workers).
+	Worker []string
+}
+
+// PageOff is the value of Config.Page for a demo without a page.
+const PageOff = "off"
+
+// Validate returns all errors of the configuration at once.
+func (c *Config) Validate() error {
+	var wrong []error
+	if c.Voters != 1 && c.Voters != 3 && c.Voters != 5 {
+		wrong = append(wrong, fmt.Errorf("--voters %d: ask for 1, 3 or 5", c.Voters))
+	}
+	if c.Forwarders < 0 || c.Voters+c.Forwarders > agentsMax {
+		wrong = append(wrong, fmt.Errorf("--forwarders %d: ask for 0 to %d", c.Forwarders, agentsMax-c.Voters))
+	}
+	host, port, err := net.SplitHostPort(c.Page)
+	if err == nil {
+		_, err = net.LookupPort("tcp", port)
+	}
+	if c.Page != PageOff && (err != nil || !page.LoopbackHost(host)) {
+		wrong = append(wrong, fmt.Errorf("--page %q: give a loopback host:port, such as 127.0.0.1:8080, or off", c.Page))
+	}
+	return errors.Join(wrong...)
+}
+
+// FindSidecar looks for the agent's executable. If named is not empty, it is that one.
+// Otherwise it is the one beside this executable, or else the one in PATH.
+func FindSidecar(named string) (string, error) {
+	const name = "raftlock-sidecar"
+	if named != "" {
+		path, err := exec.LookPath(named)
+		if err != nil {
+			return "", fmt.Errorf("%w; --sidecar and RAFTLOCK_SIDECAR name the agent's executable", err)
+		}
+		return filepath.Abs(path)
+	}
+	if self, err := os.Executable(); err == nil {
+		beside := filepath.Join(filepath.Dir(self), name)
+		if path, err := exec.LookPath(beside); err == nil {
+			return path, nil
+		}
+	}
+	path, err := exec.LookPath(name)
+	if err != nil {
+		return "", fmt.Errorf("%w, nor is it beside this program; build it (make build) and name it with --sidecar or RAFTLOCK_SIDECAR", err)
+	}
+	return filepath.Abs(path)
+}
+
+// cluster is a running demo. Only the goroutine of Run uses it.
+type cluster struct {
+	cfg       Config
+	dir       string
+	plan      plan
+	began     time.Time
+	processes []*process
+	state     *clusterState
+	starter   *starter
+	exits     chan *process // has room for each agent: one that has exited is started again only after that was read
+	waits     sync.WaitGroup
+	relay     *relay.Relay // nil: the agents reach each other directly
+	stage     *stage       // nil: there is no page
+	shown     bool         // the next commands were printed
+	// needed means that the directory is still useful after the end. It contains the logs
+	// of agents that have all exited by themselves, or the data of an agent that a person
+	// has started again.
+	needed bool
+}
+
+// Run starts the cluster, prints what happens until ctx ends, and then stops the cluster.
+// If hurry is closed, the agents are not given time to stop, but killed. Errors:
+// ErrAllGone, and those of the start. Each error ends with what to do next.
+func Run(ctx context.Context, cfg Config, hurry <-chan struct{}) (err error) {
+	if err := cfg.Validate(); err != nil {
+		return err
+	}
+	dir, remove, err := directory(cfg)
+	if err != nil {
+		return err
+	}
+	c := &cluster{cfg: cfg, dir: dir, began: time.Now(), state: newClusterState(cfg.Voters + cfg.Forwarders)}
+	defer func() {
+		if !c.needed {
+			remove()
+		}
+	}()
+	if err := fits(dir, cfg.Voters+cfg.Forwarders); err != nil {
+		return err
+	}
+	claimed, err := claim(dir)
+	if err != nil {
+		return err
+	}
+	defer claimed.Close()
+	p, reserved, err := loadOrMakePlan(dir, cfg.Voters, cfg.Forwarders)
+	if err != nil {
+		return err
+	}
+	defer reserved.Close()
+	c.plan = p
+	return c.run(ctx, hurry)
+}
+
+// directory returns the directory for the cluster, and the function to call at the end.
+func directory(cfg Config) (string, func(), error) {
+	if cfg.Dir != "" {
+		dir, err := filepath.Abs(cfg.Dir)
+		return dir, func() {}, err
+	}
+	dir, err := os.MkdirTemp("", "raftlock-demo-")
+	if err != nil {
+		return "", nil, fmt.Errorf("%w; name a place with --dir", err)
+	}
+	if cfg.Keep {
+		return dir, func() {}, nil
+	}
+	// If it cannot be removed, it stays in the directory for temporary files.
+	return dir, func() { _ = os.RemoveAll(dir) }, nil
+}
+
+func (c *cluster) print(format string, args ...any) {
+	// If printing fails, there is no way to report that.
+	_, _ = fmt.Fprintf(c.cfg.Out, "%7.3fs  %s\n", time.Since(c.began).Seconds(), fmt.Sprintf(format, args...))
+}
+
+func (c *cluster) run(ctx context.Context, hurry <-chan struct{}) error {
+	members := c.plan.members()
+	c.exits = make(chan *process, len(members))
+	found := make(chan statusAnswer, len(members))
+	c.starter = newStarter()
+	defer c.starter.close()
+	defer c.waits.Wait()
+	if err := c.startRelay(members); err != nil {
+		return err
+	}
+	defer c.relay.Close()
+	var asks sync.WaitGroup
+	asking, silence := context.WithCancel(ctx)
+	// Stop asking first, then stop the agents. Otherwise the demo would report agents as
+	// lost that it has stopped itself.
+	defer func() {
+		silence()
+		asks.Wait()
+		c.stage.close()
+		c.stop(hurry)
+	}()
+	c.print("starting the agents at %s.* in %s", c.plan.Network, c.dir)
+	for i, m := range members {
+		c.processes = append(c.processes, nil)
+		if err := c.launch(i, c.plan.describe(c.dir, c.cfg.Sidecar, m, c.cfg.Extra)); err != nil {
+			c.processes = c.processes[:i]
+			return fmt.Errorf("%w; name the agent's executable with --sidecar", err)
+		}
+	}
+	if err := c.write(); err != nil {
+		return err
+	}
+	for _, p := range c.processes {
+		asks.Go(func() { pollStatus(asking, p.Agent, found) })
+	}
+	if err := c.openPage(asking); err != nil {
+		return err
+	}
+	return c.watch(ctx, found)
+}
+
+// startRelay starts the relay, if the plan has one.
+func (c *cluster) startRelay(members []member) (err error) {
+	if !c.plan.Relayed {
+		return nil
+	}
+	var hosts []relay.Host
+	for _, m := range members {
+		hosts = append(hosts, relay.Host{Agent: m.host, Relay: m.known})
+	}
+	c.relay, err = relay.Start(hosts, []int{gossipPort, peerPort}, gossipPort)
+	return err
+}
+
+// launch starts an agent, for the first time or again.
+func (c *cluster) launch(i int, a Agent) error {
+	p, err := c.starter.launch(a, c.dir, c.exits, &c.waits)
+	if err != nil {
+		return err
+	}
+	c.processes[i] = p
+	c.relay.SetPID(i, p.PID)
+	return nil
+}
+
+// write writes cluster.json.
+func (c *cluster) write() error {
+	var all Cluster
+	for _, p := range c.processes {
+		all.Agents = append(all.Agents, p.Agent)
+	}
+	text, err := json.MarshalIndent(all, "", "  ")
+	if err != nil {
+		return err
+	}
+	return writeWhole(filepath.Join(c.dir, "cluster.json"), append(text, '\n'))
+}
+
+// watch prints what happens until ctx ends or all agents have exited.
+func (c *cluster) watch(ctx context.Context, found <-chan statusAnswer) error {
+	slow := time.After(slowStart)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case s := <-found:
+			for _, line := range c.state.update(s) {
+				c.print("%s", line)
+			}
+			c.printNextCommands()
+		case p := <-c.exits:
+			c.ended(p)
+			if c.allGone() {
+				c.needed = true
+				return fmt.Errorf("%w; their logs are %s", ErrAllGone, filepath.Join(c.dir, "*.log"))
+			}
+		case <-slow:
+			for _, p := range c.processes {
+				if doing := c.state.doing[p.Name]; doing != "" {
+					c.print("%s: %s", p.Name, doing)
+				}
+			}
+		case o := <-c.stage.orders():
+			o.done <- c.obey(o.Order)
+		}
+		c.stage.show(c)
+	}
+}
+
+// ended prints how an agent has ended.
+func (c *cluster) ended(p *process) {
+	p.ended = true
+	c.print("%s (pid %d) has exited: %v; its log is %s", p.Name, p.PID, p.cmd.ProcessState, p.log)
+	if p.cmd.ProcessState.Exited() {
+		for _, line := range p.tail() {
+			c.print("  %s: %s", p.Name, line)
+		}
+	}
+}
+
+// allGone reports whether all agents have exited, and no visitor of the page has killed one of
+// them: that one can be brought back.
+func (c *cluster) allGone() bool {
+	return !slices.ContainsFunc(c.processes, func(p *process) bool { return !p.ended || p.killed })
+}
+
+// printNextCommands prints the commands to type next. It does so only once.
+func (c *cluster) printNextCommands() {
+	if !c.state.ready || c.shown {
+		return
+	}
+	c.shown = true
+	c.print("ready: all agents serve, %s leads", c.state.leader)
+	leader, holder, waiter := c.chooseAgents()
+	_, _ = fmt.Fprintf(c.cfg.Out, `
+In other terminals, type next:
+
+  %[1]s --socket %[2]s status
+  %[1]s --socket %[2]s run hello -- sleep 60
+  %[1]s --socket %[3]s run hello -- echo "my turn"    # waits for the sleep
+  %[1]s --socket %[2]s get hello
+`, c.cfg.Program, holder.Socket, waiter.Socket)
+	if holder.Name != leader.Name {
+		_, _ = fmt.Fprintf(c.cfg.Out, "  kill -9 %d    # %s, which leads: another takes over, and the sleep goes on\n", leader.PID, leader.Name)
+	}
+	_, _ = fmt.Fprintf(c.cfg.Out, `  kill -9 %d    # %s, the sleep's own agent: start it again soon, or the sleep is stopped
+
+What is killed here stays dead; %s has the commands that start them again.
+Ctrl-C ends the cluster.
+`, holder.PID, holder.Name, filepath.Join(c.dir, "cluster.json"))
+	if link := c.stage.link(); link != "" {
+		_, _ = fmt.Fprintf(c.cfg.Out, `
+Open this link in a browser on this host. There you see the cluster work, and can break it:
+
+  %s
+
+`, link)
+	}
+}
+
+// chooseAgents chooses the agents for the commands that printNextCommands prints: the
+// leader, the agent where the lock is held, and the one where another command waits for
+// it. If possible, the lock is held at an agent that does not lead. Then the user can see
+// that no lock is lost when the leader dies.
+func (c *cluster) chooseAgents() (leader, holder, waiter Agent) {
+	var others []Agent
+	for _, p := range c.processes {
+		if p.Name == c.state.leader {
+			leader = p.Agent
+		} else {
+			others = append(others, p.Agent)
+		}
+	}
+	if others == nil {
+		return leader, leader, leader
+	}
+	return leader, others[len(others)-1], others[max(0, len(others)-2)]
+}
+
+// stop ends the forwarders first. Their applications then lose only their agent. It ends
+// all voters at the same time: if it stopped them one by one, the others would elect new
+// leaders.
+func (c *cluster) stop(hurry <-chan struct{}) {
+	var voters, forwarders []*process
+	for _, p := range c.processes {
+		if p.alive() && strings.HasPrefix(p.Name, "f") {
+			forwarders = append(forwarders, p)
+		} else if p.alive() {
+			voters = append(voters, p)
+		}
+	}
+	for _, some := range [][]*process{forwarders, voters} {
+		if len(some) == 0 {
+			continue
+		}
+		var names []string
+		for _, p := range some {
+			names = append(names, p.Name)
+		}
+		c.print("stopping %s", strings.Join(names, " "))
+		if killed := stop(some, hurry); killed != nil {
+			c.print("killed %s, which did not stop", strings.Join(killed, " "))
+		}
+	}
+	if others := c.restartedAgents(); others != nil {
+		c.needed = true
+		c.print("%s runs on, since it was not started here: %s is kept", strings.Join(others, " "), c.dir)
+		return
+	}
+	c.print("all agents are stopped")
+	if c.cfg.Dir != "" || c.cfg.Keep {
+		c.print("the cluster is kept in %s: the same command with --dir starts it again", c.dir)
+	}
+}
+
+// restartedAgents returns the agents that still answer on their sockets, because a person
+// has started them again.
+func (c *cluster) restartedAgents() (names []string) {
+	for _, p := range c.processes {
+		if conn, err := net.DialTimeout("unix", p.Socket, time.Second); err == nil {
+			_ = conn.Close()
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}

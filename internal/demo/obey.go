@@ -1,0 +1,66 @@
+package demo
+
+import (
+	"fmt"
+	"slices"
+	"syscall"
+
+	"github.com/raftlock/raftlock/internal/demo/show"
+)
+
+// obey carries out what a visitor of the page wants.
+func (c *cluster) obey(o show.Order) error {
+	i := slices.IndexFunc(c.processes, func(p *process) bool { return p.Name == o.Name })
+	if i < 0 {
+		return c.stage.pauseWorker(o)
+	}
+	p := c.processes[i]
+	switch o.Do {
+	case show.Kill:
+		p.killed = true
+		_ = p.cmd.Process.Kill() // if it has ended already, nothing is left to do
+		c.state.forget(p.Name)
+		c.stage.tell(p.Name + " was killed")
+	case show.Pause:
+		p.paused = true
+		_ = p.cmd.Process.Signal(syscall.SIGSTOP)
+		c.stage.tell(p.Name + " was paused")
+	case show.Cut:
+		if c.relay == nil {
+			return fmt.Errorf("this cluster was started by an older raftlock demo, which could not cut agents off; use another --dir")
+		}
+		p.cut = true
+		c.relay.Cut(i, true)
+		c.stage.tell(p.Name + " was cut off from the others")
+	case show.Mend:
+		c.stage.tell(p.Name + " was brought back")
+		return c.mend(i)
+	default:
+		return fmt.Errorf("there is no action %q", o.Do)
+	}
+	return nil
+}
+
+// mend undoes everything that was done to an agent. If it is dead, it is started again.
+func (c *cluster) mend(i int) error {
+	p := c.processes[i]
+	if p.cut {
+		p.cut = false
+		c.relay.Cut(i, false)
+	}
+	if p.paused {
+		p.paused = false
+		_ = p.cmd.Process.Signal(syscall.SIGCONT)
+	}
+	for p.killed && !p.ended {
+		c.ended(<-c.exits) // the kernel needs a moment to end it
+	}
+	if !p.ended {
+		return nil
+	}
+	if err := c.launch(i, p.Agent); err != nil {
+		return err
+	}
+	c.print("%s runs again (pid %d)", p.Name, c.processes[i].PID)
+	return c.write()
+}

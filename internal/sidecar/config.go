@@ -1,0 +1,123 @@
+//go:build linux
+
+package sidecar
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/raftlock/raftlock/trust"
+)
+
+// newConfig returns the commands that check or show the settings and do not start the
+// agent.
+func newConfig(f *flags, prepare func(*cobra.Command) (path string, err error)) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "config",
+		Short: "Check or show the settings, without starting the agent",
+		Long: `Check or show the settings, without starting the agent. Give the same flags,
+environment variables and file as for a start.`,
+		Args: noArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	check := &cobra.Command{
+		Use:               "check [flags]",
+		Short:             "Report all mistakes in the settings, one a line (exit status 64)",
+		Example:           "  raftlock-sidecar config check --config ./sidecar.yaml",
+		Args:              noArguments,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			path, err := prepare(cmd)
+			if err != nil {
+				return err
+			}
+			_, err = f.logger(cmd.ErrOrStderr())
+			err = errors.Join(err, f.validate())
+			if warning := trust.Exposed(f.opt.KeyFile); warning != "" { // an agent logs it when it reads the file
+				f.addWarning("%s", f.origins.addOrigin("--key-file "+f.opt.KeyFile+": "+warning))
+			}
+			f.printWarnings(cmd.ErrOrStderr())
+			if err != nil {
+				return err
+			}
+			read := slices.DeleteFunc([]string{path, f.opt.PolicyFile}, func(file string) bool { return file == "" })
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", cmp.Or(strings.Join(read, ": ok\n"), "no file was read; flags and variables"))
+			return asFailure(err)
+		},
+	}
+	show := &cobra.Command{
+		Use:   "show [flags]",
+		Short: "Print all settings and where each comes from, as a file for --config",
+		Example: `  raftlock-sidecar config show
+  RAFTLOCK_EXPECT=3 raftlock-sidecar config show --config ./sidecar.yaml`,
+		Args:              noArguments,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			path, err := prepare(cmd)
+			if err != nil {
+				return err
+			}
+			f.printWarnings(cmd.ErrOrStderr())
+			text, err := yaml.Marshal(settingsAsYAML(cmd.Flags(), path, f.origins))
+			if err == nil {
+				_, err = cmd.OutOrStdout().Write(text)
+			}
+			return asFailure(err)
+		},
+	}
+	cmd.AddCommand(check, show)
+	return cmd
+}
+
+// printWarnings prints the warnings. A start of the agent would log them.
+func (f *flags) printWarnings(to io.Writer) {
+	for _, remark := range f.warnings {
+		_, _ = fmt.Fprintf(to, "warning: %s\n", remark)
+	}
+}
+
+// settingsAsYAML returns the settings as YAML, with the origin of each in a comment.
+func settingsAsYAML(s *pflag.FlagSet, path string, from origins) *yaml.Node {
+	doc := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "file read: " + cmp.Or(path, "none")}
+	s.VisitAll(func(f *pflag.Flag) {
+		if slices.Contains(notInFile, f.Name) {
+			return
+		}
+		value := valueOf(f)
+		value.LineComment = cmp.Or(from[f.Name], "default")
+		doc.Content = append(doc.Content, yamlString(f.Name), value)
+	})
+	return doc
+}
+
+func valueOf(f *pflag.Flag) *yaml.Node {
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		value := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
+		for _, word := range list.GetSlice() {
+			value.Content = append(value.Content, yamlString(word))
+		}
+		return value
+	}
+	value := yamlString(f.Value.String())
+	switch {
+	case f.Value.Type() == "bool":
+		value.Tag = "!!bool"
+	case f.Value.Type() != "string" && digits.MatchString(value.Value):
+		value.Tag = "!!int"
+	}
+	return value
+}
+
+func yamlString(s string) *yaml.Node {
+	n := &yaml.Node{}
+	n.SetString(s)
+	return n
+}

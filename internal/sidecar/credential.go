@@ -1,0 +1,34 @@
+//go:build linux
+
+package sidecar
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/pflag"
+)
+
+// credentialsVariable names the folder in which a service manager puts the credentials of a
+// service (systemd.exec(5)).
+const credentialsVariable = "CREDENTIALS_DIRECTORY"
+
+// keyCredential is the name of the credential that has the cluster's key.
+const keyCredential = "raftlock.key"
+
+// useCredential takes the key from the credential, if there is one and the settings name no
+// key file. systemd leaves the credential out on hosts that have no key.
+func (f *flags) useCredential(s *pflag.FlagSet, env map[string]string) error {
+	flag, folder := s.Lookup("key-file"), env[credentialsVariable]
+	if folder == "" || flag.Changed {
+		return nil
+	}
+	path := filepath.Join(folder, keyCredential)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	f.origins[flag.Name] = "the credential " + keyCredential
+	return flag.Value.Set(path)
+}

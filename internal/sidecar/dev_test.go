@@ -1,0 +1,63 @@
+package sidecar
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// "make run" prints the next commands to type, and no log lines that would push them off
+// the screen. A second "make run" says how to use the first agent.
+func TestDevIsQuietAndHelpsASecondOne(t *testing.T) {
+	log, err := os.Create(t.TempDir() + "/log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = log.Close() }()
+	a := startWith(t, log, log, nil)
+	over := time.After(inTime)
+	for said := false; !said; {
+		text, err := os.ReadFile(log.Name())
+		select {
+		case <-over:
+			t.Fatalf("it does not say what to type: %v", err)
+		case <-time.After(20 * time.Millisecond):
+			said = strings.Contains(string(text), "raftlock run hello")
+		}
+	}
+	second := exec.Command(os.Args[0], "--dev", "--dev-dir", a.dir)
+	second.Env = append(os.Environ(), asAgent+"=1")
+	var said bytes.Buffer
+	second.Stderr = &said
+	if err := second.Run(); err == nil || err.Error() != "exit status 1" {
+		t.Errorf("a second one: %v", err)
+	}
+	for _, want := range []string{"running already", "export RAFTLOCK_SOCKET=" + a.socket, "--dev-dir FOLDER", "kill " + strconv.Itoa(a.cmd.Process.Pid)} {
+		if !strings.Contains(said.String(), want) {
+			t.Errorf("a second one does not say %q:\n%s", want, said.String())
+		}
+	}
+	a.stops()
+	text, err := os.ReadFile(log.Name())
+	// If the host stands still for a second, the agent says so.
+	text = regexp.MustCompile(`(?m)^.* msg="paused; every deadline moved" .*\n`).ReplaceAll(text, nil)
+	if err != nil || !strings.HasPrefix(string(text), "A RaftLock of one host") || strings.Contains(string(text), "level=") {
+		t.Errorf("%v, it says:\n%s", err, text)
+	}
+}
+
+func TestQuoted(t *testing.T) {
+	for path, want := range map[string]string{
+		"/home/me/.local/raftlock.sock": "/home/me/.local/raftlock.sock",
+		"/home/me/my work/$5/raftlock":  `"/home/me/my work/\$5/raftlock"`,
+	} {
+		if got := quoted(path); got != want {
+			t.Errorf("%s becomes %s, want %s", path, got, want)
+		}
+	}
+}

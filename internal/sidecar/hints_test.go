@@ -1,0 +1,66 @@
+package sidecar
+
+import (
+	"io/fs"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// If a user mistypes a command, the error suggests the right one.
+func TestHints(t *testing.T) {
+	for _, c := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"start"}, "raftlock-sidecar alone, with flags, starts the agent"},
+		{[]string{"status"}, "as in raftlock status"},
+		{[]string{"confg"}, "did you mean raftlock-sidecar config?"},
+		{[]string{"config", "chekc"}, "did you mean raftlock-sidecar config check?"},
+		{[]string{"versoin"}, "did you mean raftlock-sidecar version?"},
+		{[]string{"—dev"}, "type --dev"},
+		{[]string{"sidecar.yaml"}, "--config sidecar.yaml"},
+		{[]string{"config", "check", "sidecar.yaml"}, "--config sidecar.yaml"},
+		{[]string{"--insecure-plaintext", "true"}, "write --flag=true"},
+		{[]string{"--datadir", "/x"}, "did you mean --data-dir?"},
+		{[]string{"-dev"}, "did you mean --dev?"},
+		{[]string{"--expect", "five"}, `--expect: "five" is not a whole number`},
+		{[]string{"--election-timeout", "10"}, "write 10s for seconds"},
+	} {
+		if code, _, errs := try(nil, "", c.args...); code != 64 || !strings.Contains(errs, c.want) {
+			t.Errorf("%q: %d, %s; want %q", c.args, code, errs, c.want)
+		}
+	}
+	for _, args := range [][]string{{"help"}, {"help", "config", "check"}, {"--help"}} {
+		if code, out, errs := try(nil, "", args...); code != 0 || !strings.Contains(out, "--data-dir") {
+			t.Errorf("%q: %d, %s", args, code, errs)
+		}
+	}
+	if got := values(t, nil, "--Data_Dir", "/x")["data-dir"]; got != "/x" {
+		t.Errorf("a flag in another spelling: %q", got)
+	}
+}
+
+// If an ordinary user cannot start an agent, the error lists the ways to start one.
+func TestWhatToDo(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		want []string
+	}{
+		{&fs.PathError{Op: "mkdir", Path: "/var/lib/raftlock", Err: syscall.EACCES}, []string{"--dev", "systemctl start raftlock", "as root", "--data-dir", "--socket"}},
+		{&net.OpError{Op: "listen", Net: "unix", Err: os.NewSyscallError("bind", syscall.EACCES)}, []string{"--socket"}},
+		{&net.OpError{Op: "listen", Net: "tcp", Err: os.NewSyscallError("bind", syscall.EACCES)}, []string{"below 1024"}},
+		{&fs.PathError{Op: "mkdir", Path: "/var/lib/raftlock", Err: syscall.EROFS}, []string{"read-only", "mount"}},
+	} {
+		for _, want := range c.want {
+			if got := whatToDo(c.err); !strings.Contains(got, want) {
+				t.Errorf("%v: %q lacks %q", c.err, got, want)
+			}
+		}
+	}
+	if got := whatToDo(os.ErrNotExist); got != "" {
+		t.Error(got)
+	}
+}

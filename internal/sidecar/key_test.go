@@ -1,0 +1,58 @@
+package sidecar
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestKeyNewMakesAKeyFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "cluster.key")
+	for range 2 { // as with > and then >>
+		file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cmd := bare()
+		cmd.SetOut(file)
+		cmd.SetArgs([]string{"key", "new"})
+		if status := execute(t.Context(), cmd); status != 0 {
+			t.Fatalf("exit status %d", status)
+		}
+		if err := file.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if info, err := os.Stat(path); err != nil || info.Mode().Perm()&0o007 != 0 {
+		t.Errorf("the file's mode is %v, %v", info.Mode(), err)
+	}
+
+	var out, errs bytes.Buffer
+	show := func() int {
+		out.Reset()
+		errs.Reset()
+		cmd := bare()
+		cmd.SetOut(&out)
+		cmd.SetErr(&errs)
+		cmd.SetArgs([]string{"key", "show", path})
+		return execute(t.Context(), cmd)
+	}
+	if status := show(); status != 0 || !regexp.MustCompile(`^[0-9a-f]{8}\n[0-9a-f]{8}\n$`).Match(out.Bytes()) {
+		t.Errorf("key show: exit status %d, %q, %q", status, out.String(), errs.String())
+	}
+	file, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if _, err := io.WriteString(file, "rlk1:half"); err != nil {
+		t.Fatal(err)
+	}
+	if status := show(); status != exitFailed || !strings.Contains(errs.String(), "line 3 has 9 characters") || out.Len() > 0 {
+		t.Errorf("key show of a damaged file: exit status %d, %q, %q", status, out.String(), errs.String())
+	}
+}

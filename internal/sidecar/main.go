@@ -1,0 +1,66 @@
+//go:build linux
+
+// Package sidecar is the command raftlock-sidecar: its flags, settings, output and signals.
+// The agent itself is package agent/daemon.
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/internal/completion"
+)
+
+// Main runs the agent as os.Args says, and returns its exit status.
+func Main() int {
+	relaxTimers()
+	limitGarbage()
+	// The first signal stops the agent cleanly. After it, signals are no longer caught,
+	// so a second one kills the process.
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop)
+	cmd := newCommand()
+	flush := serveOutput(cmd)
+	defer flush()
+	return execute(ctx, cmd)
+}
+
+// These are the exit statuses besides 0.
+const (
+	exitFailed = 1
+	exitUsage  = 64 // sysexits.h: EX_USAGE
+)
+
+// failure is an error that was not caused by wrong flags or settings.
+type failure struct{ error }
+
+func (f failure) Unwrap() error { return f.error }
+
+func asFailure(err error) error {
+	if err == nil {
+		return nil
+	}
+	return failure{err}
+}
+
+// execute runs the command, prints its errors, one a line, and returns the exit status.
+func execute(ctx context.Context, cmd *cobra.Command) int {
+	completion.Strict(cmd)
+	err := cmd.ExecuteContext(ctx)
+	if err == nil {
+		return 0
+	}
+	code, next := exitUsage, "\nraftlock-sidecar --help lists the flags"
+	if errors.As(err, new(failure)) {
+		code, next = exitFailed, ""
+	}
+	// If printing fails, there is no way to report that.
+	_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock-sidecar:\n  %s%s\n", strings.ReplaceAll(err.Error(), "\n", "\n  "), next)
+	return code
+}

@@ -1,0 +1,149 @@
+//go:build linux
+
+package sidecar
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/raftlock/raftlock/agent/daemon"
+)
+
+// resolvePaths turns the paths in the settings into the ones that were meant.
+func (f *flags) resolvePaths(s *pflag.FlagSet, file string) error {
+	errs := []error{f.resolveDataDir(s, file), f.resolveSocket(s, file, "socket"), f.resolveSocket(s, file, "admin-socket")}
+	for _, name := range files {
+		errs = append(errs, f.resolveFile(s, file, name))
+	}
+	return errors.Join(errs...)
+}
+
+// files lists the settings that name a file, except for sockets.
+var files = []string{"audit-log", "key-file", "policy-file", "tls-cert", "tls-key", "tls-ca"}
+
+// resolveFile turns the path of a file into a full one. If the setting is in the
+// settings file, the path is relative to the folder of that file.
+func (f *flags) resolveFile(s *pflag.FlagSet, file, name string) error {
+	flag := s.Lookup(name)
+	path := flag.Value.String()
+	if path == "" {
+		return nil
+	}
+	path, err := homePath(path)
+	if err == nil {
+		path, err = f.absolutePath(name, file, path)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %s %w", f.origins[name], name, err)
+	}
+	return flag.Value.Set(path)
+}
+
+// resolveDataDir finds the data directory that was meant. This matters because an agent
+// that starts with an empty directory can found a second cluster, in which all locks are
+// free. So a path must mean the same directory wherever the agent is started. If the path
+// is in the file, it is relative to the file's directory. If the agent is then started in
+// another directory, the path is accepted only if an agent's state is there already.
+//
+// Earlier releases used every path as it was written, even "~", relative to the directory
+// in which the agent was started. If there is an agent's state in that place, it stays in
+// use.
+func (f *flags) resolveDataDir(s *pflag.FlagSet, file string) error {
+	flag := s.Lookup("data-dir")
+	text, path, origin := flag.Value.(*setting).text, flag.Value.String(), f.origins["data-dir"]
+	if text == "" || path == "" {
+		return nil
+	}
+	before, err := filepath.Abs(text)
+	if err != nil {
+		return err
+	}
+	path, err = homePath(path)
+	relative := !filepath.IsAbs(path)
+	meant := before
+	if err == nil {
+		meant, err = f.absolutePath("data-dir", file, path)
+	}
+	switch old := daemon.HoldsState(before); {
+	case err == nil && meant == before:
+		if relative && origin == variable("data-dir") {
+			f.addWarning("%s: %q is relative to the folder that the agent is started in. If it is started in another one, it will be a new agent. Write the whole path, %s", origin, text, meant)
+		}
+	case old && err == nil && daemon.HoldsState(meant):
+		return fmt.Errorf("%s: data-dir %q can mean two folders, and both hold an agent's state: write the whole path, %s or %s", origin, text, meant, before)
+	case old:
+		f.addWarning("%s: data-dir %q: this agent's state is in %s and stays there. Write this whole path", origin, text, before)
+		meant = before
+	case err != nil:
+		return fmt.Errorf("%s: data-dir %w", origin, err)
+	case relative && !daemon.HoldsState(meant):
+		return fmt.Errorf("%s: data-dir %q is a relative path, and the agent is started in another folder than the file's: write the whole path, such as data-dir: %s", origin, text, meant)
+	}
+	if strings.Contains(meant, "$") {
+		f.addWarning("%s: data-dir %q: variables are not replaced here, so the folder's name has the dollar sign", origin, text)
+	}
+	return flag.Value.Set(meant)
+}
+
+// resolveSocket replaces "~" in the path of a socket by the home directory. A relative
+// path is relative to the directory in which the agent is started, even if it comes from
+// the file, because clients look for it there. It stays relative, because the kernel
+// limits the length of the path.
+func (f *flags) resolveSocket(s *pflag.FlagSet, file, name string) error {
+	flag := s.Lookup(name)
+	path, origin := flag.Value.String(), f.origins[name]
+	if path == "" || flag.Value.(*setting).text == "" {
+		return nil
+	}
+	path, err := homePath(path)
+	if err != nil {
+		return fmt.Errorf("%s: %s %w", origin, name, err)
+	}
+	whole, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	if beside, err := f.absolutePath(name, file, path); err == nil && !filepath.IsAbs(path) && beside != whole {
+		f.addWarning("%s: %s %q is relative to the folder that the agent is started in, so it is %s now. Write the whole path", origin, name, path, whole)
+	}
+	return flag.Value.Set(path)
+}
+
+// absolutePath turns a relative path into a full one. If the setting comes from the file,
+// the path is relative to the file's directory. Otherwise it is relative to the directory
+// in which the agent is started.
+func (f *flags) absolutePath(name, file, path string) (string, error) {
+	if !filepath.IsAbs(path) && file != "" && strings.HasPrefix(f.origins[name], file+":") {
+		path = filepath.Join(filepath.Dir(file), path)
+	}
+	return filepath.Abs(path)
+}
+
+func (f *flags) addWarning(format string, args ...any) {
+	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+}
+
+// homePath replaces "~" or "$HOME" at the beginning of a path by the home directory. A
+// shell does not do that in a file, in --data-dir=~/x or between quotes.
+func homePath(path string) (string, error) {
+	for _, home := range []string{"~", "$HOME", "${HOME}"} {
+		rest, found := strings.CutPrefix(path, home)
+		if !found || rest != "" && rest[0] != '/' {
+			continue
+		}
+		folder, err := os.UserHomeDir()
+		if err != nil {
+			return "", fmt.Errorf("%q: this user has no home folder (%w): write the whole path", path, err)
+		}
+		return filepath.Join(folder, rest), nil
+	}
+	if strings.HasPrefix(path, "~") || strings.HasPrefix(path, "$") { // another user's home, a variable
+		return "", fmt.Errorf("%q: only ~ and $HOME at the beginning of a path are replaced: write the whole path", path)
+	}
+	return path, nil
+}

@@ -1,0 +1,48 @@
+//go:build linux
+
+package sidecar
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/raftlock/raftlock/agent/audit"
+	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/telemetry"
+)
+
+// runWithTelemetry runs an agent with its telemetry and its audit log. The telemetry is shut
+// down after the agent, because the last spans are about the agent's stop.
+func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) (err error) {
+	if agentOutputs != nil {
+		opt.Log = agentOutputs.log(opt.Log)
+	}
+	if auditLog != "" {
+		if opt.Audit, err = audit.Open(auditLog, opt.Log); err != nil {
+			return fmt.Errorf("%w (--audit-log)", err)
+		}
+		defer opt.Audit.Close()
+	}
+	if agentOutputs != nil {
+		go agentOutputs.reopenOnHangup(opt.Log, opt.Audit)
+	}
+	tel, err := telemetry.Setup(ctx, telemetry.Config{Instance: opt.Name, Version: opt.Version, Log: opt.Log})
+	if err != nil {
+		return err
+	}
+	defer func() {
+		// ctx has ended by now. Shutdown has a time limit of its own.
+		if err := tel.Shutdown(context.WithoutCancel(ctx)); err != nil {
+			opt.Log.Warn("the last of telemetry was not sent", "error", err)
+		}
+	}()
+	if err := tel.Libraries(); err != nil {
+		opt.Log.Warn("what Raft and Serf measure is not at /metrics", "error", err)
+	}
+	opt.Telemetry = tel
+	d, err := daemon.Open(opt)
+	if err != nil {
+		return alreadyRunning(err, opt)
+	}
+	return d.Run(ctx)
+}

@@ -1,0 +1,185 @@
+//go:build linux
+
+package sidecar
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/raftlock/raftlock/internal/typed"
+)
+
+const (
+	envPrefix = "RAFTLOCK_"
+	// defaultFile is read if it exists, unless --config names another file.
+	defaultFile = "/etc/raftlock/sidecar.yaml"
+)
+
+// The flags are the only list of settings: each flag can also be set by an environment
+// variable and by a key of the file. The exceptions are listed here. They are about how
+// this process was called, so they make sense only on the command line.
+var (
+	notInEnvironment = []string{"help", "version"}
+	notInFile        = []string{"help", "version", "config", "dev", "dev-dir"}
+)
+
+// origins says for each setting where it comes from. If a setting is missing, it has its
+// default.
+type origins map[string]string
+
+// record stores the origin of each setting that was given since the last call.
+func (o origins) record(s *pflag.FlagSet, origin func(flag string) string) {
+	s.VisitAll(func(f *pflag.Flag) {
+		if f.Changed && o[f.Name] == "" {
+			o[f.Name] = origin(f.Name)
+		}
+	})
+}
+
+// addOrigin adds the origin of a setting to an error text that begins with its flag.
+func (o origins) addOrigin(complaint string) string {
+	name, found := strings.CutPrefix(complaint, "--")
+	name, _, _ = strings.Cut(name, " ")
+	origin := o[strings.TrimRight(name, ":,")]
+	if !found || origin == "" || strings.HasPrefix(origin, "--") {
+		return complaint
+	}
+	return origin + ": " + complaint
+}
+
+// addOriginsInBrackets adds the origin to each setting that an error text names in the
+// form "(--socket)".
+func (o origins) addOriginsInBrackets(text string) string {
+	for name, origin := range o {
+		if !strings.HasPrefix(origin, "--") {
+			text = strings.ReplaceAll(text, "(--"+name+")", "(--"+name+", given by "+origin+")")
+		}
+	}
+	return text
+}
+
+// load sets each flag that was not given on the command line. It takes the value from the
+// environment variable or, if there is none, from the file. It returns the path of the
+// file, or "" if none was read, and warnings about settings that do not do what they seem
+// to do. It returns all errors at once.
+func load(s *pflag.FlagSet, env map[string]string, from origins, standard string) (path string, remarks []string, err error) {
+	from.record(s, func(flag string) string { return "--" + flag })
+	remarks, err = setFromEnvironment(s, env)
+	from.record(s, variable)
+	path, text, reading := readFile(s, standard)
+	if reading != nil {
+		return "", remarks, errors.Join(err, reading)
+	}
+	return path, remarks, errors.Join(err, setFromFile(s, path, text, from))
+}
+
+// setFromEnvironment sets every flag that was not given on the command line and has an
+// environment variable.
+func setFromEnvironment(s *pflag.FlagSet, env map[string]string) (remarks []string, err error) {
+	var errs []error
+	s.VisitAll(func(f *pflag.Flag) {
+		if f.Changed || slices.Contains(notInEnvironment, f.Name) {
+			return
+		}
+		name := variable(f.Name)
+		value := env[name]
+		switch {
+		case tidy(value) == "":
+		case isServiceVariable(name, value):
+			remarks = append(remarks, fmt.Sprintf("%s=%s is ignored: Kubernetes sets it for a Service named %s. To end this, put enableServiceLinks: false into the pod's spec",
+				name, value, strings.TrimSuffix(strings.ReplaceAll(strings.ToLower(name), "_", "-"), "-port")))
+		default:
+			if err := f.Value.Set(value); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", name, err))
+				return
+			}
+			f.Changed = true
+		}
+	})
+	return append(remarks, findMisspelt(s, env)...), errors.Join(errs...)
+}
+
+// serviceVariable matches the variables that Kubernetes and Docker set in a container for
+// each service that they know. Their names are made from the service's name.
+var serviceVariable = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT_[0-9]+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp)://`)
+
+func isServiceVariable(name, value string) bool {
+	return serviceVariable.MatchString(name + "=" + value)
+}
+
+// findMisspelt returns warnings about variables that are not settings, but have a similar
+// name.
+func findMisspelt(s *pflag.FlagSet, env map[string]string) (remarks []string) {
+	for name, value := range env {
+		key, ours := strings.CutPrefix(name, envPrefix)
+		flag := strings.ReplaceAll(strings.ToLower(key), "_", "-")
+		if !ours || s.Lookup(flag) != nil || isServiceVariable(name, value) {
+			continue
+		}
+		if near := typed.Nearest(flag, names(s, notInEnvironment)); near != "" {
+			remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name. Did you mean %s?", name, variable(near)))
+		}
+	}
+	slices.Sort(remarks)
+	return remarks
+}
+
+// names returns the names of all visible flags, except those in except.
+func names(s *pflag.FlagSet, except []string) (found []string) {
+	s.VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && !slices.Contains(except, f.Name) {
+			found = append(found, f.Name)
+		}
+	})
+	return found
+}
+
+func variable(flag string) string {
+	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// readFile reads the file that --config names. Without --config, it reads the standard
+// file if that exists, but not with --dev.
+func readFile(s *pflag.FlagSet, standard string) (path string, text []byte, err error) {
+	path, named := s.Lookup("config").Value.String(), s.Changed("config")
+	if !named && s.Lookup("dev").Value.String() != "true" {
+		path = standard
+	}
+	if path == "" {
+		return "", nil, nil
+	}
+	if whole, err := homePath(path); err == nil {
+		path = whole
+	}
+	text, err = readBounded(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && !named:
+		return "", nil, nil
+	case err != nil:
+		return "", nil, fmt.Errorf("--config: %w; name a file that can be read, or --config= for none", err)
+	}
+	return path, text, nil
+}
+
+// fileBytesMax is much larger than any file of settings needs to be.
+const fileBytesMax = 1 << 20
+
+func readBounded(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular():
+		return nil, fmt.Errorf("%s is no regular file", path)
+	case info.Size() > fileBytesMax:
+		return nil, fmt.Errorf("%s has %d bytes, above %d", path, info.Size(), fileBytesMax)
+	}
+	return os.ReadFile(path)
+}

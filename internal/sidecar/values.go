@@ -1,0 +1,244 @@
+//go:build linux
+
+package sidecar
+
+import (
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/pflag"
+
+	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/internal/typed"
+)
+
+// setting is the value of a flag. It accepts the different forms that people type, on the
+// command line, in a variable and in the file alike. Its errors quote the text and say
+// what to write instead.
+type setting struct {
+	pflag.Value
+	read func(string) (string, error) // turns a text into the form that Value accepts
+	text string                       // the text that was given last; empty: the default
+}
+
+// Set implements pflag.Value.
+func (s *setting) Set(text string) error {
+	plain, err := s.read(tidy(text))
+	if err != nil {
+		return err
+	}
+	s.text = text
+	return s.Value.Set(plain)
+}
+
+// acceptManyForms replaces the value of each flag by a setting, except for lists.
+func acceptManyForms(s *pflag.FlagSet) {
+	s.VisitAll(func(f *pflag.Flag) {
+		if _, list := f.Value.(pflag.SliceValue); !list {
+			f.Value = &setting{Value: f.Value, read: readerFor(f)}
+		}
+	})
+}
+
+func readerFor(f *pflag.Flag) func(string) (string, error) {
+	switch f.Value.Type() {
+	case "bool":
+		return readBool
+	case "int":
+		return readInt
+	case "duration":
+		return func(text string) (string, error) {
+			d, err := typed.Duration(text)
+			return d.String(), err
+		}
+	case new(daemon.Delay).Type():
+		return readDurationOrOff
+	case new(daemon.Bound).Type():
+		return readIntOrOff
+	}
+	if change := spellings[f.Name]; change != nil {
+		return func(text string) (string, error) { return change(text), nil }
+	}
+	return func(text string) (string, error) { return text, nil }
+}
+
+// spellings lists the settings that people write in different ways, with functions that
+// return the usual form.
+var spellings = map[string]func(string) string{
+	"role":         strings.ToLower,
+	"log-format":   strings.ToLower,
+	"log-level":    func(text string) string { return strings.Replace(strings.ToLower(text), "warning", "warn", 1) },
+	"socket":       withoutScheme,
+	"admin-socket": withoutScheme,
+	"http":         func(text string) string { return strings.TrimSuffix(strings.TrimPrefix(text, "http://"), "/") },
+	"bind":         func(text string) string { return strings.Trim(text, "[]") },
+	"advertise":    func(text string) string { return strings.Trim(text, "[]") },
+}
+
+// withoutScheme returns the path from the address that gRPC uses for a Unix socket.
+func withoutScheme(socket string) string {
+	path, found := strings.CutPrefix(socket, "unix:")
+	if !found {
+		return socket
+	}
+	return strings.TrimPrefix(path, "//")
+}
+
+// quotes lists pairs of quotation marks that get into a value by mistake. "docker run
+// --env-file" keeps them, and word processors write their own.
+var quotes = []string{`""`, `''`, "“”", "„“", "‘’", "«»"}
+
+// tidy removes white space around the text, and one pair of quotation marks around all of
+// it.
+func tidy(text string) string {
+	text = strings.TrimSpace(strings.Trim(strings.TrimSpace(text), "\u200b\ufeff"))
+	for _, pair := range quotes {
+		q := []rune(pair)
+		if inner, ok := strings.CutPrefix(text, string(q[0])); ok {
+			if inner, ok := strings.CutSuffix(inner, string(q[1])); ok && !strings.ContainsAny(inner, pair) {
+				return strings.TrimSpace(inner)
+			}
+		}
+	}
+	return text
+}
+
+func readBool(text string) (string, error) {
+	switch strings.ToLower(text) {
+	case "true", "t", "yes", "y", "on", "1":
+		return "true", nil
+	case "false", "f", "no", "n", "off", "0":
+		return "false", nil
+	}
+	return "", fmt.Errorf("%.40q is neither true nor false: write one of these", text)
+}
+
+var (
+	digits = regexp.MustCompile(`^[0-9]+$`)
+	// exponent matches numbers such as 1e+06, which is how Helm templates write 1000000.
+	exponent = regexp.MustCompile(`^[0-9.]+[eE][+]?[0-9]+$`)
+	grouped  = regexp.MustCompile(`^[0-9]{1,3}([,.' \x{a0}\x{202f}][0-9]{3})+$`)
+)
+
+func readInt(text string) (string, error) {
+	number, err := strconv.ParseInt(text, 0, 64)
+	if digits.MatchString(text) {
+		decimal, bad := strconv.ParseInt(text, 10, 64)
+		if err == nil && number != decimal {
+			return "", fmt.Errorf("%.40q begins with 0, so it may be octal: write it without, as in %d", text, decimal)
+		}
+		number, err = decimal, bad
+	}
+	if f, bad := strconv.ParseFloat(text, 64); exponent.MatchString(text) && bad == nil && f == math.Trunc(f) && f < 1<<53 {
+		number, err = int64(f), nil
+	}
+	switch {
+	case err == nil:
+		return strconv.FormatInt(number, 10), nil
+	case errors.Is(err, strconv.ErrRange):
+		return "", fmt.Errorf("%.40q is too large", text)
+	case grouped.MatchString(text):
+		return "", fmt.Errorf("%.40q has separators: write the digits alone, as in 20000", text)
+	}
+	return "", fmt.Errorf("%.40q is not a whole number: write digits alone, as in 5", text)
+}
+
+func readIntOrOff(text string) (string, error) {
+	if strings.EqualFold(text, "off") {
+		return "off", nil
+	}
+	number, err := readInt(text)
+	if err == nil && strings.HasPrefix(number, "-") {
+		err = fmt.Errorf("%q is below zero", text)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%w; or write off for no limit", err)
+	}
+	return number, nil
+}
+
+func readDurationOrOff(text string) (string, error) {
+	if strings.EqualFold(text, "off") {
+		return "off", nil
+	}
+	d, err := typed.Duration(text)
+	if err == nil && d < 0 {
+		err = fmt.Errorf("%q is below zero", text)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%w; or write off for never", err)
+	}
+	return d.String(), nil
+}
+
+// words is the value of a flag that is a list of names or hosts. Neither can contain
+// spaces, so the words may be separated by commas, by spaces or by both.
+type words struct {
+	to    *[]string
+	given bool // the first Set replaces the default, later ones add to the list
+}
+
+// Set adds the words of a text to the list.
+func (w *words) Set(text string) error {
+	text = tidy(text)
+	// Some people write the list in brackets, as in the file. But [::1] is an address,
+	// not a list.
+	if inner, ok := strings.CutPrefix(text, "["); ok {
+		inner, ok = strings.CutSuffix(inner, "]")
+		if _, err := netip.ParseAddr(inner); ok && err != nil && !strings.ContainsAny(inner, "[]") {
+			text = inner
+		}
+	}
+	r := csv.NewReader(strings.NewReader(text))
+	r.LazyQuotes, r.TrimLeadingSpace, r.FieldsPerRecord = true, true, -1
+	lines, err := r.ReadAll()
+	if err != nil {
+		return fmt.Errorf("%.60q is not a list: separate its words by commas, as in a,b: %w", text, err)
+	}
+	found := plainWords(slices.Concat(lines...))
+	if w.given {
+		found = append(*w.to, found...)
+	}
+	*w.to, w.given = found, true
+	return nil
+}
+
+// plainWords splits the items into words. It leaves out empty ones, such as the one after
+// a comma at the end.
+func plainWords(items []string) []string {
+	found := []string{}
+	for _, item := range items {
+		for word := range strings.FieldsFuncSeq(item, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+			if word = tidy(word); word != "" {
+				found = append(found, word)
+			}
+		}
+	}
+	return found
+}
+
+// String returns "" for an empty list, so that help shows no default.
+func (w *words) String() string { return strings.Join(*w.to, ",") }
+
+// Type returns pflag's name for a list, which help shows as "strings".
+func (*words) Type() string { return "stringSlice" }
+
+// Append implements pflag.SliceValue.
+func (w *words) Append(word string) error {
+	*w.to = append(*w.to, plainWords([]string{word})...)
+	return nil
+}
+
+// Replace implements pflag.SliceValue.
+func (w *words) Replace(items []string) error { *w.to = plainWords(items); return nil }
+
+// GetSlice implements pflag.SliceValue.
+func (w *words) GetSlice() []string { return *w.to }

@@ -1,0 +1,28 @@
+//go:build linux
+
+package sidecar
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/internal/version"
+)
+
+func newVersion() *cobra.Command {
+	return &cobra.Command{
+		Use:               "version",
+		Short:             "Print this program's version",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if _, err := fmt.Fprintln(cmd.OutOrStdout(), versionText()); err != nil {
+				return failure{err}
+			}
+			return nil
+		},
+	}
+}
+
+func versionText() string { return "raftlock-sidecar " + version.Get().String() }

@@ -1,0 +1,116 @@
+package traceviewer
+
+import (
+	"cmp"
+	"encoding/hex"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/spans"
+)
+
+const (
+	// acquiresDrawn is how many acquires the page has.
+	acquiresDrawn = 50
+	// grantsKept is how many grants are remembered.
+	grantsKept = 10_000
+)
+
+// drawing is an acquire as the page gets it. Durations are in nanoseconds.
+type drawing struct {
+	ID      string        `json:"id"`
+	Trace   string        `json:"trace"`
+	Ended   time.Time     `json:"ended"`
+	Lock    string        `json:"lock"`
+	Outcome string        `json:"outcome"`
+	Took    time.Duration `json:"took"`
+	Waited  time.Duration `json:"waited"`
+	Behind  string        `json:"behind"`
+	Steps   []spans.Step  `json:"steps"`
+	Holders []holding     `json:"holders"`
+}
+
+// holding says that somebody had the lock during a wait.
+type holding struct {
+	Token uint64 `json:"token"`
+	Who   string `json:"who"`
+	// From and To are counted from the beginning of the acquire.
+	From time.Duration `json:"from"`
+	To   time.Duration `json:"to"`
+}
+
+// grant is a lock that was granted to somebody who waited for it.
+type grant struct {
+	lock          string
+	token         uint64
+	agent         string        // of the waiter
+	trace, parent string        // ids of the request's trace, and of its span
+	at            time.Duration // since 1970
+}
+
+// noteGrant remembers the grant that s ended with, if it is the span of such a wait. The caller
+// holds the mutex.
+func (r *receiver) noteGrant(s *spans.Span) {
+	if token, at := s.Granted(); token != 0 {
+		r.grants = append(r.grants, grant{s.Lock(), token, s.Process, string(s.GetTraceId()), string(s.GetParentSpanId()), at})
+		r.grants = r.grants[max(0, len(r.grants)-grantsKept):]
+	}
+}
+
+// drawings returns the last slow acquires, the newest first.
+func (r *receiver) drawings() []drawing {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := []drawing{}
+	for _, s := range r.ready {
+		d := drawing{
+			ID: hex.EncodeToString(s.GetSpanId()), Trace: hex.EncodeToString(s.GetTraceId()), Ended: time.Unix(0, int64(s.GetEndTimeUnixNano())),
+			Lock: s.Lock(), Outcome: s.Outcome(), Took: s.Took(), Steps: s.Steps(), Holders: []holding{},
+		}
+		if wait := s.Named("wait"); wait != nil {
+			d.Waited, d.Behind = wait.Took(), wait.Holder()
+			d.Holders = r.holders(s, wait)
+		}
+		all = append(all, d)
+	}
+	slices.SortStableFunc(all, func(a, b drawing) int { return b.Ended.Compare(a.Ended) })
+	return all
+}
+
+// holders returns who had the lock during a wait of the acquire s. The span of the wait names only
+// the first of them. The others waited too, so they are among the grants.
+//
+// Tokens tell who they were, and in which order: each holder's is higher than the one before. The
+// clocks of their hosts may differ, so the times are only good for drawing.
+func (r *receiver) holders(s, wait *spans.Span) []holding {
+	first, who := wait.HeldBy()
+	if first == 0 {
+		return []holding{}
+	}
+	own, _ := wait.Granted()
+	from, to := wait.Began()-s.Began(), wait.Began()+wait.Took()-s.Began()
+	var between []grant
+	for _, g := range r.grants {
+		if g.lock == s.Lock() && g.token > first && (g.token < own || own == 0 && g.at-s.Began() < to) {
+			between = append(between, g)
+		}
+	}
+	slices.SortFunc(between, func(a, b grant) int { return cmp.Compare(a.token, b.token) })
+	all := []holding{{Token: first, Who: who, From: from, To: to}}
+	for _, g := range between {
+		last := &all[len(all)-1]
+		last.To = min(max(g.at-s.Began(), last.From), to)
+		all = append(all, holding{Token: g.token, Who: r.who(g), From: last.To, To: to})
+	}
+	return all
+}
+
+// who returns the name that the owner of a lock has chosen, or its agent if there is none.
+func (r *receiver) who(g grant) string {
+	for _, received := range r.all[g.trace] {
+		if request := received.ScopeSpans[0].Spans[0]; string(request.GetSpanId()) == g.parent {
+			return cmp.Or(spans.Attribute(request.GetAttributes(), "raftlock.owner"), g.agent)
+		}
+	}
+	return g.agent
+}

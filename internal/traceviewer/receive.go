@@ -1,0 +1,144 @@
+package traceviewer
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftlock/raftlock/internal/spans"
+)
+
+const (
+	// tracesKept is how many traces are remembered, and spansKept is how many spans of each. A
+	// program whose main loop has a span puts all of its acquires into one trace.
+	tracesKept = 10_000
+	spansKept  = 1000
+	// requestMax limits one request.
+	requestMax = 16 << 20
+	// patience is how long to wait for the spans of other agents. They send theirs every
+	// five seconds, unless OTEL_BSP_SCHEDULE_DELAY is set.
+	patience = 6 * time.Second
+)
+
+// receiver receives spans, and remembers them by their trace.
+type receiver struct {
+	slower time.Duration
+
+	mu     sync.Mutex // guards the other fields
+	all    map[string][]*otlp.ResourceSpans
+	ids    []string // of the traces, the oldest first
+	slow   []slowAcquire
+	ready  []*spans.Span // the slow acquires whose spans are there, the oldest first
+	grants []grant       // to those who waited, the oldest first
+}
+
+// slowAcquire is an acquire that is shown as soon as the other agents have sent their spans.
+type slowAcquire struct {
+	trace, span string
+	until       time.Time // it is shown at this time, even if spans are missing
+}
+
+// receive answers a request of an OTLP exporter.
+func (r *receiver) receive(w http.ResponseWriter, request *http.Request) {
+	if request.Header.Get("Content-Type") != "application/x-protobuf" {
+		http.Error(w, "send protobuf: OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf", http.StatusUnsupportedMediaType)
+		return
+	}
+	received, err := readSpans(request)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	r.add(received, time.Now())
+	w.Header().Set("Content-Type", "application/x-protobuf") // of an empty answer
+}
+
+func readSpans(r *http.Request) (*otlp.TracesData, error) {
+	body := io.Reader(r.Body)
+	if r.Header.Get("Content-Encoding") == "gzip" {
+		unpacked, err := gzip.NewReader(r.Body)
+		if err != nil {
+			return nil, err
+		}
+		body = unpacked
+	}
+	text, err := io.ReadAll(io.LimitReader(body, requestMax+1))
+	if err == nil && len(text) > requestMax {
+		err = errors.New("too many spans at once")
+	}
+	if err != nil {
+		return nil, err
+	}
+	// A request to export traces has the form of TracesData.
+	received := &otlp.TracesData{}
+	return received, proto.Unmarshal(text, received)
+}
+
+// add remembers spans, and notes slow acquires.
+func (r *receiver) add(received *otlp.TracesData, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.all == nil {
+		r.all = map[string][]*otlp.ResourceSpans{}
+	}
+	for _, from := range received.GetResourceSpans() {
+		for _, scope := range from.GetScopeSpans() {
+			for _, s := range scope.GetSpans() {
+				id := string(s.GetTraceId())
+				if slices.ContainsFunc(r.all[id], func(known *otlp.ResourceSpans) bool {
+					return bytes.Equal(known.ScopeSpans[0].Spans[0].GetSpanId(), s.GetSpanId())
+				}) {
+					continue // an exporter may send it again
+				}
+				if r.all[id] == nil {
+					r.ids = append(r.ids, id)
+				}
+				alone := []*otlp.ResourceSpans{{Resource: from.Resource, ScopeSpans: []*otlp.ScopeSpans{{Spans: []*otlp.Span{s}}}}}
+				r.all[id] = append(r.all[id], alone...)
+				r.all[id] = r.all[id][max(0, len(r.all[id])-spansKept):]
+				one := spans.Trees(alone)[0]
+				if one.IsAcquire() && one.Took() > r.slower {
+					r.slow = append(r.slow, slowAcquire{id, string(s.GetSpanId()), now.Add(patience)})
+				}
+				r.noteGrant(one)
+			}
+		}
+	}
+	for ; len(r.ids) > tracesKept; r.ids = r.ids[1:] {
+		delete(r.all, r.ids[0])
+	}
+}
+
+// next returns the slow acquires whose spans have all arrived, or which have waited for them
+// long enough. It returns each one once.
+func (r *receiver) next(now time.Time) []*spans.Span {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var found []*spans.Span
+	trees := map[string][]*spans.Span{} // by the id of their trace
+	r.slow = slices.DeleteFunc(r.slow, func(a slowAcquire) bool {
+		if trees[a.trace] == nil {
+			trees[a.trace] = spans.Trees(r.all[a.trace])
+		}
+		for _, top := range trees[a.trace] {
+			if s := top.Find(func(s *spans.Span) bool { return string(s.GetSpanId()) == a.span }); s != nil {
+				if !s.IsWhole() && now.Before(a.until) {
+					return false
+				}
+				found = append(found, s)
+			}
+		}
+		return true
+	})
+	r.ready = append(r.ready, found...)
+	r.ready = r.ready[max(0, len(r.ready)-acquiresDrawn):]
+	return found
+}

@@ -1,0 +1,92 @@
+package traceviewer
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"embed"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/page"
+	"github.com/raftlock/raftlock/internal/spans"
+)
+
+//go:embed files
+var files embed.FS
+
+// lookPause is the pause between two looks for acquires that can be shown.
+const lookPause = 200 * time.Millisecond
+
+// Server receives spans at /v1/traces, and serves the page.
+type Server struct {
+	receiver
+	listener net.Listener
+	secret   string
+	page     *page.Page
+}
+
+// New returns a server for acquires that took longer than slower.
+func New(l net.Listener, slower time.Duration) *Server {
+	folder, err := fs.Sub(files, "files")
+	if err != nil {
+		panic(err) // the folder is part of the program
+	}
+	return &Server{receiver: receiver{slower: slower}, listener: l, secret: rand.Text(), page: page.New(folder)}
+}
+
+// Link is the address of the page. It has a secret, so that other users cannot read the names of
+// locks.
+func (s *Server) Link() string { return fmt.Sprintf("http://%s/%s/", s.listener.Addr(), s.secret) }
+
+// Serve calls show for each slow acquire, until ctx ends or show returns an error.
+func (s *Server) Serve(ctx context.Context, show func(*spans.Span) error) error {
+	server := &http.Server{Handler: s, ReadHeaderTimeout: patience, ReadTimeout: time.Minute}
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(s.listener) }) // it fails only when it is closed
+	defer func() { _ = server.Close(); serving.Wait() }()
+	tick := time.NewTicker(lookPause)
+	defer tick.Stop()
+	for {
+		select {
+		case now := <-tick.C:
+			for _, acquire := range s.next(now) {
+				if err := show(acquire); err != nil {
+					return err
+				}
+			}
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// ServeHTTP implements http.Handler. The path of the page begins with the secret.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	secret, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	name = cmp.Or(name, "index.html")
+	switch {
+	case r.Method == http.MethodPost && r.URL.Path == "/v1/traces":
+		s.receive(w, r)
+	case subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1:
+		http.Error(w, "This is raftlock trace. It receives traces at /v1/traces. To see them, open the whole link that it has printed.", http.StatusNotFound)
+	case r.Method != http.MethodGet && r.Method != http.MethodHead:
+		http.Error(w, "There is nothing to send to here.", http.StatusMethodNotAllowed)
+	case name == "acquires":
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		_ = json.NewEncoder(w).Encode(s.drawings()) // it fails only if the browser has gone
+	case s.page.Has(name):
+		s.page.Serve(w, r, name)
+	default:
+		http.Error(w, "There is no such page.", http.StatusNotFound)
+	}
+}

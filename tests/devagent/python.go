@@ -1,0 +1,27 @@
+package devagent
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// Python returns a Python interpreter with the dependencies of the Python SDK, and the
+// environment in which it finds the SDK of this tree. It is the one that RAFTLOCK_PYTHON
+// names, or that of "make python-venv". If there is none, the test is left out. root is the
+// module's directory.
+func Python(t testing.TB, root string) (python string, env []string) {
+	t.Helper()
+	root, err := filepath.Abs(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	python = cmp.Or(os.Getenv("RAFTLOCK_PYTHON"), filepath.Join(root, ".bin", "python", "bin", "python"))
+	if needs.Missing(python) != "" {
+		needs.LeaveOut(t, "Python (make python-venv)")
+	}
+	return python, []string{"PYTHONPATH=" + filepath.Join(root, "sdk", "python", "src"), "PYTHONDONTWRITEBYTECODE=1"}
+}

@@ -1,0 +1,70 @@
+// Command mutants takes each safety rule out (tests/mutant), one at a time, and runs the
+// test that guards the rule. If the test still passes, it guards nothing.
+//
+// Each package is compiled once, with all mutants. First its tests run with all
+// rules on, and must pass. Then they run once for each rule with that rule off, and
+// must fail. With -seeds the command does not run these tests. Instead it runs random
+// schedules of the simulator, at most that many for each rule, until one of them fails.
+//
+// The output has one line for each rule, and a total. The command exits with 1 if a
+// rule was not noticed, if a test failed with all rules on, or if a test could not be
+// run.
+//
+// It starts as many goroutines as -jobs says, and waits for them before it prints the
+// total. It also waits for each test binary that it starts. No binary runs for much
+// longer than -timeout.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"regexp"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/mutant"
+)
+
+func main() {
+	run := flag.String("run", ".", "take out only the rules whose names match this regular `expression`")
+	timeout := flag.Duration("timeout", 2*time.Minute, "bound on one run of one test")
+	jobs := flag.Int("jobs", runtime.NumCPU(), "how many tests to run at a time")
+	seeds := flag.Int("seeds", 0, "run no stories, but up to so many random schedules of the simulator for each rule")
+	verbose := flag.Bool("v", false, "print what each test printed")
+	flag.Parse()
+
+	names, err := regexp.Compile(*run)
+	if err != nil || flag.NArg() > 0 || *jobs < 1 {
+		fmt.Fprintln(os.Stderr, "usage: mutants [-run regexp] [-seeds n] [-timeout d] [-jobs n] [-v]")
+		os.Exit(2)
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	r := runner{timeout: *timeout, jobs: *jobs, verbose: *verbose, out: os.Stdout}
+	if err := r.load(ctx); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	rules := slices.DeleteFunc(slices.Clone(r.mutants), func(m mutant.Mutant) bool { return !names.MatchString(m.Name) })
+	if len(rules) == 0 {
+		fmt.Fprintf(os.Stderr, "no rule matches %q\n", *run)
+		os.Exit(2)
+	}
+	var ok bool
+	if *seeds > 0 {
+		ok, err = r.seek(ctx, rules, schedules, *seeds)
+	} else {
+		ok, err = r.run(ctx, rules)
+	}
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+	if err != nil || !ok {
+		os.Exit(1)
+	}
+}

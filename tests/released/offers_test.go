@@ -1,0 +1,77 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+)
+
+const root = "../.."
+
+// Everything that a released version offered must still be there, unchanged.
+func TestReleasedOffersStay(t *testing.T) {
+	python, _ := devagent.Python(t, root)
+	now, err := list(root, python)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listings, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(listings) == 0 {
+		t.Fatalf("no listings of released versions: %v", err)
+	}
+	for _, path := range listings {
+		version := strings.TrimSuffix(filepath.Base(path), ".txt")
+		t.Run(version, func(t *testing.T) {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			released := parse(string(text))
+			if len(released) < 1000 {
+				t.Errorf("%s has only %d lines", path, len(released))
+			}
+			for _, o := range missing(released, now) {
+				t.Errorf("%s had in %q:\n\t%s\nToday there is:\n\t%s\nPrograms rely on it: put it back", version, o.thing, o.part, closest(o, now))
+			}
+		})
+	}
+}
+
+// missing returns the offers that are in old but not in now.
+func missing(old, now []offer) []offer {
+	have := make(map[offer]bool)
+	for _, o := range now {
+		have[o] = true
+	}
+	return slices.DeleteFunc(slices.Clone(old), func(o offer) bool { return have[o] })
+}
+
+// closest returns the offer of today that has the same name as o, to show what o was
+// changed to.
+func closest(o offer, now []offer) string {
+	name := func(part string) string {
+		return strings.FieldsFunc(part+" ", func(r rune) bool { return strings.ContainsRune(" ,=(", r) })[0]
+	}
+	for _, n := range now {
+		if n.thing == o.thing && name(n.part) == name(o.part) {
+			return n.part
+		}
+	}
+	return "nothing of that name"
+}
+
+func TestMissingNamesEachChange(t *testing.T) {
+	old := parse("flags of x: --a int, 5; --b string;\n    --c\nGo T: Do(int)\n")
+	now := parse(format([]offer{{"flags of x", "--a int, 6"}, {"flags of x", "--c"}, {"flags of x", "--new"}, {"Go T", "Do(int)"}}))
+	got := missing(old, now)
+	if want := []offer{{"flags of x", "--a int, 5"}, {"flags of x", "--b string"}}; !slices.Equal(got, want) {
+		t.Fatalf("missing: %v, want %v", got, want)
+	}
+	if a, b := closest(got[0], now), closest(got[1], now); a != "--a int, 6" || b != "nothing of that name" {
+		t.Errorf("closest: %q, %q", a, b)
+	}
+}

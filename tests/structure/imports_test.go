@@ -1,0 +1,264 @@
+package structure
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A row lists which packages of this module some packages may import. It applies to
+// production files only.
+type row struct {
+	packages []string
+	may      []string
+	why      string
+}
+
+// table is design section 3 in detail: cmd -> agent -> {uds, link, gossip, consensus}
+// -> {lease, fsm} -> api. For each package, the first row that fits it applies. A
+// package without a row fails the test, because adding one is a decision.
+var table = []row{
+	{[]string{"api/..."}, []string{"api/..."},
+		"the public contract stands on nothing of ours"},
+	{[]string{"telemetry/..."}, []string{"telemetry/..."},
+		"telemetry is handed in, so it knows nobody"},
+	{[]string{"fsm/command"}, nil,
+		"messages of the log have no services, so that fsm pulls in no gRPC and no net"},
+	{[]string{"fsm/..."}, []string{"fsm/..."},
+		"the state machine is pure; it knows the log's messages and nothing else"},
+	{[]string{"lease/..."}, []string{"lease/...", "fsm/command"},
+		"leases know no Raft, no network and no state machine"},
+	{[]string{"uds/..."}, []string{"uds/...", "api/...", "internal/page", "internal/typed"},
+		"edges do not know each other: agent introduces them"},
+	{[]string{"link/..."}, []string{"link/...", "fsm/command", "api/...", "internal/undecided"},
+		"edges do not know each other; frames carry commands as they are (docs/decisions/0003)"},
+	{[]string{"gossip/..."}, []string{"gossip/...", "telemetry/key", "internal/undecided"},
+		"gossip tells who is out there, and nothing about locks"},
+	{[]string{"trust/..."}, []string{"telemetry/key", "internal/filewatch"},
+		"it decides who belongs to the cluster, and does not know what they talk about; the daemon hands its functions to link and gossip"},
+	{[]string{"consensus/hraft/..."}, []string{"consensus/hraft/...", "telemetry/key"},
+		"adapters and repairs of the Raft library know nothing of locks, and do not need our rules"},
+	{[]string{"consensus/..."}, []string{"consensus/...", "lease/...", "fsm/...", "api/...", "telemetry/tracing", "telemetry/key"},
+		"edges do not know each other: agent introduces them"},
+	{[]string{"agent/reason"}, []string{"fsm/command", "api/...", "telemetry/measure"},
+		"it gives names to answers, for the other parts of the agent"},
+	{[]string{"agent/policy"}, []string{"fsm", "fsm/command", "internal/typed"},
+		"it answers questions about a file, and does not know who asks or why"},
+	{[]string{"agent/uplink"}, []string{"fsm/command", "link", "link/linkpb", "telemetry/tracing"},
+		"it carries requests, and does not know who sends them"},
+	{[]string{"agent/audit"}, []string{"telemetry/key"},
+		"it writes what it is given, and does not know who asks for locks"},
+	{[]string{"agent/session", "agent/plain"}, []string{"agent/policy", "agent/audit", "agent/uplink", "agent/reason", "lease", "fsm", "fsm/command", "link", "link/linkpb", "api/...", "telemetry/measure", "telemetry/tracing", "telemetry/key"},
+		"both use the link to the leader, and do not know each other"},
+	{[]string{"agent/membership"}, []string{"agent/membership", "lease", "fsm", "fsm/command", "link", "link/linkpb", "api/...", "telemetry/tracing", "telemetry/key"},
+		"parts of the agent are composed by agent, and do not know it"},
+	{[]string{"agent/query"}, []string{"consensus", "fsm", "fsm/command", "link/linkpb"},
+		"it translates between the state and the frames, for whoever has a replica"},
+	{[]string{"agent/watch"}, []string{"fsm", "fsm/command", "link/linkpb"},
+		"it keeps changes, and does not know where they come from or who reads them"},
+	{[]string{"agent/orphans"}, []string{"agent/session", "agent/plain", "fsm", "fsm/command", "link/linkpb", "telemetry/key"},
+		"parts of the agent are composed by agent, and do not know it"},
+	{[]string{"agent/route"}, []string{"agent/membership", "agent/uplink", "consensus", "link", "link/linkpb", "api/..."},
+		"parts of the agent are composed by agent, and do not know it"},
+	{[]string{"agent/leader"}, []string{"agent/query", "agent/watch", "consensus", "lease", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/tracing", "telemetry/key"},
+		"parts of the agent are composed by agent, and do not know it"},
+	{[]string{"agent/roles"}, []string{"agent/leader", "consensus", "fsm", "fsm/command", "link/linkpb", "telemetry/key"},
+		"it decides for the leader, and does not know how the agent's Raft server starts and stops"},
+	{[]string{"agent/replica"}, []string{"agent/leader", "agent/watch", "agent/membership", "agent/roles", "consensus", "consensus/hraft", "fsm", "fsm/command", "link/linkpb", "telemetry", "telemetry/key"},
+		"the Raft server starts and stops without the agent's other parts"},
+	{[]string{"agent/recovery"}, []string{"agent/membership", "consensus", "consensus/hraft", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/key"},
+		"parts of the agent are composed by agent, and do not know it"},
+	{[]string{"agent/service"}, []string{"agent/policy", "agent/watch", "fsm", "agent/audit", "agent/membership", "agent/recovery", "agent/session", "agent/plain", "agent/reason", "fsm/command", "lease", "link/linkpb", "api/...", "telemetry", "telemetry/measure"},
+		"the services ask the agent through an interface of their own"},
+	{[]string{"agent/..."}, []string{"agent/...", "uds/...", "link/...", "gossip/...", "trust/...", "consensus/...", "lease/...", "fsm/...", "api/...", "telemetry/...", "internal/typed", "internal/filewatch"},
+		"agent composes the edges; SDKs are clients of the socket like any application"},
+	{[]string{"cmd/..."}, []string{"internal/cli", "internal/sidecar"},
+		"a command is one call"},
+	{[]string{"internal/sidecar"}, []string{"internal/version", "agent/audit", "agent/daemon", "trust", "telemetry", "internal/completion", "internal/output", "internal/typed"},
+		"the daemon's main has flags and signals, no logic"},
+	{[]string{"internal/backup"}, []string{"fsm", "sdk/go"},
+		"a backup is a snapshot of the state machine, and can be inspected without an agent; the rest of the tool knows only the sockets"},
+	{[]string{"internal/cli", "internal/runner", "internal/demo/...", "internal/traceviewer", "internal/benchmark", "tests/fakeagent", "examples/..."},
+		[]string{"internal/backup", "internal/runner", "internal/demo/...", "internal/traceviewer", "internal/benchmark", "internal/version", "examples/...", "sdk/go/...", "api/...", "internal/completion", "internal/output", "internal/page", "internal/spans", "internal/typed"},
+		"the command-line tool and the examples are clients like any application"},
+	{[]string{"sdk/go/..."}, []string{"sdk/go/...", "api/..."},
+		"an application that imports the SDK must not get the agent with it"},
+	{[]string{"deploy/..."}, nil,
+		"files for other programs, and tests that run those"},
+	{[]string{"internal/completion", "tests/mutant", "tests/structure", "tests/docs", "tests/needs", "internal/output", "internal/page", "tests/reference", "tests/released", "internal/spans", "internal/typed", "internal/undecided", "internal/filewatch", "internal/version"}, nil,
+		"used by all, so they use none"},
+	{[]string{"tests/browser", "tests/devagent"}, []string{"tests/needs"},
+		"they start programs for tests, which are left out if the host lacks those"},
+	{[]string{"tests/mutant/cmd/mutants"}, []string{"tests/mutant"},
+		"it starts tests, it does not link them"},
+	{[]string{"sim/...", "bench/..."}, []string{"..."},
+		"a harness may use anything"},
+}
+
+func rowOf(dir string) *row {
+	for i := range table {
+		if matchesAny(dir, table[i].packages) {
+			return &table[i]
+		}
+	}
+	return nil
+}
+
+func TestImportsGoOneWay(t *testing.T) {
+	for _, f := range mustGoFiles(t) {
+		if f.test {
+			continue
+		}
+		r := rowOf(f.dir)
+		if r == nil {
+			t.Errorf("%s: package %s has no row in the table of imports", f.path, f.dir)
+			continue
+		}
+		for _, imported := range f.imports() {
+			dir, ok := ours(imported)
+			switch {
+			case !ok || matchesAny(dir, r.may):
+			default:
+				t.Errorf("%s imports %s: %s", f.path, dir, r.why)
+			}
+		}
+	}
+}
+
+func TestHarnessesAreImportedByNobody(t *testing.T) {
+	for _, f := range mustGoFiles(t) {
+		if f.test || within(f.dir, "sim") || within(f.dir, "bench") {
+			continue
+		}
+		for _, imported := range f.imports() {
+			if dir, ok := ours(imported); ok && (within(dir, "sim") || within(dir, "bench")) {
+				t.Errorf("%s imports %s: harnesses may use anything, so nothing may use them", f.path, dir)
+			}
+		}
+	}
+}
+
+// The edges are uds, link, gossip and consensus. This rule applies to tests too. If a
+// test needs two edges, it tests how they work together, and belongs in agent or sim.
+func TestEdgesNeverMeet(t *testing.T) {
+	edges := []string{"uds", "link", "gossip", "consensus"}
+	edgeOf := func(dir string) string {
+		i := slices.IndexFunc(edges, func(edge string) bool { return within(dir, edge) })
+		if i < 0 {
+			return ""
+		}
+		return edges[i]
+	}
+	for _, f := range mustGoFiles(t) {
+		from := edgeOf(f.dir)
+		if from == "" {
+			continue
+		}
+		for _, imported := range f.imports() {
+			dir, ok := ours(imported)
+			if to := edgeOf(dir); ok && to != "" && to != from {
+				t.Errorf("%s imports %s: edges do not know each other, agent introduces them through interfaces", f.path, dir)
+			}
+		}
+	}
+}
+
+// fsmImports lists all that fsm may import directly. The state machine only takes
+// values and returns values.
+var fsmImports = []string{
+	"bufio", "bytes", "cmp", "container/heap", "container/list", "crypto/sha256", "crypto/subtle", "encoding/binary",
+	"encoding/hex", "errors", "fmt", "hash", "hash/crc32", "hash/crc64", "hash/fnv", "io", "iter", "maps", "math",
+	"math/bits", "slices", "sort", "strconv", "strings", "unicode", "unicode/utf8",
+	"github.com/tidwall/btree",
+	"google.golang.org/protobuf/encoding/protowire", "google.golang.org/protobuf/proto",
+	"google.golang.org/protobuf/reflect/protoreflect",
+}
+
+// leaseImports lists all that lease may import directly. It may use package time for
+// durations, but not to read the clock: TestCoreReadsNoClock checks that.
+var leaseImports = []string{
+	"bytes", "cmp", "container/heap", "encoding/hex", "errors", "fmt", "iter", "maps", "math", "slices", "sort", "strconv",
+	"strings", "time", "github.com/tidwall/btree",
+}
+
+func TestCoreImportsAreFew(t *testing.T) {
+	core := []struct {
+		dir     string
+		allowed []string
+		why     string
+	}{
+		{"fsm", fsmImports, "the state machine has no clock, no I/O, no goroutine, no randomness (design section 4)"},
+		{"lease", leaseImports, "leases are handed their clock, and know no Raft and no network (design section 3)"},
+	}
+	for _, c := range core {
+		t.Run(c.dir, func(t *testing.T) {
+			for _, f := range mustGoFiles(t) {
+				if f.dir != c.dir || f.test || f.generated {
+					continue
+				}
+				for _, imported := range f.imports() {
+					if _, mine := ours(imported); !mine && !slices.Contains(c.allowed, imported) {
+						t.Errorf("%s imports %s, which is not on the list: %s", f.path, imported, c.why)
+					}
+				}
+			}
+		})
+	}
+}
+
+// The protobuf runtime imports os, time, sync and reflect, and so does every package of
+// messages. fmt imports os. So these packages cannot be banned as indirect
+// dependencies. TestCoreImportsAreFew bans them as direct ones.
+func TestBannedDependencies(t *testing.T) {
+	const (
+		raft = "github.com/hashicorp/raft"
+		grpc = "google.golang.org/grpc"
+	)
+	rules := []struct {
+		packages []string
+		banned   []string
+		why      string
+	}{
+		{[]string{"fsm/...", "lease/..."}, []string{"net", "log", "os/exec", "math/rand", "math/rand/v2", raft, grpc},
+			"the core has no I/O and must build anywhere, however it is replicated"},
+		{[]string{"api/...", "sdk/go/...", "cmd/raftlock", "examples/...", "gossip/...", "uds/...", "link/..."}, []string{raft},
+			"only consensus knows how the log is replicated"},
+	}
+	deps := dependencies(t)
+	for _, rule := range rules {
+		for dir, all := range deps {
+			if !matchesAny(dir, rule.packages) {
+				continue
+			}
+			for _, banned := range rule.banned {
+				if i := slices.IndexFunc(all, func(dep string) bool { return fits(dep, banned) }); i >= 0 {
+					t.Errorf("%s depends on %s (go list -deps ./%s): %s", dir, all[i], dir, rule.why)
+				}
+			}
+		}
+	}
+}
+
+// fits reports whether dep is the banned package. If banned is a module, all packages
+// in it count too. Names of the standard library must match exactly: net/netip is not
+// net.
+func fits(dep, banned string) bool {
+	return dep == banned || strings.Contains(banned, ".") && strings.HasPrefix(dep, banned+"/")
+}
+
+// Packages agent and agent/replica may import the Raft library too. They hand the stores and
+// the transport to consensus, and so have to name their types. They call nothing in the
+// library that concerns the log.
+func TestRaftStaysBehindConsensus(t *testing.T) {
+	may := []string{"consensus/...", "agent", "agent/replica", "agent/daemon", "sim/...", "bench/..."}
+	for _, f := range mustGoFiles(t) {
+		if f.test || matchesAny(f.dir, may) {
+			continue
+		}
+		for _, imported := range f.imports() {
+			if within(imported, "github.com/hashicorp/raft") {
+				t.Errorf("%s imports %s: the library is consensus's to adapt (design section 3)", f.path, imported)
+			}
+		}
+	}
+}
