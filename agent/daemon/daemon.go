@@ -27,6 +27,7 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
 	"github.com/raftlock/raftlock/uds"
+	"github.com/raftlock/raftlock/uds/httpapi"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
@@ -51,14 +52,15 @@ type Daemon struct {
 	peer   net.Listener
 	mux    *link.Mux
 	// client connects to the peer ports of other agents.
-	client *link.Client
-	pool   *gossip.Pool
-	agent  *agent.Agent
-	api    *service.API
-	app    *uds.Server
-	admin  *uds.Server
-	http   *httpServer // nil: none
-	rules  *rules      // nil: there is no policy
+	client  *link.Client
+	pool    *gossip.Pool
+	agent   *agent.Agent
+	api     *service.API
+	app     *uds.Server
+	admin   *uds.Server
+	http    *httpServer // nil: none
+	metrics *httpServer // nil: none
+	rules   *rules      // nil: there is no policy
 
 	// undo has the functions that close what Open took. They run in reverse order if Open
 	// fails. Run closes everything by itself.
@@ -78,7 +80,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 			d.giveBack()
 		}
 	}()
-	for _, take := range []func() error{d.openTrust, d.openData, d.openPeer, d.openAgent, d.openMember, d.openSockets, d.openHTTP} {
+	for _, take := range []func() error{d.openTrust, d.openData, d.openPeer, d.openAgent, d.openMember, d.openSockets, d.openMetrics, d.openHTTP} {
 		if err := take(); err != nil {
 			return nil, d.advise(err)
 		}
@@ -300,6 +302,19 @@ func unlessActivated(path string, handedIn net.Listener) string {
 	return path
 }
 
+func (d *Daemon) openMetrics() error {
+	if d.opt.MetricsAddr == "" {
+		return nil
+	}
+	l, err := net.Listen("tcp", d.opt.MetricsAddr)
+	if err != nil {
+		return fmt.Errorf("listen for metrics at %s (change --metrics-addr, or stop the program that uses it): %w", d.opt.MetricsAddr, err)
+	}
+	d.undo = append(d.undo, func() { _ = l.Close() })
+	d.metrics = metricsServerOf(l, httpapi.Monitoring(d.httpConfig(true)), d.log)
+	return nil
+}
+
 func (d *Daemon) openHTTP() error {
 	if d.opt.HTTP == "" {
 		return nil
@@ -361,6 +376,10 @@ func (d *Daemon) Run(ctx context.Context) error {
 	if d.http != nil {
 		core = append(core, begin("HTTP", d.http.run))
 		d.log.Info("serving HTTP", key.Address, d.http.listener.Addr().String(), "writes", d.opt.HTTPWrites)
+	}
+	if d.metrics != nil {
+		core = append(core, begin("metrics", d.metrics.run))
+		d.log.Info("serving metrics", key.Address, d.metrics.listener.Addr().String())
 	}
 	telling := []*part{begin("health", d.report), begin("watchdog", d.guard), begin("status", d.show), begin("data directory", d.watchData), begin("disk", d.watchDisk)}
 	d.log.Info("started", "name", d.opt.Name, "version", d.opt.Version, "socket", d.app.Addr(),

@@ -121,6 +121,7 @@ func TestOpenTakesAllOrNothing(t *testing.T) {
 	}{
 		{"peer port taken", func(_ *testing.T, o *Options) { o.PeerPort = taken.Addr().(*net.TCPAddr).Port }, nil, "--peer-port"},
 		{"HTTP port taken", func(_ *testing.T, o *Options) { o.HTTP = taken.Addr().String() }, nil, "--http"},
+		{"metrics port taken", func(_ *testing.T, o *Options) { o.MetricsAddr = taken.Addr().String() }, nil, "--metrics-addr"},
 		{"no directory for the socket", func(_ *testing.T, o *Options) { o.Socket = filepath.Join(o.DataDir, "none", "s.sock") }, nil, "--socket"},
 		{"a file where the socket goes", func(t *testing.T, o *Options) {
 			if err := os.WriteFile(o.AdminSocket, nil, 0o600); err != nil {

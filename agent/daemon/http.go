@@ -15,6 +15,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/uds/httpapi"
 	"github.com/raftlock/raftlock/uds/limit"
 )
@@ -26,11 +27,12 @@ const (
 	httpIdle        = 5 * time.Second
 	httpHeaderMax   = 16 << 10
 	httpConnections = 1024
-	reportInterval  = 250 * time.Millisecond
+	// metricsConnections is plenty for scrapers and probes.
+	metricsConnections = 128
+	reportInterval     = 250 * time.Millisecond
 )
 
-// httpServer serves reads, metrics and health on loopback, and writes if they are
-// switched on.
+// httpServer serves one TCP listener: that of --http, or that of --metrics-addr.
 type httpServer struct {
 	listener net.Listener
 	server   *http.Server
@@ -46,12 +48,16 @@ type overHTTP struct{}
 
 // jsonAPI returns the JSON handler of one listener.
 func (d *Daemon) jsonAPI(tcp bool) http.Handler {
-	serve := d.opt.Telemetry.Instruments().HTTP(httpapi.New(httpapi.Config{
+	serve := d.opt.Telemetry.Instruments().HTTP(httpapi.New(d.httpConfig(tcp)))
+	return d.opt.Telemetry.Traced(serve, tracedPath)
+}
+
+func (d *Daemon) httpConfig(tcp bool) httpapi.Config {
+	return httpapi.Config{
 		API: d.api.Audited(), Reach: d.agent.Reach, Behind: d.agent.Behind, Metrics: d.opt.Telemetry.Handler(), Now: time.Now, TCP: tcp, Writes: d.opt.HTTPWrites,
 		Starting: d.agent.Starting, Draining: func() bool { _, on := d.agent.Sessions().Draining(); return on },
 		Latency: d.latency,
-	}))
-	return d.opt.Telemetry.Traced(serve, tracedPath)
+	}
 }
 
 // latency returns how fast this agent answered during the last hour, for its web page.
@@ -69,8 +75,34 @@ func tracedPath(path string) bool {
 	return strings.HasPrefix(path, "/locks") || strings.HasPrefix(path, "/cluster")
 }
 
+// serverOf returns the server for --http.
 func serverOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServer {
-	s := &httpServer{}
+	s := newHTTPServer(l, handler, log)
+	memory := limit.NewMemory(limit.MemoryDefault, log)
+	s.listener = memory.HTTP(s.server, netutil.LimitListener(l, httpConnections), func(net.Conn) string { return httpIdentity })
+	return s
+}
+
+// metricsServerOf returns the server for --metrics-addr. When it has too many connections, it
+// closes the oldest. If it made new ones wait, idle connections could fail a liveness probe,
+// and so get the agent restarted.
+func metricsServerOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServer {
+	s := newHTTPServer(l, handler, log)
+	open, count := undecided.New(metricsConnections), s.server.ConnState
+	s.server.ConnState = func(conn net.Conn, state http.ConnState) {
+		switch state {
+		case http.StateNew:
+			open.Add(conn)
+		case http.StateClosed:
+			open.Remove(conn)
+		}
+		count(conn, state)
+	}
+	return s
+}
+
+func newHTTPServer(l net.Listener, handler http.Handler, log *slog.Logger) *httpServer {
+	s := &httpServer{listener: l}
 	s.server = &http.Server{
 		Handler: handler, ReadHeaderTimeout: httpTimeout, ReadTimeout: httpTimeout, WriteTimeout: httpTimeout,
 		IdleTimeout: httpIdle, MaxHeaderBytes: httpHeaderMax,
@@ -89,8 +121,6 @@ func serverOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServe
 			}
 		},
 	}
-	memory := limit.NewMemory(limit.MemoryDefault, log)
-	s.listener = memory.HTTP(s.server, netutil.LimitListener(l, httpConnections), func(net.Conn) string { return httpIdentity })
 	return s
 }
 

@@ -97,6 +97,8 @@ type Options struct {
 	// this host can then do this, even without access to the socket, and they all count
 	// as one user.
 	HTTPWrites bool
+	// MetricsAddr is any host:port. It serves only metrics and health; empty: none.
+	MetricsAddr string
 	// LimitRate is how many requests one user may make per second. LimitBurst is how many
 	// the user may make at once after a quiet time. LimitConcurrent is how many may be
 	// unfinished, including those that wait for a lock. Releases, cancels, ends of
@@ -241,7 +243,7 @@ func (o Options) validateSockets(bad complain) {
 	host, _, err := net.SplitHostPort(o.HTTP)
 	bad(o.HTTP != "" && err != nil, "--http %q: give host:port, such as 127.0.0.1:7951", o.HTTP)
 	bad(o.HTTP != "" && err == nil && !loopback(host),
-		"--http %q is not on loopback: it has no access control, so give 127.0.0.1:PORT and put a proxy of yours in front", o.HTTP)
+		"--http %q is not on loopback: it has no access control, so give 127.0.0.1:PORT and put a proxy of yours in front. For metrics and probes, use --metrics-addr", o.HTTP)
 }
 
 func (o Options) validateNetwork(bad complain) {
@@ -269,6 +271,19 @@ func (o Options) validateNetwork(bad complain) {
 		bad(port == strconv.Itoa(o.PeerPort) || port == strconv.Itoa(o.GossipPort), "--http %s has the port of another flag: give it one of its own", o.HTTP)
 	}
 	bad(o.Dev && len(o.Join) > 0, "--dev is one host alone: leave --join out, or --dev")
+	if o.MetricsAddr != "" {
+		o.validateMetricsAddr(bad)
+	}
+}
+
+func (o Options) validateMetricsAddr(bad complain) {
+	_, text, _ := net.SplitHostPort(o.MetricsAddr)
+	port, err := strconv.ParseUint(text, 10, 16)
+	bad(err != nil, "--metrics-addr %q: give host:port with a port up to 65535, such as 10.0.0.1:7952, or :7952 for all addresses of this host", o.MetricsAddr)
+	_, httpPort, _ := net.SplitHostPort(o.HTTP)
+	for _, other := range [][2]string{{"--gossip-port", strconv.Itoa(o.GossipPort)}, {"--peer-port", strconv.Itoa(o.PeerPort)}, {"--http", httpPort}} {
+		bad(port != 0 && text == other[1], "--metrics-addr %s has the same port as %s: give another one, such as 7952", o.MetricsAddr, other[0])
+	}
 }
 
 func (o Options) validateFounding(bad complain) {

@@ -180,6 +180,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.PolicyFile, "policy-file", o.PolicyFile, "YAML file that says who on this host may take, read and force-release which locks (default: every user of --socket may take and read all). The agent notices changes while it runs")
 	s.StringVar(&o.HTTP, "http", o.HTTP, "also serve a web page, JSON, /metrics, /healthz and /readyz at this loopback host:port, such as 127.0.0.1:7951 (default: off)")
 	s.BoolVar(&o.HTTPWrites, "http-writes", o.HTTPWrites, "allow --http to take, renew and release locks. Any user of this host can then do so")
+	s.StringVar(&o.MetricsAddr, "metrics-addr", o.MetricsAddr, "serve /metrics, /healthz and /readyz, and nothing else, at this host:port, such as :7952 for all addresses. It shows no lock names and asks for no password (default: off)")
 	s.Var(&o.LimitRate, "limit-rate", "maximum requests per second of one user; off: no limit. Releases and heartbeats are never refused")
 	s.Var(&o.LimitBurst, "limit-burst", "number of requests that one user may make at once, above --limit-rate; off only if --limit-rate is off")
 	s.Var(&o.LimitConcurrent, "limit-concurrent", "maximum concurrent requests of one user, including waiting ones; off: no limit")

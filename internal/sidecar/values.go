@@ -78,9 +78,15 @@ var spellings = map[string]func(string) string{
 	"log-level":    func(text string) string { return strings.Replace(strings.ToLower(text), "warning", "warn", 1) },
 	"socket":       withoutScheme,
 	"admin-socket": withoutScheme,
-	"http":         func(text string) string { return strings.TrimSuffix(strings.TrimPrefix(text, "http://"), "/") },
+	"http":         withoutHTTP,
+	"metrics-addr": withoutHTTP,
 	"bind":         func(text string) string { return strings.Trim(text, "[]") },
 	"advertise":    func(text string) string { return strings.Trim(text, "[]") },
+}
+
+// withoutHTTP returns the host:port of a URL.
+func withoutHTTP(text string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(text, "http://"), "/")
 }
 
 // withoutScheme returns the path from the address that gRPC uses for a Unix socket.

@@ -1,5 +1,5 @@
 // Package undecided bounds the connections that have not said yet what they are for, or
-// have not proved yet who they are. The peer port and the gossip port use it.
+// have not proved yet who they are. The peer, gossip and metrics ports use it.
 package undecided
 
 import (

@@ -70,7 +70,7 @@ var table = []row{
 		"parts of the agent are composed by agent, and do not know it"},
 	{[]string{"agent/service"}, []string{"agent/policy", "agent/watch", "fsm", "agent/audit", "agent/membership", "agent/recovery", "agent/session", "agent/plain", "agent/reason", "fsm/command", "lease", "link/linkpb", "api/...", "telemetry", "telemetry/measure"},
 		"the services ask the agent through an interface of their own"},
-	{[]string{"agent/..."}, []string{"agent/...", "uds/...", "link/...", "gossip/...", "trust/...", "consensus/...", "lease/...", "fsm/...", "api/...", "telemetry/...", "internal/typed", "internal/filewatch"},
+	{[]string{"agent/..."}, []string{"agent/...", "uds/...", "link/...", "gossip/...", "trust/...", "consensus/...", "lease/...", "fsm/...", "api/...", "telemetry/...", "internal/undecided", "internal/typed", "internal/filewatch"},
 		"agent composes the edges; SDKs are clients of the socket like any application"},
 	{[]string{"cmd/..."}, []string{"internal/cli", "internal/sidecar"},
 		"a command is one call"},

@@ -50,5 +50,7 @@
 // Any user of this host can connect over TCP, even a user who may not use the
 // application socket.
 //
+// [Monitoring] serves only /metrics, /healthz and /readyz, for any host.
+//
 // The package starts no goroutine. Its handlers run on those of net/http.
 package httpapi
