@@ -303,10 +303,11 @@ $(GENERATORS): tools/go.mod tools/go.sum
 	@touch $@
 
 .PHONY: generate
-generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## regenerate the Go and Python code of every .proto, and what make reference does
+generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## regenerate the Go and Python code of every .proto, the Kubernetes manifests, and what make reference does
 	$(call go-generate,.)
 	$(call python-generate,sdk/python/src/raftlock/_proto)
 	@$(MAKE) reference
+	if hash helm 2>/dev/null; then deploy/helm/render.sh deploy; else echo 'Helm is missing: deploy/kubernetes stays as it is.'; fi
 
 .PHONY: reference
 reference: ## regenerate docs/reference-*.md, from the help of the programs

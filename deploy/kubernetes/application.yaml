@@ -1,15 +1,11 @@
-# An application with its agent. The agent is a native sidecar container
-# (Kubernetes 1.29 and later): it starts before the application and stops after it.
-# Apply this to the namespace of voters.yaml. For another namespace, copy the Secret
-# there, use longer names in RAFTLOCK_JOIN (raftlock-0.raftlock.locks.svc) and widen the
-# NetworkPolicy.
+# An example to run: three pods take turns with one lock. Apply it to the namespace of voters.yaml.
+# For your own pods, use the component in sidecar/ or the label: see docs/kubernetes.md.
 #
-# When the application dies, its locks are free milliseconds later, whatever killed
-# it. They stay held while the agent restarts. Both need shareProcessNamespace below
-# on nodes whose Linux is older than 6.9 (see there).
+# Locks survive one restart of the sidecar. After more crashes in a row, kubelet's back-off
+# outlasts their TTL.
 #
-# The NetworkPolicy of voters.yaml holds for this pod too, by its label: an application
-# that serves ports needs another policy, which lets its own clients in.
+# The pod template is that of 0.2.0, and is not generated: Kubernetes refuses to change it in a Job
+# that exists.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -27,12 +23,6 @@ spec:
       automountServiceAccountToken: false
       # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
       enableServiceLinks: false
-      # KEEP THIS on nodes whose Linux is older than 6.9 ("kubectl get nodes -o wide"
-      # shows it). Without it, the agent cannot see the application's processes there:
-      # each restart of the agent's container loses all locks of the pod, and before
-      # 6.5 the locks of a dead process are free only when their lease ends.
-      # With it, the containers see each other's processes, and the application is
-      # not process 1. From 6.9 on it makes no difference to locks.
       shareProcessNamespace: true
       # The agent ends after the application, and keeps no job from its end.
       restartPolicy: Never

@@ -1,9 +1,16 @@
-# One agent on every node, for all pods of the node. It needs fewer agents than
-# application.yaml, which gives each pod its own. But pods then mount a folder of the node,
-# which many clusters forbid (Pod Security Standards "baseline" and "restricted").
-#
-# Apply it to the namespace of voters.yaml. A pod on any node, in any namespace, takes locks
-# with these lines:
+# One agent on every node. Apply it to the namespace of voters.yaml.
+# Generated from deploy/helm/raftlock by "make generate". Do not edit.
+---
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: raftlock-node
+description: If a node runs out of memory, other pods are stopped first.
+value: 1000000000
+---
+# One agent on every node, for all pods of the node. They mount a directory of the node, which the
+# Pod Security levels "baseline" and "restricted" forbid. A pod in any namespace takes locks with
+# these lines:
 #
 #   spec:
 #     securityContext:
@@ -19,13 +26,6 @@
 #
 # An update stops the agent of a node before it starts the new one. No lock is lost if that
 # takes less than 8 seconds, so let the nodes pull the image first.
-apiVersion: scheduling.k8s.io/v1
-kind: PriorityClass
-metadata:
-  name: raftlock-node
-description: If a node runs out of memory, other pods are stopped first.
-value: 1000000000
----
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -42,39 +42,39 @@ spec:
       automountServiceAccountToken: false
       # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
       enableServiceLinks: false
-      # Keep this on nodes whose Linux is older than 6.9. Without it, the agent cannot see the
-      # processes of other pods there, and each restart of the agent loses their locks.
+      # With this, the agent sees the processes of other pods, as rules of a policy need.
       hostPID: true
       priorityClassName: raftlock-node
       containers:
         - name: agent
-          image: raftlock:latest # yours, by digest
+          image: raftlock:latest
           imagePullPolicy: IfNotPresent
-          env:
-            - name: RAFTLOCK_NAME
-              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-            - name: RAFTLOCK_BIND
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            # The agent looks here for the file raftlock.key.
-            - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
-            # Nodes come and go: never a voter.
-            - {name: RAFTLOCK_ROLE, value: forwarder}
-            - {name: RAFTLOCK_JOIN, value: "raftlock-0.raftlock,raftlock-1.raftlock,raftlock-2.raftlock,raftlock-3.raftlock,raftlock-4.raftlock"}
-          readinessProbe:
-            exec: {command: [/usr/bin/raftlock, status, --want, serving]}
-            periodSeconds: 10
-            timeoutSeconds: 6
+          # It does not ask for a leader: a restart would not bring one.
           livenessProbe:
-            exec: {command: [/usr/bin/raftlock, status, --want, alive]}
+            httpGet: {path: /healthz, port: 7952}
             initialDelaySeconds: 30
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 3
-          resources:
-            requests: {cpu: 50m, memory: 64Mi}
-            limits: {memory: 512Mi}
+          env:
+            - name: RAFTLOCK_BIND
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
+            # The agent looks here for the file raftlock.key.
+            - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
+            - name: RAFTLOCK_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - {name: RAFTLOCK_ROLE, value: forwarder}
+            - {name: RAFTLOCK_JOIN, value: "raftlock-join,raftlock"}
+          ports:
+            - {name: rl-metrics, containerPort: 7952}
+          readinessProbe:
+            httpGet: {path: /readyz, port: 7952}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          resources: {"limits":{"memory":"2Gi"},"requests":{"cpu":"50m","memory":"64Mi"}}
           securityContext:
-            # The folders of the node belong to root. The agent has none of root's other rights.
+            # The directories of the node belong to root. The agent has none of root's other rights.
             runAsUser: 0
             runAsGroup: 65532 # the group of the socket
             allowPrivilegeEscalation: false
@@ -91,4 +91,7 @@ spec:
         - name: data
           hostPath: {path: /var/lib/raftlock-node, type: DirectoryOrCreate}
         - name: key
-          secret: {secretName: raftlock, optional: true, defaultMode: 0440}
+          secret:
+            secretName: "raftlock"
+            items: [{key: raftlock.key, path: raftlock.key}]
+            defaultMode: 288 # 0440

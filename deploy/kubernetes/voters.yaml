@@ -1,24 +1,15 @@
-# Five voters. They keep the locks; agents in other pods forward to them
-# (application.yaml has one). Apply it to a namespace of its own:
-#
-#   kubectl create namespace locks
-#   raftlock-sidecar key new > raftlock.key
-#   kubectl -n locks create secret generic raftlock --from-file raftlock.key
-#   kubectl -n locks apply -f deploy/kubernetes/voters.yaml
-#   kubectl -n locks exec raftlock-0 -c agent -- raftlock status
-#
-# The agents recognize each other by the key in the Secret. Without the Secret, an agent
-# does not start, and its log says why. If your cluster runs without a key, see "From
-# plaintext to a key" in docs/security.md before you apply this.
+# Five voters. They need the Secret "raftlock": see "Without Helm" in docs/kubernetes.md.
+# Generated from deploy/helm/raftlock by "make generate". Do not edit.
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: raftlock
   labels: {app.kubernetes.io/name: raftlock}
 spec:
-  # Headless: every voter has a name that others find it by.
+  # Headless: this name has the addresses of all voters, and each has a name of its own.
   clusterIP: None
-  # None is ready before all have found each other.
+  # No voter is ready before they have found each other.
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: raftlock}
   ports:
@@ -26,31 +17,65 @@ spec:
     - {name: gossip-tcp, port: 7946, protocol: TCP}
     - {name: peer, port: 7950, protocol: TCP}
 ---
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftlock-join
+  labels: {app.kubernetes.io/name: raftlock}
+spec:
+  # Its address never changes, so agents find a voter while DNS still has old addresses of pods.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: raftlock}
+  ports:
+    - {name: gossip-tcp, port: 7946, protocol: TCP}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: raftlock
 spec:
-  # Drains and upgrades take one at a time, which leaves one more that may fail.
-  maxUnavailable: 1
-  selector: {matchLabels: {app.kubernetes.io/name: raftlock}}
+  # One voter at a time. maxUnavailable would count from the StatefulSet's replicas, and so
+  # allow an eviction after "kubectl scale" has taken voters away.
+  minAvailable: 4
+  selector:
+    matchLabels: {app.kubernetes.io/name: raftlock}
+    matchExpressions:
+      - {key: statefulset.kubernetes.io/pod-name, operator: In, values: [raftlock-0,raftlock-1,raftlock-2,raftlock-3,raftlock-4]}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raftlock-extra
+spec:
+  # Pods that "kubectl scale" has added may vote, but must not raise the budget above.
+  maxUnavailable: 0
+  selector:
+    matchLabels: {app.kubernetes.io/name: raftlock}
+    matchExpressions:
+      - {key: statefulset.kubernetes.io/pod-name, operator: Exists}
+      - {key: statefulset.kubernetes.io/pod-name, operator: NotIn, values: [raftlock-0,raftlock-1,raftlock-2,raftlock-3,raftlock-4]}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: raftlock
 spec:
-  # Agents speak to agents: in both directions, voters or not. This works only if the
-  # cluster's network enforces such policies. The key protects the agents without it too.
+  # Only agents reach the ports of agents, if the cluster's network enforces policies. The key
+  # protects them in any case. Pods labeled raftlock.dev/sidecar are not selected, because that
+  # would close their application's ports.
   podSelector: {matchLabels: {raftlock.dev/agent: "true"}}
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector: {matchLabels: {raftlock.dev/agent: "true"}}
+        - podSelector: {matchLabels: {raftlock.dev/sidecar: "true"}}
       ports:
         - {port: 7946, protocol: UDP}
         - {port: 7946, protocol: TCP}
         - {port: 7950, protocol: TCP}
+    # Metrics and probes, from anywhere.
+    - ports:
+        - {port: 7952, protocol: TCP}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -60,8 +85,7 @@ metadata:
 spec:
   serviceName: raftlock
   replicas: 5
-  # All at once: a first start waits for every one of them. An update still replaces one after
-  # another, and waits until each is ready. No lock is lost.
+  # A first start waits for all voters. An update still replaces one after another.
   podManagementPolicy: Parallel
   selector: {matchLabels: {app.kubernetes.io/name: raftlock}}
   template:
@@ -73,11 +97,9 @@ spec:
       automountServiceAccountToken: false
       # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
       enableServiceLinks: false
-      # A stop hands leadership over, and closes Raft.
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
-        # Two voters on one node fail together. So each gets a node of its own, and fewer than
-        # five nodes get the same number, give or take one.
+        # Each voter gets a node of its own. Fewer nodes share the voters evenly.
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
@@ -95,60 +117,63 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: raftlock:latest # yours, by digest
+          image: raftlock:latest
           imagePullPolicy: IfNotPresent
+          # It does not ask for a leader: a restart would not bring one.
+          livenessProbe:
+            httpGet: {path: /healthz, port: 7952}
+            initialDelaySeconds: 30
+            periodSeconds: 20
+            timeoutSeconds: 10
+            failureThreshold: 3
           env:
-            - name: RAFTLOCK_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # It changes with every start, and is followed.
             - name: RAFTLOCK_BIND
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
             # The agent looks here for the file raftlock.key.
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
+            - name: RAFTLOCK_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # Kubernetes 1.35 and later copy this label from the node. Before, it is empty.
+            - name: RAFTLOCK_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: RAFTLOCK_EXPECT, value: "5"}
-            # Names, so that a first start that is cut in two makes no two clusters.
+            # With names, a first start that is cut in two cannot make two clusters.
             - {name: RAFTLOCK_INITIAL, value: "raftlock-0,raftlock-1,raftlock-2,raftlock-3,raftlock-4"}
-            - {name: RAFTLOCK_JOIN, value: "raftlock-0.raftlock,raftlock-1.raftlock,raftlock-2.raftlock,raftlock-3.raftlock,raftlock-4.raftlock"}
-            # Nobody else mounts this folder here.
+            - {name: RAFTLOCK_JOIN, value: "raftlock-join,raftlock-0.raftlock,raftlock-1.raftlock,raftlock-2.raftlock,raftlock-3.raftlock,raftlock-4.raftlock"}
             - {name: RAFTLOCK_ADMIN_SOCKET, value: /run/raftlock/admin.sock}
           ports:
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: gossip-tcp, containerPort: 7946, protocol: TCP}
             - {name: peer, containerPort: 7950, protocol: TCP}
+            - {name: rl-metrics, containerPort: 7952, protocol: TCP}
           # After a start, this succeeds only when the next voter may be stopped. The disruption
           # budget and updates rely on that.
           readinessProbe:
-            exec: {command: [/usr/bin/raftlock, status, --want, serving]}
-            periodSeconds: 10
-            timeoutSeconds: 6
-          # Alive, and no more than that: to restart voters because there is no
-          # quorum would not bring one.
-          livenessProbe:
-            exec: {command: [/usr/bin/raftlock, status, --want, alive]}
-            initialDelaySeconds: 30
-            periodSeconds: 20
-            timeoutSeconds: 10
-            failureThreshold: 3
-          resources:
-            requests: {cpu: 250m, memory: 128Mi}
-            # No limit of processor time: a throttled leader costs an election.
-            limits: {memory: 512Mi}
+            httpGet: {path: /readyz, port: 7952}
+            periodSeconds: 1
+            timeoutSeconds: 2
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"250m","memory":"128Mi"}}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - {name: data, mountPath: /var/lib/raftlock}
             - {name: run, mountPath: /run/raftlock}
             - {name: key, mountPath: /run/credentials/raftlock, readOnly: true}
       volumes:
         - name: key
-          secret: {secretName: raftlock, optional: true, defaultMode: 0440}
+          secret:
+            secretName: "raftlock"
+            items: [{key: raftlock.key, path: raftlock.key}]
+            defaultMode: 288 # 0440
         - name: run
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
-        # Every write is synced: take a class with a fast local or block device.
+        # Every write is synced, so take a class with fast disks.
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 2Gi}}

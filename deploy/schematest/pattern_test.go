@@ -91,7 +91,7 @@ func TestAgentOfANode(t *testing.T) {
 	}
 }
 
-// As many voters as they expect, and never more than two away by somebody's will.
+// As many voters as they expect, and never more than one away by somebody's will.
 func TestVoters(t *testing.T) {
 	o := find(t, "StatefulSet", "raftlock")
 	replicas := at(o.content, "spec", "replicas")
@@ -99,8 +99,8 @@ func TestVoters(t *testing.T) {
 	if replicas != 5 || !strings.Contains(env, "name:RAFTLOCK_EXPECT value:5") {
 		t.Errorf("%v replicas, and %s", replicas, env)
 	}
-	if most := at(find(t, "PodDisruptionBudget", "raftlock").content, "spec", "maxUnavailable"); most != 1 {
-		t.Errorf("%v may be unavailable", most)
+	if least := at(find(t, "PodDisruptionBudget", "raftlock").content, "spec", "minAvailable"); least != 4 {
+		t.Errorf("%v must be available", least)
 	}
 	if at(find(t, "Service", "raftlock").content, "spec", "publishNotReadyAddresses") != true {
 		t.Error("voters find each other before they are ready, or never")

@@ -1,0 +1,142 @@
+# Copied from deploy/observe by "make generate". Do not edit.
+# Alert rules for Prometheus. Each cluster has a "job" of its own. The annotations say what to
+# do. To test the rules: promtool test rules alerts_test.yaml
+groups:
+  - name: raftlock
+    rules:
+      - alert: RaftLockNoLeader
+        # Only voters have raft_state, so the second part is for a cluster without any.
+        expr: |
+          sum by (job) (raft_state == bool 2) == 0
+          or (count by (job) (raftlock_role) unless count by (job) (raft_state))
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: No agent leads, so nobody gets a lock
+          description: An election takes up to 3 seconds, and this lasts longer. Locks that are held stay valid until they expire.
+          action: Run "raftlock status" on two hosts. If it says "no quorum", start voters until a majority runs. Otherwise check the network between the voters (TCP 7950). Do not recover a cluster whose voters may still run.
+          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+
+      - alert: RaftLockHostGetsNoLocks
+        # A drain is planned, so it has the two rules below.
+        expr: raftlock_serving == 0 unless on (job, instance) raftlock_problem{problem="draining"} == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: Applications at {{ $labels.instance }} get no locks
+          description: The agent reaches no leader, or it leads and a disk hangs. Locks that are held stay valid until they expire.
+          action: Run "raftlock status" on that host. It names the cause and the hosts that do not answer.
+          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+
+      - alert: RaftLockAllHostsDrain
+        expr: min by (job) (raftlock_problem{problem="draining"}) == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: All agents of the cluster {{ $labels.job }} are being drained
+          description: No agent is left to take over. Each refuses new locks when it is its turn.
+          action: Start new agents, or run "raftlock admin drain --cancel" on the hosts that are to stay.
+          runbook: docs/hosts.md#stop-a-host
+
+      - alert: RaftLockAgentHasProblem
+        expr: raftlock_problem == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The agent at {{ $labels.instance }} has a problem: {{ $labels.problem }}"
+          description: A drain does not end, its disk hangs, a gossip port is blocked, or something else needs a person.
+          action: Run "raftlock status" on that host, and search the page for what it says.
+          runbook: docs/operate.md#when-something-fails
+
+      - alert: RaftLockTwoClusters
+        expr: count by (job) (count by (job, cluster_id) (raftlock_cluster_info)) > 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The agents of {{ $labels.job }} belong to {{ $value }} clusters
+          description: Each cluster grants locks by itself, so two applications may hold the same lock.
+          action: The metric raftlock_cluster_info says which hosts belong to which. Stop the agents of the cluster that nobody needs. If the clusters are meant to be separate, give each a job of its own.
+          runbook: docs/operate.md#a-first-start
+
+      - alert: RaftLockNoMetrics
+        expr: |
+          (count by (job) (last_over_time(raftlock_role[1h])) unless count by (job) (raftlock_role))
+          or on () absent(raftlock_role)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: No agent of the cluster {{ $labels.job }} delivers metrics
+          description: All agents are down, or Prometheus does not reach them.
+          action: Run "raftlock status" on a host. If it works, look at the targets in Prometheus.
+          runbook: docs/metrics.md#dashboard-and-alerts
+
+      - alert: RaftLockVoterMissing
+        # Only the leader has this metric. Without "instance", the time counts on through elections.
+        expr: max by (job, voter) (raftlock_voter_missing) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The voter {{ $labels.voter }} is missing
+          description: It is down or cut off, or its disk hangs, so fewer voters may fail now. If it does not answer for ten minutes, another agent takes its place, if there is one.
+          action: Run "raftlock status" on another host. It names the cause if the voter still runs, and says how many more may fail. If it says 0, that is urgent. If the agent is down, start it; if it stops again, its log says why.
+          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+
+      - alert: RaftLockLocksLost
+        expr: sum by (job, instance) (increase(lock_release_total{how="lost"}[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Applications at {{ $labels.instance }} have lost locks
+          description: Their locks expired before they were renewed. A process was stopped, a host had no CPU time, or there was no leader for longer than the TTL allows.
+          action: Look for "holds lost" in the agent's log. Compare the time with elections on the dashboard. Choose longer TTLs if elections are the cause.
+          runbook: docs/operate.md#locks-and-requests
+
+      - alert: RaftLockAcquiresFail
+        expr: sum by (job, instance) (rate(lock_acquire_total{outcome="error"}[5m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Requests for locks fail at {{ $labels.instance }}
+          description: These are failures of the service. Locks that somebody else holds do not count.
+          action: Run "raftlock status" on that host, and search the page for what it says.
+          runbook: docs/operate.md#when-something-fails
+
+      - alert: RaftLockManyElections
+        # A rolling restart may cost one election for each voter, and there are at most seven.
+        expr: max by (job) (changes(raft_term[1h])) > 7
+        labels:
+          severity: warning
+        annotations:
+          summary: The voters have elected a leader {{ $value }} times within an hour
+          description: During each election, nobody gets a lock for up to 3 seconds. The voters do not hear from the leader in time.
+          action: Check the network between the voters, their disks, and whether their hosts have CPU time.
+          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+
+      - alert: RaftLockSlowCommits
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(raftlock_commit_duration_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: One of a hundred changes of locks takes longer than {{ $value | humanizeDuration }}
+          description: Each change has to be on the disks of a majority of the voters. With good disks that takes some milliseconds.
+          action: Check the disks and the load of the voters, first those of the leader.
+          runbook: docs/operate.md#disks-and-data
+
+      - alert: RaftLockCertificateExpires
+        expr: raftlock_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels:
+          severity: critical
+        annotations:
+          summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: After that, the other agents refuse its connections.
+          action: Check the program that renews the certificates.
+          runbook: docs/security.md#certificates-of-your-own

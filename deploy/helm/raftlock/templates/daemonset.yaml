@@ -1,0 +1,74 @@
+{{- if .Values.nodeAgents.enabled -}}
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: raftlock-node
+description: If a node runs out of memory, other pods are stopped first.
+value: 1000000000
+---
+# One agent on every node, for all pods of the node. They mount a directory of the node, which the
+# Pod Security levels "baseline" and "restricted" forbid. A pod in any namespace takes locks with
+# these lines:
+#
+#   spec:
+#     securityContext:
+#       supplementalGroups: [65532] # this group may take locks
+#     containers:
+#       - env:
+#           - {name: RAFTLOCK_SOCKET, value: /run/raftlock/raftlock.sock}
+#         volumeMounts:
+#           - {name: raftlock, mountPath: /run/raftlock, readOnly: true}
+#     volumes:
+#       - name: raftlock
+#         hostPath: {path: /run/raftlock, type: Directory}
+#
+# An update stops the agent of a node before it starts the new one. No lock is lost if that
+# takes less than 8 seconds, so let the nodes pull the image first.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: raftlock-node
+  labels: {app.kubernetes.io/name: raftlock-node}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: raftlock-node}}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: raftlock-node
+        raftlock.dev/agent: "true"
+    spec:
+      {{- include "raftlock.pod" . | nindent 6 }}
+      # With this, the agent sees the processes of other pods, as rules of a policy need.
+      hostPID: true
+      priorityClassName: raftlock-node
+      containers:
+        - name: agent
+          {{- include "raftlock.agent" . | nindent 10 }}
+            - name: RAFTLOCK_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - {name: RAFTLOCK_ROLE, value: forwarder}
+            - {name: RAFTLOCK_JOIN, value: "raftlock-join,raftlock"}
+          ports:
+            - {name: rl-metrics, containerPort: 7952}
+          readinessProbe:
+            httpGet: {path: /readyz, port: 7952}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          resources: {{ toJson .Values.nodeAgents.resources }}
+          securityContext:
+            # The directories of the node belong to root. The agent has none of root's other rights.
+            runAsUser: 0
+            runAsGroup: 65532 # the group of the socket
+            {{- include "raftlock.restricted" . | nindent 12 }}
+          volumeMounts:
+            - {name: run, mountPath: /run/raftlock}
+            - {name: data, mountPath: /var/lib/raftlock}
+            - {name: key, mountPath: /run/credentials/raftlock, readOnly: true}
+      volumes:
+        - name: run
+          hostPath: {path: /run/raftlock, type: DirectoryOrCreate}
+        - name: data
+          hostPath: {path: /var/lib/raftlock-node, type: DirectoryOrCreate}
+        - name: key
+          {{- include "raftlock.keyVolume" . | nindent 10 }}
+{{- end }}

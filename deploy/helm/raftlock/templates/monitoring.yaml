@@ -1,0 +1,28 @@
+{{- if .Values.podMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: raftlock
+  labels: {{ toJson .Values.podMonitor.labels }}
+spec:
+  # The name of the port selects the agents. They all get one label "job", as the alerts need.
+  selector: {}
+  namespaceSelector:
+    matchNames: {{ include "raftlock.namespaces" . }}
+  podMetricsEndpoints:
+    - port: rl-metrics
+      interval: {{ .Values.podMonitor.interval }}
+      relabelings:
+        # A pod keeps its name when its address changes.
+        - {sourceLabels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_name], separator: /, targetLabel: instance, action: replace}
+{{- end }}
+{{- if .Values.alerts.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: raftlock
+  labels: {{ toJson .Values.alerts.labels }}
+spec:
+  {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+{{- end }}

@@ -1,0 +1,97 @@
+{{- /* A drained agent is not ready. Any other may still vote, and the cluster would miss it. */}}
+{{- range $i := untilStep (int .Values.voters) 5 1 }}
+  {{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace (printf "raftlock-%d" $i)) }}
+    {{- if and (eq .type "Ready") (eq .status "True") }}
+      {{- fail (printf "voters=%v would delete raftlock-%d, which may still vote: drain it first, as \"Scaling\" in docs/kubernetes.md says" $.Values.voters $i) }}
+    {{- end }}
+  {{- end }}
+{{- end -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: raftlock
+  labels: {app.kubernetes.io/name: raftlock}
+spec:
+  serviceName: raftlock
+  replicas: {{ .Values.voters }}
+  # A first start waits for all voters. An update still replaces one after another.
+  podManagementPolicy: Parallel
+  selector: {matchLabels: {app.kubernetes.io/name: raftlock}}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: raftlock
+        raftlock.dev/agent: "true"
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "raftlock.pod" . | nindent 6 }}
+      {{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- with get $.Values $field }}
+      {{ $field }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      terminationGracePeriodSeconds: 30
+      topologySpreadConstraints:
+        # Each voter gets a node of its own. Fewer nodes share the voters evenly.
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor # nodes that take no voters do not count
+          labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
+        - maxSkew: 1
+          topologyKey: {{ .Values.zones.topologyKey }}
+          whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" .Values.zones.required }}
+          labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: agent
+          {{- include "raftlock.agent" . | nindent 10 }}
+            - name: RAFTLOCK_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # Kubernetes 1.35 and later copy this label from the node. Before, it is empty.
+            - name: RAFTLOCK_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ .Values.zones.topologyKey }}']"}}
+            - {name: RAFTLOCK_EXPECT, value: "{{ .Values.voters }}"}
+            # With names, a first start that is cut in two cannot make two clusters.
+            - {name: RAFTLOCK_INITIAL, value: "{{ include "raftlock.voters" . }}"}
+            - {name: RAFTLOCK_JOIN, value: "raftlock-join,{{ include "raftlock.voters" . | replace "," ".raftlock," }}.raftlock"}
+            - {name: RAFTLOCK_ADMIN_SOCKET, value: /run/raftlock/admin.sock}
+          ports:
+            - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+            - {name: gossip-tcp, containerPort: 7946, protocol: TCP}
+            - {name: peer, containerPort: 7950, protocol: TCP}
+            - {name: rl-metrics, containerPort: 7952, protocol: TCP}
+          # After a start, this succeeds only when the next voter may be stopped. The disruption
+          # budget and updates rely on that.
+          readinessProbe:
+            httpGet: {path: /readyz, port: 7952}
+            periodSeconds: 1
+            timeoutSeconds: 2
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            {{- include "raftlock.restricted" . | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/raftlock}
+            - {name: run, mountPath: /run/raftlock}
+            - {name: key, mountPath: /run/credentials/raftlock, readOnly: true}
+      volumes:
+        - name: key
+          {{- include "raftlock.keyVolume" . | nindent 10 }}
+        - name: run
+          emptyDir: {medium: Memory, sizeLimit: 1Mi}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        # Every write is synced, so take a class with fast disks.
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ .Values.storage.size }}}}

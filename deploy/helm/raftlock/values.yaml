@@ -1,0 +1,72 @@
+# The objects are named "raftlock" whatever the release is called: install one release in a
+# namespace.
+
+image:
+  repository: raftlock
+  tag: latest # may end with @sha256:DIGEST
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# 1, 3 or 5. To change it later, see "Scaling" in docs/kubernetes.md.
+voters: 5
+
+# The name of a Secret with the entry "raftlock.key". If it is empty, the first install makes
+# the Secret "raftlock". Set it with Argo CD or "helm template": they cannot see whether a key
+# exists, and would make a new one each time.
+existingSecret: ""
+
+# More variables for every agent, such as {name: RAFTLOCK_LOG_FORMAT, value: json}.
+env: []
+
+# Each voter's volume. Every write is synced, so take a class with fast disks. Kubernetes does
+# not let these change after the install.
+storage:
+  size: 2Gi
+  className: "" # the default class
+
+zones:
+  # The label of nodes that says which of them fail together.
+  topologyKey: topology.kubernetes.io/zone
+  # true: a voter stays Pending rather than make the spread over the zones uneven.
+  required: false
+
+# These are for the voters. Set no CPU limit: a throttled leader costs an election. No application
+# reaches a voter's socket, so its memory depends only on the locks (docs/limits.md).
+resources:
+  requests: {cpu: 250m, memory: 128Mi}
+  limits: {memory: 1Gi}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+sidecar:
+  # Add the sidecar to pods with the label raftlock.dev/sidecar=true, if the cluster has
+  # MutatingAdmissionPolicy. To install the policy, you need a cluster administrator's rights.
+  injection: true
+  # Other namespaces than that of the release whose pods have a sidecar. Each needs a copy of the
+  # Secret.
+  namespaces: []
+  # One user of the socket can make an agent use up to 1.5 GiB more (docs/limits.md).
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 2Gi}
+
+# One agent on every node, in place of sidecars. It needs the Pod Security level "privileged".
+nodeAgents:
+  enabled: false
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 2Gi}
+
+networkPolicy:
+  enabled: true
+
+# These two need the Prometheus Operator. Give them the labels that your Prometheus selects.
+podMonitor:
+  enabled: false
+  interval: 10s
+  labels: {}
+alerts:
+  enabled: false
+  labels: {}
