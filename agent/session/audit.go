@@ -53,6 +53,11 @@ func (s *session) recordEnd(e *entry, how string) {
 	s.host.cfg.Audit(x)
 }
 
+// Refused records that a Stream has itself refused a request of a process. It does not lock the Host.
+func (h *Host) Refused(p Peer, why api.Reason, detail string) {
+	h.recordRefusal(context.Background(), p, "", why, detail)
+}
+
 // recordRefusal records that a request was refused, unless the reason is an ordinary one:
 // for example, somebody else holds the lock. lock is empty if the request was to open a
 // session.

@@ -7,7 +7,6 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
 // repeatedKey names a command that this agent repeats until it is applied.
@@ -53,7 +52,11 @@ func (s *session) sendRepeated(keys []repeatedKey) bool {
 
 func (s *session) proposeRepeated(k repeatedKey) {
 	c := s.repeated[k]
-	s.propose(c, pending{what: proposeRepeated, repeated: k, command: c})
+	p := pending{what: proposeRepeated, repeated: k, command: c}
+	if e := s.releases[k]; e != nil {
+		p.trace = e.spans.Sent(s.host.up.Link)
+	}
+	s.propose(c, p)
 }
 
 // repeatedAnswered ends the repetition of a command: it was applied, or what it named does
@@ -84,10 +87,7 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 	case repeatCancel:
 		s.sendAnswer(s.cancelled(k.seq))
 	case repeatRelease:
-		if e := s.entries[k.seq]; e != nil && e.isNamedBy(k.token) {
-			s.remove(k.seq, tracing.OutcomeGone, api.Reason_REASON_LOST)
-		}
-		s.sendUpdate(&api.Standing{Seq: k.seq, State: api.Standing_STATE_GONE, Token: k.token, Reason: api.Reason_REASON_LOST})
+		s.releaseApplied(k)
 	case repeatConvert:
 		s.converted(k.seq, r)
 	case repeatEnd:

@@ -157,14 +157,7 @@ func (s *session) release(q *api.Release, t *api.Trace) {
 		Hold: q.Hold, Token: q.Token, Lost: q.Lost,
 	}}}
 	if q.Seq == 0 {
-		if e := s.entries[q.Hold]; e != nil && e.isNamedBy(q.Token) {
-			e.lost = true
-			s.meter.ended(e, measure.Lost, measure.Failed)
-		}
-		if len(s.repeated) >= s.entriesMax() {
-			return // the application repeats it over its next stream
-		}
-		s.repeatUntilApplied(repeatedKey{kind: repeatRelease, seq: q.Hold, token: q.Token}, c)
+		s.releaseWithoutSequence(c, t)
 		return
 	}
 	e := &entry{seq: q.Seq, cmd: c}

@@ -75,6 +75,8 @@ type session struct {
 	// told of yet; see reportHold.
 	unreported map[uint64]*entry
 	repeated   map[repeatedKey]*command.Command
+	// releases has the spans and measurements of the application's releases in repeated.
+	releases map[repeatedKey]*entry
 	// denied has why the policy ended some waits, until their cancels are applied.
 	denied map[uint64]string
 	next   uint64 // the lowest sequence this agent has not seen used

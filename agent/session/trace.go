@@ -76,6 +76,9 @@ func (s *session) endSpans(outcome, why string) {
 	for _, e := range s.entries {
 		e.spans.End(outcome, why, 0)
 	}
+	for _, e := range s.releases {
+		e.spans.End(outcome, why, 0)
+	}
 }
 
 // requestOf returns the name of a command for traces and metrics.

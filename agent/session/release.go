@@ -1,0 +1,59 @@
+package session
+
+import (
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/telemetry/tracing"
+)
+
+// releaseWithoutSequence repeats a release until it is applied. The SDKs give lost holds back
+// in this way, and package lines all holds.
+func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
+	q := c.GetRelease()
+	k := repeatedKey{kind: repeatRelease, seq: q.Hold, token: q.Token}
+	room := len(s.repeated) < s.entriesMax()
+	if held := s.entries[q.Hold]; held != nil && held.isNamedBy(q.Token) {
+		if q.Lost {
+			s.meter.ended(held, measure.Lost, measure.Failed)
+		} else if !held.lost && room {
+			s.beginRelease(k, held, &entry{cmd: c, lock: held.lock}, t)
+			if held.revoked {
+				// The log would take the release for the agent's, and record that the hold was taken away.
+				c = &command.Command{Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: q.Hold}}}
+			}
+		}
+		held.lost = true
+	}
+	if room { // otherwise the application repeats it over its next stream
+		s.repeatUntilApplied(k, c)
+	}
+}
+
+// beginRelease records that the application has released a hold, and begins to measure the request e.
+func (s *session) beginRelease(k repeatedKey, held, e *entry, t *api.Trace) {
+	e.spans = s.startSpans(e, t)
+	s.meter.asked(e)
+	if s.releases == nil {
+		s.releases = make(map[repeatedKey]*entry)
+	}
+	s.releases[k] = e
+	held.releasing = e.spans
+	s.meter.ended(held, measure.Released, measure.Cancelled)
+	s.logHold(held, e.spans, "released")
+}
+
+// releaseApplied tells the application that a release without a sequence was applied.
+func (s *session) releaseApplied(k repeatedKey) {
+	why := api.Reason_REASON_LOST
+	if e := s.releases[k]; e != nil {
+		delete(s.releases, k)
+		why = api.Reason_REASON_RELEASED
+		e.ends(api.Reason_REASON_OK)
+		s.meter.answered(e, api.Reason_REASON_OK)
+	}
+	if held := s.entries[k.seq]; held != nil && held.isNamedBy(k.token) {
+		s.remove(k.seq, tracing.OutcomeGone, why)
+	}
+	s.sendUpdate(&api.Standing{Seq: k.seq, State: api.Standing_STATE_GONE, Token: k.token, Reason: why})
+}
