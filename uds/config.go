@@ -2,6 +2,7 @@ package uds
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -57,6 +58,9 @@ type Config struct {
 	// HTTP handles HTTP/1.1 requests. If it is nil, every request is answered with
 	// status 501.
 	HTTP http.Handler
+	// Lines serves a connection whose first byte is "{". It must return soon after ctx has ended.
+	// ctx works with PeerFrom and limit.Count. If Lines is nil, such connections go to HTTP.
+	Lines func(ctx context.Context, c net.Conn)
 
 	// Connections is the highest number of connections. The default is 2048, or a
 	// quarter of the files that this process may open if that is less. One user may

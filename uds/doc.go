@@ -1,5 +1,5 @@
 // Package uds is the Unix socket side of an agent: it takes a path, asks the
-// kernel who connects, and serves gRPC and HTTP/1.1 on one socket. It knows
+// kernel who connects, and serves gRPC, HTTP/1.1 and JSON lines on one socket. It knows
 // processes and connections; sessions and locks are the agent's. It needs Linux.
 //
 // # What it promises
@@ -40,7 +40,7 @@
 // # Goroutines
 //
 // [Server.Run] starts them all and waits for them: one that accepts connections, one
-// that is notified of exits, one for each connection on which nothing was sent yet,
+// that is notified of exits, one for each connection on which nothing was sent yet or JSON lines are,
 // and those of grpc-go and net/http with their handlers. Listen, [Peer.Watch] and
 // [Kernel] start none: ten thousand watched processes cost descriptors, not threads.
 package uds

@@ -328,8 +328,8 @@ func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 }
 
 // route reads the first bytes, and hands the connection to gRPC if they begin HTTP/2,
-// else to HTTP/1.1. If they do not come in time, or before silent ends, it closes the
-// connection.
+// to Config.Lines if they begin a JSON object, else to HTTP/1.1. If they do not come in time,
+// or before silent ends, it closes the connection.
 func (s *Server) route(silent context.Context, c *conn) {
 	stop := context.AfterFunc(silent, func() { _ = c.Close() })
 	var first [3]byte
@@ -344,11 +344,27 @@ func (s *Server) route(silent context.Context, c *conn) {
 		return
 	}
 	c.unread = first[:]
-	if string(first[:]) == "PRI" {
+	switch {
+	case string(first[:]) == "PRI":
 		s.forGRPC.offer(c)
-	} else {
+	case first[0] == '{' && s.config.Lines != nil:
+		s.serveLines(silent, c)
+	default:
 		s.forHTTP.offer(c)
 	}
+}
+
+// serveLines serves a connection of JSON lines. It counts as one call, for as long as it lasts.
+func (s *Server) serveLines(ctx context.Context, c *conn) {
+	defer func() { _ = c.Close() }()
+	end, ok := c.begin()
+	if !ok {
+		return
+	}
+	defer end()
+	account := s.config.Memory.Open(c.peer.Identity(), func(string) { _ = c.Close() })
+	defer account.Close()
+	s.config.Lines(account.Context(context.WithValue(ctx, connKey{}, c)), c)
 }
 
 // logNotServed logs why a connection was not served, once a second at most.

@@ -275,6 +275,7 @@ func (d *Daemon) openSockets() (err error) {
 		GRPC:     d.opt.Telemetry.GRPC(),
 		Register: func(g grpc.ServiceRegistrar) { api.RegisterRaftLockServer(g, d.api.Audited()) },
 		HTTP:     d.jsonAPI(false),
+		Lines:    d.api.Lines,
 		// Holders need these to keep their locks, and to give them back.
 		NeverRefused: []string{api.RaftLock_Session_FullMethodName, api.RaftLock_Renew_FullMethodName, api.RaftLock_Release_FullMethodName},
 	}); err != nil {

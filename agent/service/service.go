@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/agent/audit"
+	"github.com/raftlock/raftlock/agent/lines"
 	"github.com/raftlock/raftlock/agent/plain"
 	"github.com/raftlock/raftlock/agent/policy"
 	"github.com/raftlock/raftlock/agent/session"
@@ -162,6 +164,13 @@ func (s *API) Session(st grpc.BidiStreamingServer[api.SessionRequest, api.Sessio
 		return nil // the stream has already told the client why it ended
 	case <-stream.closed:
 		return nil // returning makes a Recv that is still waiting fail
+	}
+}
+
+// Lines serves the connection of a process that speaks JSON lines.
+func (s *API) Lines(ctx context.Context, c net.Conn) {
+	if peer, ok := s.cfg.Peer(ctx); ok {
+		lines.Serve(ctx, c, lines.Config{Host: s.a.Sessions(), Peer: peer, Clock: s.cfg.Clock, CountMemory: func(n int) { s.countMemory(ctx, n) }})
 	}
 }
 

@@ -1,0 +1,178 @@
+package lines
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/session"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+const (
+	// lineBytesMax is enough for a hello with locksMax of the longest names, all in escapes.
+	lineBytesMax = 8 << 20
+	// lineCopies is how many times its length a line needs in memory while it is read and decoded.
+	lineCopies = 4
+	// unsentBytesMax bounds the messages that wait for the writer. A client that reads too slowly
+	// loses its connection, and can resume.
+	unsentBytesMax = 4 << 20
+	// lastWrite is how long the last messages may take, before the connection is closed.
+	lastWrite = time.Second
+)
+
+var errTooLong = fmt.Errorf("the line is longer than %d MiB, which is the limit", lineBytesMax>>20)
+
+// Host keeps the sessions: *session.Host.
+type Host interface {
+	Serve(context.Context, session.Stream, session.Peer) error
+	Refused(p session.Peer, why api.Reason, detail string)
+}
+
+// Config is what a connection is served with.
+type Config struct {
+	Host Host
+	// Peer is the process that connected. It is handed to the Host.
+	Peer session.Peer
+	// Clock is the Host's clock.
+	Clock func() time.Duration
+	// CountMemory is as in session.CountedStream. What is still counted when Serve returns is free.
+	CountMemory func(bytes int)
+}
+
+// conn is one connection. To the Host it is a session.CountedStream.
+type conn struct {
+	cfg    Config
+	socket net.Conn
+
+	mu sync.Mutex // guards the rest
+	// forHost wakes Recv, and forClient the writer.
+	forHost, forClient sync.Cond
+	// readErr says why the reader has stopped. closed: the agent has given the connection up, and
+	// says nothing more.
+	readErr error
+	closed  bool
+	unsent  []byte
+
+	state
+}
+
+// Serve serves one connection until it ends or ctx does, and closes it.
+func Serve(ctx context.Context, socket net.Conn, cfg Config) {
+	c := &conn{cfg: cfg, socket: socket, state: state{locks: make(map[uint64]*lock)}}
+	c.forHost.L, c.forClient.L = &c.mu, &c.mu
+	var running sync.WaitGroup
+	running.Go(c.read)
+	running.Go(func() {
+		c.write()
+		_ = socket.Close()
+	})
+	_ = cfg.Host.Serve(ctx, c, cfg.Peer) // the client was told what it can know
+	c.Close()
+	_ = socket.SetWriteDeadline(time.Now().Add(lastWrite))
+	running.Wait()
+}
+
+// CountMemory implements session.CountedStream.
+func (c *conn) CountMemory(n int) { c.cfg.CountMemory(n) }
+
+// Close implements session.Stream. What was said before is still written.
+func (c *conn) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.giveUp()
+}
+
+func (c *conn) giveUp() {
+	c.closed = true
+	c.forHost.Signal()
+	c.forClient.Signal()
+}
+
+// read takes lines until the connection ends, or one is wrong.
+func (c *conn) read() {
+	in := bufio.NewReader(c.socket)
+	for more := true; more; {
+		line, counted, err := c.readLine(in)
+		c.mu.Lock()
+		switch {
+		case errors.Is(err, errTooLong):
+			c.refuse(err)
+		case err != nil:
+			c.readErr = err
+		case len(bytes.TrimSpace(line)) > 0:
+			if err := c.take(line); err != nil {
+				c.refuse(err)
+			}
+		}
+		more = c.readErr == nil && !c.closed
+		c.forHost.Signal()
+		c.mu.Unlock()
+		c.CountMemory(-counted)
+	}
+}
+
+// readLine returns the next line, and the memory that it has counted for it.
+func (c *conn) readLine(in *bufio.Reader) (line []byte, counted int, err error) {
+	for {
+		part, err := in.ReadSlice('\n')
+		if line == nil && !errors.Is(err, bufio.ErrBufferFull) {
+			return part, 0, err
+		}
+		if len(line)+len(part) > lineBytesMax {
+			return nil, counted, errTooLong
+		}
+		counted += lineCopies * len(part)
+		c.CountMemory(lineCopies * len(part))
+		line = append(line, part...)
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return line, counted, err
+		}
+	}
+}
+
+// refuse ends the connection because of a wrong line.
+func (c *conn) refuse(err error) {
+	c.cfg.Host.Refused(c.cfg.Peer, api.Reason_REASON_INVALID, err.Error())
+	c.end(api.Reason_REASON_INVALID, err.Error())
+}
+
+// say queues a message for the client.
+func (c *conn) say(m reply) {
+	if c.closed {
+		return
+	}
+	line, _ := json.Marshal(m) // it has only strings and whole numbers
+	if len(c.unsent)+len(line) >= unsentBytesMax {
+		c.giveUp()
+		return
+	}
+	c.unsent = append(append(c.unsent, line...), '\n')
+	c.CountMemory(len(line) + 1)
+	c.forClient.Signal()
+}
+
+// write writes what is queued, until the agent has given the connection up.
+func (c *conn) write() {
+	for {
+		c.mu.Lock()
+		for len(c.unsent) == 0 && !c.closed {
+			c.forClient.Wait()
+		}
+		lines := c.unsent
+		c.unsent = nil
+		c.mu.Unlock()
+		if len(lines) == 0 {
+			return
+		}
+		// If this fails, the client has hung up. The reader finds that out after the client's last lines.
+		_, _ = c.socket.Write(lines)
+		c.CountMemory(-len(lines))
+	}
+}

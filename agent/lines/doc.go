@@ -1,0 +1,16 @@
+// Package lines serves the protocol of docs/protocol.md: JSON lines on the application socket. It
+// stands in front of a session.Host, and does for a client what an SDK does on a session stream.
+// Design section 7 has its rules.
+//
+// It keeps nothing beyond one connection. A client's ids are the sequences in the log, and
+// each hello says what the client believes.
+//
+//   - conn.go reads and writes lines, within bounds.
+//   - messages.go decodes them.
+//   - requests.go makes the Host's requests from the client's messages.
+//   - responses.go makes messages from the Host's responses.
+//   - clock.go converts between the clocks of client and agent.
+//
+// Goroutines: Serve starts one that reads and one that writes, and waits for both. The reader never
+// waits for the writer, so pings and unlocks arrive even if the client does not read.
+package lines

@@ -1,0 +1,227 @@
+package lines
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"unicode/utf8"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+const (
+	// numberMax is the highest whole number that every JSON parser keeps exact.
+	numberMax = 1<<53 - 1
+	// requestBytesMax bounds every message but hello. The longest valid one has less than half of it.
+	requestBytesMax = 64 << 10
+	keyBytesMin     = 32
+	keyBytesMax     = 128
+	// listedMax is more than locksMax, because a client cannot know of refusals while it has no connection.
+	listedMax = command.NamedMax
+)
+
+// head has the fields that say what a line is.
+type head struct {
+	Op string `json:"op"`
+	ID uint64 `json:"id"`
+}
+
+type traced struct {
+	Traceparent string `json:"traceparent"`
+	Tracestate  string `json:"tracestate"`
+}
+
+type helloMessage struct {
+	head
+	Key   string   `json:"key"`
+	TTL   uint32   `json:"ttl_ms"`
+	Now   *float64 `json:"now"`
+	Until *float64 `json:"until"`
+	Locks list     `json:"locks"`
+}
+
+type list []listed
+
+type listed struct {
+	ID    uint64 `json:"id"`
+	Name  string `json:"name"`
+	Token uint64 `json:"token"`
+}
+
+type lockMessage struct {
+	head
+	traced
+	Name        string            `json:"name"`
+	Try         bool              `json:"try"`
+	Shared      bool              `json:"shared"`
+	Permits     *uint32           `json:"permits"`
+	HoldAtLeast uint32            `json:"hold_at_least_ms"`
+	Priority    int32             `json:"priority"`
+	Metadata    map[string]string `json:"metadata"`
+}
+
+type unlockMessage struct {
+	head
+	traced
+	Token uint64 `json:"token"`
+}
+
+type pingMessage struct {
+	head
+	Now *float64 `json:"now"`
+}
+
+// reply is any message of the agent.
+type reply struct {
+	Op       string  `json:"op"`
+	ID       uint64  `json:"id,omitempty"`
+	Token    uint64  `json:"token,omitempty"`
+	Permit   *uint32 `json:"permit,omitempty"`
+	Position uint64  `json:"position,omitempty"`
+	Until    *int64  `json:"until,omitempty"`
+	By       string  `json:"by,omitempty"`
+	Why      string  `json:"why,omitempty"`
+	Reason   string  `json:"reason,omitempty"`
+	Message  string  `json:"message,omitempty"`
+}
+
+func decodeHead(line []byte) (h head, err error) {
+	if !utf8.Valid(line) { // the decoder would replace the bytes, and two names would become one
+		return h, errors.New("the line is not valid UTF-8")
+	}
+	err = json.Unmarshal(line, &h)
+	return h, explain(err)
+}
+
+// decodeRequest decodes a line that is no hello.
+func decodeRequest(line []byte, m any) error {
+	if len(line) > requestBytesMax {
+		return fmt.Errorf("the message has %d bytes, and may have %d", len(line), requestBytesMax)
+	}
+	return explain(strictDecoder(line).Decode(m))
+}
+
+// strictDecoder refuses unknown fields: a typing error must not change the kind of a lock.
+func strictDecoder(data []byte) *json.Decoder {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.DisallowUnknownFields()
+	return d
+}
+
+// UnmarshalJSON stops at listedMax, because short entries need much more memory than text.
+func (l *list) UnmarshalJSON(data []byte) error {
+	d := strictDecoder(data)
+	if first, _ := d.Token(); first != nil && first != json.Delim('[') {
+		return errors.New("locks must be a list")
+	}
+	for d.More() {
+		if len(*l) == listedMax {
+			return fmt.Errorf("locks has more than %d entries, which is the limit", listedMax)
+		}
+		var x listed
+		if err := d.Decode(&x); err != nil {
+			return err
+		}
+		*l = append(*l, x)
+	}
+	return nil
+}
+
+func decodeHello(line []byte) (*helloMessage, error) {
+	m := &helloMessage{}
+	if err := strictDecoder(line).Decode(m); err != nil {
+		return nil, explain(err)
+	}
+	const ttlMin, ttlMax = command.TTLNanosMin / 1e6, command.TTLNanosMax / 1e6
+	switch {
+	case m.ID == 0 || m.ID > numberMax:
+		return nil, fmt.Errorf("id must be from 1 to 2^53 - 1, got %d", m.ID)
+	case len(m.Key) < keyBytesMin || len(m.Key) > keyBytesMax:
+		return nil, fmt.Errorf("key must have %d to %d bytes, got %d", keyBytesMin, keyBytesMax, len(m.Key))
+	case m.TTL < ttlMin || m.TTL > ttlMax:
+		return nil, fmt.Errorf("ttl_ms must be from %d to %d, got %d", int(ttlMin), int(ttlMax), m.TTL)
+	case m.ID > 1 && m.Until == nil:
+		return nil, fmt.Errorf("until is missing: id %d resumes a session, and only id 1 opens one", m.ID)
+	}
+	for _, x := range m.Locks {
+		if x.ID == 0 || x.ID >= m.ID {
+			return nil, fmt.Errorf("locks has id %d: it must be at least 1, and below the id of hello, %d", x.ID, m.ID)
+		}
+		if complaint := command.ValidName(x.Name); complaint != "" && x.Token != 0 {
+			return nil, fmt.Errorf("locks has id %d with a token and a wrong name: %s", x.ID, complaint)
+		}
+	}
+	return m, checkNow(m.Now)
+}
+
+func checkNow(now *float64) error {
+	if now == nil {
+		return errors.New("now is missing")
+	}
+	if *now < 0 || *now > numberMax {
+		return fmt.Errorf("now must be from 0 to 2^53 - 1, got %v", *now)
+	}
+	return nil
+}
+
+func decodeLock(line []byte) (*api.SessionRequest, error) {
+	var m lockMessage
+	if err := decodeRequest(line, &m); err != nil {
+		return nil, err
+	}
+	a := &api.Acquire{Seq: m.ID, Lock: m.Name, Try: m.Try, Priority: m.Priority, Metadata: m.Metadata}
+	terms := &api.Terms{LeastNanos: uint64(m.HoldAtLeast) * 1e6}
+	switch {
+	case m.Shared && m.Permits != nil:
+		return nil, errors.New("permits cannot be combined with shared")
+	case m.Shared:
+		terms.Mode = api.Mode_MODE_SHARED
+	case m.Permits != nil:
+		terms.Mode, terms.Permits = api.Mode_MODE_PERMIT, *m.Permits
+	case m.HoldAtLeast == 0:
+		return &api.SessionRequest{Trace: m.trace(), Request: &api.SessionRequest_Acquire{Acquire: a}}, nil
+	}
+	a.Terms = terms
+	return &api.SessionRequest{Trace: m.trace(), Request: &api.SessionRequest_Take{Take: &api.Take{Acquire: a}}}, nil
+}
+
+func (t traced) trace() *api.Trace {
+	if t.Traceparent == "" {
+		return nil
+	}
+	return &api.Trace{Traceparent: t.Traceparent, Tracestate: t.Tracestate}
+}
+
+// wanted says in JSON's words what a field of each type takes.
+var wanted = map[reflect.Kind]string{
+	reflect.String:  "a string",
+	reflect.Bool:    "true or false",
+	reflect.Float64: "a number",
+	reflect.Int32:   "a whole number of 32 bits",
+	reflect.Uint32:  "a whole number from 0 to 2^32 - 1",
+	reflect.Uint64:  "a whole number from 0 to 2^53 - 1",
+	reflect.Map:     "an object of strings",
+	reflect.Struct:  "an object",
+}
+
+// explain rewrites an error of encoding/json, which names Go's types and quotes input of any length.
+func explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
+		if field == "" {
+			field = "each message, and each entry of locks,"
+		}
+		return fmt.Errorf("%s must be %s, got %.40s", field, wanted[wrong.Type.Kind()], wrong.Value)
+	}
+	if wrong, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("the line is not JSON: %w at byte %d", wrong, wrong.Offset)
+	}
+	return fmt.Errorf("%.100s", strings.TrimPrefix(err.Error(), "json: "))
+}

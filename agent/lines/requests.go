@@ -1,0 +1,265 @@
+package lines
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+const (
+	// locksMax bounds the ids that are not gone.
+	locksMax = 4096
+	// window bounds the acquires above the mark, so that their answers stay within command.AnswersMax.
+	window = command.AnswersMax / 2
+	// entryBytes is what a lock, a request, or an element of one needs in memory beside its text.
+	entryBytes = 128
+)
+
+// state is what one connection knows of the session.
+type state struct {
+	hello   *helloMessage // nil: it has not come yet
+	highest uint64        // the highest id that was read
+	locks   map[uint64]*lock
+	// greeted is the reading of hello, and pinged the newest one.
+	greeted, pinged reading
+
+	listAnswered, welcomed bool
+	// deadline is the holder deadline, and until what the client was last told of it.
+	deadline time.Duration
+	until    int64
+
+	// What waits for the Host. There is at most one acquire and one end for each lock.
+	first          *api.SessionRequest // the open or resume, and then the list
+	ends, acquires []*api.SessionRequest
+	beat, ack      bool
+	// closing: the client has said close. ended: the Host has got that.
+	closing, ended bool
+
+	// Every id up to mark is answered. above are the later ones that the Host has got.
+	mark  uint64
+	above []uint64
+}
+
+// lock is an id that is not gone.
+type lock struct {
+	queued   *api.SessionRequest // its acquire, until the Host gets it
+	answered bool
+	hold     *api.Standing // nil: it is not granted
+	token    uint64        // the client has it, or was sent it
+	unlocked bool
+	revoked  bool
+	asked    *reply // the last one that was sent
+}
+
+// take handles one line of the client. An error ends the connection.
+func (c *conn) take(line []byte) error {
+	h, err := decodeHead(line)
+	switch {
+	case err != nil:
+		return err
+	case c.hello == nil && h.Op == "hello":
+		return c.takeHello(line)
+	case c.hello == nil:
+		return fmt.Errorf(`the first op must be "hello", got %.40q`, h.Op)
+	case h.Op == "lock":
+		return c.takeLock(h.ID, line)
+	case h.Op == "unlock":
+		return c.takeUnlock(line)
+	case h.Op == "ping":
+		return c.takePing(line)
+	case h.Op == "close":
+		err := decodeRequest(line, &h)
+		c.closing = c.closing || err == nil
+		return err
+	}
+	return fmt.Errorf(`after hello, op must be "lock", "unlock", "ping" or "close", got %.40q`, h.Op)
+}
+
+// takeHello opens a session if the id is 1, and resumes it otherwise.
+func (c *conn) takeHello(line []byte) error {
+	m, err := decodeHello(line)
+	if err != nil {
+		return err
+	}
+	c.hello, c.highest = m, m.ID
+	c.greeted = reading{*m.Now, c.cfg.Clock()}
+	c.pinged = c.greeted
+	// The resume itself acknowledges every older id. So an acquire that has not arrived never will,
+	// and a hold that the client does not list any more keeps its minimum time.
+	c.mark = m.ID - 1
+	c.CountMemory(len(line))
+	for _, x := range m.Locks {
+		c.add(x.ID, &lock{token: x.Token})
+		if complaint := command.ValidName(x.Name); complaint != "" { // asked for without a connection
+			c.gone(x.ID, api.Reason_REASON_INVALID, complaint)
+		}
+	}
+	key := []byte(m.Key)
+	id := sha256.Sum256(append([]byte("raftlock session id\x00"), key...))
+	now, ttl := uint64(c.greeted.agent), uint64(c.ttl())
+	if m.ID == 1 {
+		c.first = &api.SessionRequest{Request: &api.SessionRequest_Open{Open: &api.Open{
+			Session: id[:command.SessionIDBytes], Secret: key, Seq: m.ID, TtlNanos: ttl, ClockNanos: now, LongLists: true,
+		}}}
+		return nil
+	}
+	c.first = &api.SessionRequest{Request: &api.SessionRequest_Resume{Resume: &api.Resume{
+		Session: id[:command.SessionIDBytes], Secret: key, Seq: m.ID, TtlNanos: ttl, ClockNanos: now, LongLists: true,
+		DeadlineNanos: uint64(c.greeted.notBefore(*m.Until)),
+	}}}
+	return nil
+}
+
+func (c *conn) ttl() time.Duration { return time.Duration(c.hello.TTL) * time.Millisecond }
+
+func (c *conn) add(id uint64, l *lock) {
+	c.CountMemory(entryBytes)
+	c.locks[id] = l
+}
+
+// takeLock queues an acquire. A wrong field may come from the application, so it costs only this lock.
+func (c *conn) takeLock(id uint64, line []byte) error {
+	if id <= c.highest || id > numberMax {
+		return fmt.Errorf("id must be above the last one, %d, and below 2^53, got %d", c.highest, id)
+	}
+	c.highest = id
+	c.add(id, &lock{})
+	r, err := decodeLock(line)
+	why := api.Reason_REASON_INVALID
+	if err == nil && max(len(c.locks), len(c.acquires)+len(c.ends)) > locksMax {
+		why, err = api.Reason_REASON_LIMIT, fmt.Errorf("this session has %d locks and requests, which is the limit: unlock some, or open another session", locksMax)
+	}
+	if err != nil {
+		c.cfg.Host.Refused(c.cfg.Peer, why, err.Error())
+		c.gone(id, why, err.Error())
+		return nil
+	}
+	c.locks[id].queued = r
+	c.push(&c.acquires, r)
+	return nil
+}
+
+func (c *conn) takeUnlock(line []byte) error {
+	var m unlockMessage
+	if err := decodeRequest(line, &m); err != nil {
+		return err
+	}
+	l := c.locks[m.ID]
+	switch {
+	case m.ID == 0 || m.ID > c.highest:
+		return fmt.Errorf("unlock has id %d, which no lock has: the last id was %d", m.ID, c.highest)
+	case l == nil || l.unlocked: // it is gone, or will be
+	case m.Token != 0 && m.Token != l.token:
+		return fmt.Errorf("unlock has token %d, which id %d was not given: send the token of held, or none", m.Token, m.ID)
+	case l.queued != nil:
+		c.acquires = slices.DeleteFunc(c.acquires, func(r *api.SessionRequest) bool { return r == l.queued })
+		c.CountMemory(-sizeOf(l.queued))
+		l.unlocked = true
+		c.gone(m.ID, api.Reason_REASON_CANCELLED, "")
+	case m.Token == 0: // no work has begun, so no minimum time is kept
+		l.unlocked = true
+		c.cancel(m.ID)
+	default:
+		l.unlocked = true
+		c.push(&c.ends, &api.SessionRequest{Trace: m.trace(), Request: &api.SessionRequest_Release{Release: &api.Release{Hold: m.ID, Token: m.Token}}})
+	}
+	return nil
+}
+
+func (c *conn) cancel(id uint64) {
+	c.push(&c.ends, &api.SessionRequest{Request: &api.SessionRequest_Cancel{Cancel: &api.Cancel{Target: id}}})
+}
+
+func (c *conn) takePing(line []byte) error {
+	var m pingMessage
+	if err := decodeRequest(line, &m); err != nil {
+		return err
+	}
+	if err := checkNow(m.Now); err != nil {
+		return err
+	}
+	c.pinged, c.beat = reading{*m.Now, c.cfg.Clock()}, true
+	c.sayValid() // the reading before this one may have been delayed
+	return nil
+}
+
+func (c *conn) push(queue *[]*api.SessionRequest, r *api.SessionRequest) {
+	*queue = append(*queue, r)
+	c.CountMemory(sizeOf(r))
+}
+
+func (c *conn) pop(queue *[]*api.SessionRequest) *api.SessionRequest {
+	r := (*queue)[0]
+	(*queue)[0], *queue = nil, (*queue)[1:]
+	c.CountMemory(-sizeOf(r))
+	return r
+}
+
+func sizeOf(r *api.SessionRequest) int {
+	return proto.Size(r) + entryBytes*(2+len(acquireOf(r).GetMetadata()))
+}
+
+func acquireOf(r *api.SessionRequest) *api.Acquire {
+	if take := r.GetTake(); take != nil {
+		return take.Acquire
+	}
+	return r.GetAcquire()
+}
+
+// Recv implements session.Stream. If the client has hung up, Recv first returns its unlocks and its close.
+func (c *conn) Recv() (*api.SessionRequest, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.closed {
+		for len(c.above) > 0 && c.isAnswered(c.above[0]) {
+			c.mark, c.above = c.above[0], c.above[1:]
+		}
+		if r := c.next(); r != nil {
+			c.ack, r.AckMark = false, c.mark
+			for _, id := range c.above {
+				if c.isAnswered(id) {
+					r.AckAbove = append(r.AckAbove, id)
+				}
+			}
+			return r, nil
+		}
+		if c.readErr != nil {
+			return nil, c.readErr
+		}
+		c.forHost.Wait()
+	}
+	return nil, net.ErrClosed
+}
+
+func (c *conn) isAnswered(id uint64) bool { return c.locks[id] == nil || c.locks[id].answered }
+
+// next returns the most urgent request that the Host can get now, or nil.
+func (c *conn) next() (r *api.SessionRequest) {
+	leaving := c.closing || c.readErr != nil
+	switch {
+	case c.first != nil:
+		r, c.first = c.first, nil
+	case c.beat:
+		c.beat = false
+		r = &api.SessionRequest{Request: &api.SessionRequest_Beat{Beat: &api.Beat{ClockNanos: uint64(c.pinged.agent)}}}
+	case len(c.ends) > 0 && (c.welcomed || leaving):
+		r = c.pop(&c.ends)
+	case c.closing && !c.ended:
+		c.ended = true
+		r = &api.SessionRequest{Request: &api.SessionRequest_End{End: &api.End{}}}
+	case len(c.acquires) > 0 && c.welcomed && !leaving && len(c.above) < window:
+		r = c.pop(&c.acquires)
+		id := acquireOf(r).Seq
+		c.above, c.locks[id].queued = append(c.above, id), nil
+	case c.ack:
+		r = &api.SessionRequest{}
+	}
+	return r
+}

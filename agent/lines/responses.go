@@ -1,0 +1,164 @@
+package lines
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/lease"
+)
+
+// stepFraction divides the TTL. The client is told of a new deadline only if it has moved by so much.
+// Leases move as often as the shortest TTL on the host needs.
+const stepFraction = 20
+
+// Send implements session.Stream. It never blocks.
+func (c *conn) Send(r *api.SessionResponse) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch x := r.Response.(type) {
+	case *api.SessionResponse_Attached:
+		c.attached(x.Attached)
+	case *api.SessionResponse_Lease:
+		c.deadline = time.Duration(x.Lease.DeadlineNanos)
+		c.sayValid()
+	case *api.SessionResponse_Answer:
+		refused := &api.Standing{Seq: x.Answer.Seq, State: api.Standing_STATE_GONE, Reason: x.Answer.Reason}
+		c.update(cmp.Or(x.Answer.Standing, refused), x.Answer.Detail)
+	case *api.SessionResponse_Update:
+		c.update(x.Update.Standing, "")
+	case *api.SessionResponse_Reconciled:
+		for _, st := range x.Reconciled.Standings {
+			c.update(st, "")
+		}
+		c.listAnswered = c.listAnswered || !x.Reconciled.More
+	case *api.SessionResponse_Reach:
+		c.say(reply{Op: "reach", Reason: reasons.Name(x.Reach.Reason)})
+	case *api.SessionResponse_Ended:
+		c.end(x.Ended.Reason, "")
+	}
+	c.welcome()
+	c.forHost.Signal()
+	return nil
+}
+
+func (c *conn) attached(a *api.Attached) {
+	if a.Reason != api.Reason_REASON_OK {
+		c.end(a.Reason, a.Detail)
+		return
+	}
+	// After a restart, the Host's deadline may be the one that hello gave it, which no leader has confirmed.
+	c.deadline = min(time.Duration(a.DeadlineNanos), lease.HolderDeadline(c.greeted.agent, time.Duration(a.TtlNanos)))
+	c.mark = c.hello.ID
+	if c.hello.ID == 1 {
+		c.listAnswered = true
+		return
+	}
+	list := &api.Reconcile{Next: c.hello.ID + 1}
+	for _, x := range c.hello.Locks {
+		if c.locks[x.ID] != nil {
+			list.Named = append(list.Named, &api.Belief{Seq: x.ID, Token: x.Token, Lock: x.Name})
+		}
+	}
+	c.first = &api.SessionRequest{Request: &api.SessionRequest_Reconcile{Reconcile: list}}
+}
+
+// welcome welcomes the client once it was told of every hold that is gone or revoked. Only then
+// may its one deadline move. The Host's answer alone is not enough: it may be for the list of an
+// earlier connection.
+func (c *conn) welcome() {
+	if c.welcomed || !c.listAnswered || slices.ContainsFunc(c.hello.Locks, func(x listed) bool { return !c.isAnswered(x.ID) }) {
+		return
+	}
+	c.welcomed = true
+	c.say(reply{Op: "welcome"})
+	c.sayValid()
+	for _, id := range slices.Sorted(maps.Keys(c.locks)) {
+		c.sayHeld(id, c.locks[id])
+	}
+}
+
+func (c *conn) sayValid() {
+	until := c.pinged.notAfter(c.deadline)
+	if c.welcomed && until >= c.until+c.ttl().Milliseconds()/stepFraction {
+		c.until = until
+		c.say(reply{Op: "valid", Until: &until})
+	}
+}
+
+// sayHeld says what the client does not know yet of a hold: the grant, and who has asked for it.
+func (c *conn) sayHeld(id uint64, l *lock) {
+	if !c.welcomed || l.hold == nil || l.unlocked || l.revoked {
+		return
+	}
+	if l.token == 0 {
+		l.token = l.hold.Token
+		m := reply{Op: "held", ID: id, Token: l.token}
+		if l.hold.Mode == api.Mode_MODE_PERMIT {
+			m.Permit = &l.hold.Permit
+		}
+		c.say(m)
+	}
+	if m := (reply{Op: "asked", ID: id, By: l.hold.By, Why: l.hold.Why}); l.hold.Asked && (l.asked == nil || *l.asked != m) {
+		l.asked = &m
+		c.say(m)
+	}
+}
+
+// update handles what the Host says about an acquire.
+func (c *conn) update(st *api.Standing, detail string) {
+	l := c.locks[st.Seq]
+	if l == nil || l.queued != nil { // the second: the client had used this id on an earlier connection
+		return
+	}
+	c.ack, l.answered = c.ack || !l.answered, true
+	switch {
+	case st.State == api.Standing_STATE_GONE:
+		c.gone(st.Seq, st.Reason, detail)
+	case st.State == api.Standing_STATE_WAITING:
+		if l.hold == nil && !l.unlocked { // the answer to a list can come after a newer grant
+			c.say(reply{Op: "waiting", ID: st.Seq, Position: st.Position})
+		}
+	case !st.Revoked:
+		l.hold = st
+		c.sayHeld(st.Seq, l)
+	case l.revoked:
+	case l.token != 0:
+		l.revoked = true
+		c.say(reply{Op: "revoked", ID: st.Seq, By: st.By, Why: st.Why})
+	default: // revoked before the client heard of the grant
+		l.revoked = true
+		c.cancel(st.Seq)
+	}
+}
+
+// again has the reasons for which a client asks again, if it never heard of a grant.
+var again = []api.Reason{api.Reason_REASON_LOST, api.Reason_REASON_REVOKED, api.Reason_REASON_CANCELLED, api.Reason_REASON_USED_UP}
+
+// gone forgets an id, and tells the client.
+func (c *conn) gone(id uint64, why api.Reason, detail string) {
+	l := c.locks[id]
+	delete(c.locks, id)
+	c.CountMemory(-entryBytes)
+	if l.token == 0 && !l.unlocked && slices.Contains(again, why) {
+		c.say(reply{Op: "gone", ID: id, Reason: "AGAIN"})
+		return
+	}
+	c.say(reply{Op: "gone", ID: id, Reason: reasons.Name(why), Message: detail})
+}
+
+// passing has the reasons after which another hello may succeed.
+var passing = []api.Reason{api.Reason_REASON_QUEUE_FULL, api.Reason_REASON_RATE_LIMITED, api.Reason_REASON_SUPERSEDED}
+
+// end gives the connection up. It says bye only for what is final, because bye costs the client all its locks.
+func (c *conn) end(why api.Reason, detail string) {
+	m := reply{Op: "bye", Reason: reasons.Name(why), Message: detail}
+	if slices.Contains(passing, why) {
+		m.Op = "reach"
+	}
+	c.say(m)
+	c.giveUp()
+}
