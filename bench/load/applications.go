@@ -1,9 +1,11 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -13,6 +15,8 @@ const (
 	leaderBound = 2 * time.Second
 	// openBound is how long opening the applications may take.
 	openBound = 30 * time.Second
+	// atOnce is how many applications are opened or closed at a time.
+	atOnce = 32
 )
 
 // applications has those of one request. Worker w uses the one with the index w/share.
@@ -24,26 +28,43 @@ type applications struct {
 	released atomic.Int64
 }
 
-func (p Program) open(ctx context.Context, q Request) (_ *applications, err error) {
+func (p Program) open(ctx context.Context, q Request) (*applications, error) {
 	ctx, cancel := context.WithTimeout(ctx, openBound)
 	defer cancel()
 	a := &applications{share: max(1, q.Share)}
-	for n := range (max(1, q.Workers) + a.share - 1) / a.share {
-		x, err := p.Open(ctx, q.Servers, n)
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("open an application: %w", err), a.close())
-		}
-		a.list = append(a.list, x)
+	a.list = make([]Application, (max(1, q.Workers)+a.share-1)/a.share)
+	err := a.each(func(n int) (err error) {
+		a.list[n], err = p.Open(ctx, q.Servers, n)
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open an application: %w", err), a.close())
 	}
 	return a, nil
 }
 
 func (a *applications) close() error {
-	var errs []error
-	for _, x := range a.list {
-		errs = append(errs, x.Close())
+	return a.each(func(n int) error {
+		if a.list[n] == nil {
+			return nil
+		}
+		return a.list[n].Close()
+	})
+}
+
+// each calls do for all applications, atOnce of them at a time, and returns one of the errors.
+func (a *applications) each(do func(n int) error) error {
+	errs := make([]error, len(a.list))
+	var all sync.WaitGroup
+	for first := range atOnce {
+		all.Go(func() {
+			for n := first; n < len(errs); n += atOnce {
+				errs[n] = do(n)
+			}
+		})
 	}
-	return errors.Join(errs...)
+	all.Wait()
+	return cmp.Or(errs...)
 }
 
 // run runs a workload and returns what was measured.
@@ -63,14 +84,18 @@ func (p Program) run(ctx context.Context, q Request) (Sample, error) {
 func (a *applications) run(ctx context.Context, q Request) (Sample, error) {
 	l := load{Request: q}
 	switch q.Run {
-	case Pairs:
-		l.step = timed(a.pair)
-	case StartUnlockPairs:
-		l.step = timed(a.startUnlockPair)
+	case Acquires:
+		l.step = a.acquire
+	case StartUnlocks:
+		l.step = a.acquireAndStartUnlock
 	case HandOffs:
 		l.step = a.contend
 	case Reads, StaleReads:
-		l.step = timed(func(ctx context.Context, w int) error { return a.of(w).Read(ctx, lockOf(w), q.Run == StaleReads) })
+		l.step = func(ctx context.Context, w int) (time.Duration, error) {
+			begin := time.Now()
+			err := a.of(w).Read(ctx, lockOf(w), q.Run == StaleReads)
+			return time.Since(begin), err
+		}
 	case Wait:
 		unlock, err := a.list[0].Lock(ctx, "speed/held")
 		if err != nil {
@@ -89,19 +114,24 @@ func (a *applications) of(worker int) Application { return a.list[worker/a.share
 // lockOf returns the name of a worker's own lock.
 func lockOf(worker int) string { return fmt.Sprintf("speed/%d", worker) }
 
-func (a *applications) pair(ctx context.Context, worker int) error {
+func (a *applications) acquire(ctx context.Context, worker int) (time.Duration, error) {
+	begin := time.Now()
 	unlock, err := a.of(worker).Lock(ctx, lockOf(worker))
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return unlock(ctx)
+	took := time.Since(begin)
+	return took, unlock(ctx)
 }
 
-func (a *applications) startUnlockPair(ctx context.Context, worker int) error {
-	if app, ok := a.of(worker).(StartUnlocker); ok {
-		return app.LockAndStartUnlock(ctx, lockOf(worker))
+func (a *applications) acquireAndStartUnlock(ctx context.Context, worker int) (time.Duration, error) {
+	app, ok := a.of(worker).(StartUnlocker)
+	if !ok {
+		return a.acquire(ctx, worker)
 	}
-	return a.pair(ctx, worker)
+	begin := time.Now()
+	err := app.LockAndStartUnlock(ctx, lockOf(worker))
+	return time.Since(begin), err
 }
 
 var epoch = time.Now()
@@ -114,13 +144,4 @@ func (a *applications) contend(ctx context.Context, worker int) (time.Duration, 
 	took := time.Since(epoch) - time.Duration(a.released.Load())
 	a.released.Store(int64(time.Since(epoch)))
 	return took, unlock(ctx)
-}
-
-// timed returns a step whose latency is the time of the whole call.
-func timed(do func(ctx context.Context, worker int) error) func(context.Context, int) (time.Duration, error) {
-	return func(ctx context.Context, w int) (time.Duration, error) {
-		begin := time.Now()
-		err := do(ctx, w)
-		return time.Since(begin), err
-	}
 }

@@ -28,13 +28,9 @@ type Sample struct {
 	// median and the longest of all workers.
 	Pause        time.Duration `json:"pause"`
 	LongestPause time.Duration `json:"longest_pause"`
-	// CPU is the processor time of the cluster's processes. Clients is that of this
-	// process, or 0 if this process is one of them.
+	// CPU is the CPU time of the cluster's processes, and Clients that of this process.
 	CPU     time.Duration `json:"cpu"`
 	Clients time.Duration `json:"clients"`
-	// Syncs is how often the cluster's processes waited for the disk. It is 0 if that was not
-	// counted.
-	Syncs int `json:"syncs"`
 	// Got is when Wait got the lock, by the host's clock.
 	Got time.Time `json:"got,omitzero"`
 }
@@ -74,17 +70,16 @@ func (l load) run(ctx context.Context) (Sample, error) {
 		})
 	}
 	wait(ctx, l.Duration/warmShare)
-	before, err := l.use()
+	before, err := l.usage()
 	if err != nil {
 		return Sample{}, err
 	}
-	defer before.syncs.close()
 	t.isCounting.Store(true)
 	begin := time.Now()
 	wait(ctx, l.Duration)
 	t.isCounting.Store(false)
 	elapsed := time.Since(begin)
-	s, err := l.since(before)
+	s, err := l.usage()
 	if err != nil {
 		return Sample{}, err
 	}
@@ -98,6 +93,7 @@ func (l load) run(ctx context.Context) (Sample, error) {
 	slices.Sort(t.took)
 	slices.Sort(t.pauses)
 	s.Ops, s.Elapsed, s.P50, s.P99 = len(t.took), elapsed, quantile(t.took, 50), quantile(t.took, 99)
+	s.CPU, s.Clients = s.CPU-before.CPU, s.Clients-before.Clients
 	s.Pause, s.LongestPause = quantile(t.pauses, 50), quantile(t.pauses, 100)
 	return s, nil
 }
@@ -129,33 +125,11 @@ func (l load) work(ctx context.Context, w int, t *results) error {
 	return nil
 }
 
-// used is what the processes have used so far.
-type used struct {
-	cluster, own time.Duration
-	syncs        *syncCounter
-}
-
-func (l load) use() (u used, err error) {
-	if l.CountSyncs {
-		if u.syncs, err = countSyncs(l.Cluster); err != nil {
-			return u, err
-		}
+// usage returns a sample with the CPU time that the processes have used so far.
+func (l load) usage() (s Sample, err error) {
+	if s.CPU, err = cpuTime(l.Cluster...); err == nil {
+		s.Clients, err = cpuTime(os.Getpid())
 	}
-	u.own = ownCPU()
-	u.cluster, err = cpuTime(l.Cluster)
-	return u, err
-}
-
-func (l load) since(before used) (s Sample, err error) {
-	now, err := cpuTime(l.Cluster)
-	if err != nil {
-		return s, err
-	}
-	s.CPU = now - before.cluster
-	if !slices.Contains(l.Cluster, os.Getpid()) {
-		s.Clients = ownCPU() - before.own
-	}
-	s.Syncs, err = before.syncs.count()
 	return s, err
 }
 

@@ -2,30 +2,26 @@ package load
 
 import (
 	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
 )
 
-func TestProcessorTimeIsRead(t *testing.T) {
-	for name, c := range map[string]struct {
-		stat string
-		want time.Duration
-		bad  bool
-	}{
-		"plain":           {stat: "7 (a) S 1 1 1 0 -1 4194304 1 2 3 4 150 50 0 0 20", want: 2 * time.Second},
-		"name of fields":  {stat: "7 (a) S 1 (b) S 1 1 1 0 -1 4194304 1 2 3 4 1 2 0 0 20", want: 30 * time.Millisecond},
-		"cut short":       {stat: "7 (a) S 1", bad: true},
-		"not a number":    {stat: "7 (a) S 1 1 1 0 -1 4194304 1 2 3 4 x 50 0 0 20", bad: true},
-		"nothing, at all": {bad: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			got, err := parseStat([]byte(c.stat))
-			if got != c.want || (err != nil) != c.bad {
-				t.Errorf("%v, %v", got, err)
-			}
-		})
+func TestCPUTimeAgreesWithGetrusage(t *testing.T) {
+	used := func() time.Duration {
+		var u syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+			t.Fatal(err)
+		}
+		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	}
+	const tick = 20 * time.Millisecond // some kernels count no more exactly
+	for used() < 3*tick {
+	}
+	before := used()
+	got, err := cpuTime(os.Getpid())
+	if after := used(); err != nil || got < before-tick || got > after+tick {
+		t.Errorf("got %v, %v; want %v to %v", got, err, before, after)
 	}
 }
 
@@ -51,33 +47,5 @@ func TestQuantiles(t *testing.T) {
 				t.Errorf("got %d, want %d", got, c.want)
 			}
 		})
-	}
-}
-
-// A program that syncs its writes by a flag of the file is counted like one that calls fdatasync.
-func TestSyncsAreCounted(t *testing.T) {
-	if !CanCountSyncs() {
-		return // and the benchmark leaves them out
-	}
-	f, err := os.OpenFile(filepath.Join(t.TempDir(), "synced"), os.O_CREATE|os.O_WRONLY|syscall.O_DSYNC, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	c, err := countSyncs([]int{os.Getpid()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.close()
-	for range 3 {
-		if _, err := f.WriteAt([]byte("x"), 0); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := f.Sync(); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := c.count(); n != 4 || err != nil {
-		t.Errorf("counted %d of 3 writes and a sync, %v", n, err)
 	}
 }

@@ -15,11 +15,11 @@ type Workload string
 const (
 	// Nothing only asks for the leader.
 	Nothing Workload = ""
-	// Pairs: each worker takes and releases its own lock again and again.
-	Pairs Workload = "pairs"
-	// StartUnlockPairs: like Pairs, but the worker does not wait for its releases. An application that has
+	// Acquires: each worker acquires and releases its own lock in a loop. The latency is that of the acquire.
+	Acquires Workload = "acquires"
+	// StartUnlocks: like Acquires, but the worker does not wait for its releases. An application that has
 	// no such call waits.
-	StartUnlockPairs Workload = "pairs with StartUnlock"
+	StartUnlocks Workload = "acquires with StartUnlock"
 	// HandOffs: all workers share one lock. The time of a hand-off is from the holder's call
 	// that releases the lock until the next worker has it.
 	HandOffs Workload = "hand-offs"
@@ -44,11 +44,8 @@ type Request struct {
 	Duration time.Duration `json:"duration,omitempty"`
 	// Persistent workers repeat what failed until it succeeds.
 	Persistent bool `json:"persistent,omitempty"`
-	// Cluster has the ids of the server processes whose processor time is counted.
+	// Cluster has the ids of the server processes whose CPU time is counted.
 	Cluster []int `json:"cluster,omitempty"`
-	// CountSyncs counts how often these processes write to the disk and wait for it. That makes
-	// them a little slower.
-	CountSyncs bool `json:"count_syncs,omitempty"`
 }
 
 // Answer is what a driver answers.

@@ -4,5 +4,4 @@
 //   - the driver for etcd: applications that use package concurrency of etcd's client, as its documentation shows. The
 //     servers are etcd's own program, which this module names as a tool.
 //   - the driver for Redlock, if the argument is "redlock": applications that use the library redsync with go-redis.
-//   - a node of bare Raft whose log is in raft-wal, not in raft-boltdb.
 package main

@@ -6,9 +6,6 @@ import (
 	"os"
 	"slices"
 
-	wal "github.com/hashicorp/raft-wal"
-
-	"github.com/raftlock/raftlock/bench/bare"
 	"github.com/raftlock/raftlock/bench/load"
 )
 
@@ -20,9 +17,6 @@ func main() {
 }
 
 func run(args []string, in io.Reader, out io.Writer) error {
-	if config := os.Getenv(bare.Variable); config != "" {
-		return bare.Run(config, func(dir string) (bare.Store, error) { return wal.Open(dir) }, in, out)
-	}
 	if slices.Contains(args, "redlock") {
 		return load.Serve(in, out, redlockProgram)
 	}

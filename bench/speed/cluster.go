@@ -37,9 +37,9 @@ type cluster struct {
 	knowsAll bool
 	// leftOut has the parts that cannot be measured with this cluster.
 	leftOut []part
-	// driver has the applications. It is nil if they are part of the servers.
+	// driver has the applications.
 	driver *driver
-	// newDriver starts another driver, which can be killed. It is nil like driver.
+	// newDriver starts another driver, which can be killed.
 	newDriver func() (*driver, error)
 }
 
@@ -50,8 +50,6 @@ type server struct {
 	id string
 	// address is what applications connect to.
 	address string
-	// driver has applications inside the server's own process, or is nil.
-	driver *driver
 }
 
 // leadership says who leads, and since when.
@@ -67,39 +65,18 @@ func (c *cluster) processes() (out []*child) {
 	return out
 }
 
-// leader returns the server that leads with the highest term. If there is none, or if a server is not
-// ready, it returns errLeaderChanged.
+// leader returns the server that leads. If there is none, or if a server is not ready, it returns errLeaderChanged.
 func (c *cluster) leader(ctx context.Context) (leadership, error) {
-	var found leadership
+	a, err := c.driver.ask(ctx, load.Request{Servers: c.addresses(everywhere, nil)})
+	if err != nil {
+		return leadership{}, errors.Join(errLeaderChanged, err)
+	}
 	for _, s := range c.servers {
-		d, addresses := s.driver, []string(nil)
-		if d == nil {
-			d, addresses = c.driver, c.addresses(everywhere, nil)
-		}
-		a, err := d.ask(ctx, load.Request{Servers: addresses})
-		if err != nil {
-			return found, errors.Join(errLeaderChanged, err)
-		}
-		if a.Leader != "" && a.Term >= found.term {
-			found = leadership{server: c.byID(a.Leader), term: a.Term}
-		}
-		if s.driver == nil {
-			break // it has answered for all servers
+		if s.id == a.Leader {
+			return leadership{server: s, term: a.Term}, nil
 		}
 	}
-	if found.server == nil {
-		return found, errLeaderChanged
-	}
-	return found, nil
-}
-
-func (c *cluster) byID(id string) *server {
-	for _, s := range c.servers {
-		if s.id == id {
-			return s
-		}
-	}
-	return nil
+	return leadership{}, errLeaderChanged
 }
 
 // waitReady waits until the cluster has a leader that every server knows.
@@ -112,21 +89,23 @@ func (c *cluster) waitReady(ctx context.Context) error {
 	})
 }
 
-// addresses returns those that an application at a place connects to.
+// addresses returns those that an application at a place connects to. The leader comes last: its own
+// clients save a round trip, so a single client must not be there.
 func (c *cluster) addresses(p place, leader *server) (out []string) {
+	var last []string
 	for i, s := range c.servers {
 		switch {
-		case c.knowsAll, p == everywhere:
-		case p == atLeader && s == leader:
-		case p == atForwarder && i >= votersCount:
-		case p == atVoter && s != leader && len(out) == 0:
-		case p == notAtLeader && s != leader:
-		default:
-			continue
+		case c.knowsAll:
+			out = append(out, s.address)
+		case s == leader:
+			if p == everywhere || p == atLeader {
+				last = append(last, s.address)
+			}
+		case p == everywhere, p == notAtLeader, p == atForwarder && i >= votersCount, p == atVoter && len(out) == 0:
+			out = append(out, s.address)
 		}
-		out = append(out, s.address)
 	}
-	return out
+	return append(out, last...)
 }
 
 // measure runs a workload. If it returns errLeaderChanged, the measurement must be
@@ -136,13 +115,9 @@ func (c *cluster) measure(ctx context.Context, q load.Request) (load.Sample, err
 	if err != nil {
 		return load.Sample{}, err
 	}
-	d := leader.driver
-	if d == nil {
-		d = c.driver
-	}
 	q.Servers = c.addresses(c.place, leader.server)
 	q.Cluster = pids(c.processes())
-	a, err := d.ask(ctx, q)
+	a, err := c.driver.ask(ctx, q)
 	if ctx.Err() != nil {
 		return a.Sample, ctx.Err()
 	}

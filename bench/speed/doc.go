@@ -1,54 +1,36 @@
-// Speed measures how fast locks can be taken and released, and what happens when a process dies. Beside RaftLock, it
-// measures a cluster of etcd, the Raft library alone and, if you ask for it, Redlock, in the same run. All of them are real
-// processes with real files that are synced.
+// Speed measures the latency and throughput of locks, and the failover time when a process dies. Beside RaftLock, it
+// measures etcd and, if you ask for it, Redlock, in the same run. All of them are real processes that sync real files.
+// docs/speed.md has results, and says how each cluster is set up.
 //
-//	go run ./bench/speed [-duration 3s] [-rounds 3] [-measure pairs,leader] [-workers 1,64] [-beside etcd] [-at forwarder]
+//	go run ./bench/speed [-rtt 2ms] [-measure acquire,reads] [-clients 1,16] [-beside etcd,redlock]
 //
-// A figure from one machine says nothing about another machine, or about the same one an hour later. So look at the
-// ratios: RaftLock's figure divided by that of the column before. In each round, every cluster is measured once, one right
-// after the other. They take turns at going first. A figure is the median over the rounds, with the smallest and the
-// largest value in brackets. A ratio is the median of the rounds' ratios.
-//
-// # What is compared
-//
-//   - RaftLock: five voters and a forwarder. The applications use the socket of a voter that does not lead, or what -at
-//     says.
-//   - etcd: five servers with default settings. The applications use package concurrency of etcd's client (Session and
-//     Mutex), and know the addresses of all five servers. Their leases last 10 s, which is RaftLock's default.
-//   - redlock: five Redis servers that sync each change. The applications use the library redsync with its faster
-//     options, and their locks last 10 s. It is measured only if -beside names it, because you have to install Redis. It has
-//     no figures for hand-offs, reads and leader, because it has no queue, no call that reads a lock, and no leader.
-//   - raft-boltdb and raft-wal: five processes that run only hashicorp/raft, with one of these log stores. Package bare
-//     says what they do. They show what the library costs.
+// In each round, every cluster is measured once, and they take turns at going first. A figure is the median over the
+// rounds, with the smallest and the largest value in brackets. A ratio is RaftLock's figure divided by that of the column
+// before: the median of the rounds' ratios. Only ratios can be compared between runs.
 //
 // # What is measured
 //
-//   - pairs: each worker takes and releases its own lock again and again.
-//   - start-unlock: the same with one worker that does not wait for its releases (Lock.StartUnlock). Only RaftLock has
-//     such a call. The others wait, as in pairs.
-//   - syncs: how often the servers wait for the disk during pairs.
-//   - hand-offs: contenders share one lock, each with its own session. The time of a hand-off is from the holder's call
-//     that releases the lock until the next contender has it.
-//   - reads: 64 readers look who holds a lock: linearizably, and from any server.
-//   - leader: the process that leads is killed, or stopped by SIGTERM and started again. Five applications take and
-//     release locks all the time, at the other servers. Each has a longest time without a lock.
-//   - holder: a process that holds a lock is killed. The figure is the time until a process that waits has the lock. With
-//     RaftLock, the two use different agents. The second table shows how long the kernel needed to remove the killed one.
+//   - acquire: each client acquires and releases its own lock in a loop. The latency is that of the acquire; the
+//     throughput counts an acquire and its release as one operation.
+//   - start-unlock: the same with one client that does not wait for its releases (Lock.StartUnlock). etcd and Redlock
+//     have no such call, and wait.
+//   - hand-offs: contenders share one lock. The latency is from the holder's release until the next one has the lock.
+//   - reads, stale-reads: each client reads who holds a lock, linearizably or from any server.
+//   - leader: the leader is killed, or stopped by SIGTERM and started again, while five clients at the other servers
+//     acquire and release locks. The failover time of a client is its longest time without a lock.
+//   - holder: a process that holds a lock is killed, while a process at another agent waits for the lock.
 //
-// Sixteen workers are goroutines of one application, with one session. So 64 workers are four applications, which is
-// about the usual number on one host. The applications of a cluster are in one process of their own.
+// Each client has its own connection and session, and the clients are spread over the agents. With -share 16 -at voter,
+// sixteen clients are goroutines with one session, and all use one agent. All clients of a cluster run in one process.
 //
-// All processes run with a timer slack of 1 ms, which agents also set for themselves.
+// With -rtt, every packet between two servers, or between a client and a server of etcd or Redis, is delayed. The limit
+// that is printed is two round trips and one sync: to the leader and back, and from the leader to a majority and back.
 //
-// # What encryption costs
+// With -keys, agents with a key file are compared with agents in plaintext. All clients use the forwarder, so that every
+// request crosses the network.
 //
-// With -keys, there are two clusters of agents, one with a key file and one in plaintext, and nothing else. All
-// applications use the forwarder's socket, so that every request and its answer pass through the network.
-//
-// # What it does not tell
-//
-// All processes share one machine and one disk, while six hosts have six of each. The network is loopback. If the leader
-// changes during a measurement that is not about this, the program prints a note and measures again.
+// All processes share this machine's CPUs and its disk. If the leader changes during a measurement that is not about
+// this, the program prints a note and measures again.
 //
 // # Processes and goroutines
 //

@@ -20,7 +20,7 @@ func (c *cluster) stopLeader(ctx context.Context, signal syscall.Signal, duratio
 		return load.Sample{}, err
 	}
 	measured := c.askLater(ctx, load.Request{
-		Run: load.Pairs, Servers: c.addresses(notAtLeader, leader.server),
+		Run: load.Acquires, Servers: c.addresses(notAtLeader, leader.server),
 		Workers: votersCount, Share: 1, Persistent: true, Duration: 2 * duration,
 	})
 	wait(ctx, duration)

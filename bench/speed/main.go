@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -18,7 +19,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/bench/bare"
 	"github.com/raftlock/raftlock/bench/load"
 )
 
@@ -26,7 +26,9 @@ import (
 type options struct {
 	duration   time.Duration
 	rounds     int
-	workers    []int
+	rtt        time.Duration
+	clients    []int
+	share      int
 	contenders []int
 	parts      []part
 	places     []place
@@ -39,19 +41,19 @@ type options struct {
 }
 
 // timerSlack is by how much the kernel may delay timers. Agents set it for themselves, because Go programs that wait for a
-// disk then need less processor time. To be fair, all processes inherit it here, also those of etcd.
+// disk then need less CPU time. To be fair, all processes inherit it here, also those of etcd.
 const timerSlack = time.Millisecond
 
-// workersMax bounds the workers of a measurement.
-const workersMax = 1024
+// clientsMax bounds the clients of a measurement.
+const clientsMax = 1024
+
+// rttMax is well below the time after which a leader without answers steps down.
+const rttMax = 200 * time.Millisecond
 
 func main() { os.Exit(program(os.Args[1:], os.Stdout, os.Stderr)) }
 
 // program does the work of main. The test calls it too.
 func program(args []string, out, complaints io.Writer) int {
-	if config := os.Getenv(bare.Variable); config != "" {
-		return exitCode(bare.Run(config, openBoltDB, os.Stdin, out), complaints)
-	}
 	if os.Getenv(applicationsVariable) != "" {
 		return exitCode(load.Serve(os.Stdin, out, raftlockProgram), complaints)
 	}
@@ -88,12 +90,13 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	f.SetOutput(complaints)
 	f.DurationVar(&opt.duration, "duration", 3*time.Second, "how long each measurement counts")
 	f.IntVar(&opt.rounds, "rounds", 3, "how often each measurement is made; figures are medians")
-	workers := f.String("workers", "1,64,256", "numbers of workers that take and release locks")
+	f.DurationVar(&opt.rtt, "rtt", 0, "round-trip time to add to the network, like 2ms (needs root and iproute2)")
+	clients := f.String("clients", "1,16,64,256", "numbers of clients that acquire or read locks")
+	f.IntVar(&opt.share, "share", 1, "how many clients share one connection and session, as goroutines of one program do")
 	contenders := f.String("contenders", "2,16,64", "numbers of contenders that pass a lock on")
-	possible := slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return p == partSyncs && !load.CanCountSyncs() })
-	chosen := f.String("measure", join(possible), "what to measure; syncs needs root and tracefs")
-	places := f.String("at", string(atVoter), "agents that the applications use: "+join(allPlaces)+" (voter: one that does not lead)")
-	beside := f.String("beside", join(usualBesides), "what to compare with: "+join(besides)+"; or none (redlock needs the program "+redisServer+")")
+	chosen := f.String("measure", join(parts), "what to measure")
+	places := f.String("at", string(everywhere), "agents that the clients use: "+join(allPlaces)+" (voter: one that does not lead)")
+	beside := f.String("beside", besideEtcd, "what to compare with: "+join(besides)+"; or none (redlock needs the program "+redisServer+")")
 	f.BoolVar(&opt.keys, "keys", false, "compare agents that have a key file with agents in plaintext, at forwarders, and with nothing else")
 	f.StringVar(&opt.sidecar, "sidecar", "", "the agents' binary (default: built from this tree)")
 	f.StringVar(&opt.before, "before", "", "another agents' binary to compare with, like that of an earlier version")
@@ -103,7 +106,7 @@ func parse(args []string, complaints io.Writer) (options, error) {
 		return opt, err
 	}
 	var errs [5]error
-	opt.workers, errs[0] = numbers("workers", *workers)
+	opt.clients, errs[0] = numbers("clients", *clients)
 	opt.contenders, errs[1] = numbers("contenders", *contenders)
 	opt.parts, errs[2] = choose("measure", *chosen, parts)
 	opt.places, errs[3] = choose("at", *places, allPlaces)
@@ -120,8 +123,8 @@ func parse(args []string, complaints io.Writer) (options, error) {
 func numbers(flag, list string) (out []int, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > workersMax {
-			return nil, fmt.Errorf("-%s %q: give numbers from 1 to %d, separated by commas", flag, list, workersMax)
+		if err != nil || n < 1 || n > clientsMax {
+			return nil, fmt.Errorf("-%s %q: give numbers from 1 to %d, separated by commas", flag, list, clientsMax)
 		}
 		out = append(out, n)
 	}
@@ -152,9 +155,13 @@ func join[T ~string](list []T) string {
 func (o *options) validate(rest []string) error {
 	switch {
 	case len(rest) > 0:
-		return fmt.Errorf("%q is no flag", rest[0])
+		return fmt.Errorf("%q is not a flag", rest[0])
 	case o.duration <= 0:
-		return fmt.Errorf("-duration %v: give more than nothing", o.duration)
+		return fmt.Errorf("-duration %v: must be positive", o.duration)
+	case o.rtt < 0 || o.rtt > rttMax:
+		return fmt.Errorf("-rtt %v: give 0 to %v", o.rtt, rttMax)
+	case o.share < 1:
+		return fmt.Errorf("-share %d: give at least 1", o.share)
 	case o.rounds < 1:
 		return fmt.Errorf("-rounds %d: give at least 1", o.rounds)
 	}
@@ -171,21 +178,28 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 		return fmt.Errorf("make a directory for data: %w", err)
 	}
 	defer func() {
-		if err != nil && ctx.Err() == nil {
+		if logs, _ := filepath.Glob(filepath.Join(dir, "*.log")); err != nil && ctx.Err() == nil && len(logs) > 0 {
 			err = fmt.Errorf("%w (what the processes logged is in %s)", err, dir)
 			return
 		}
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
+	programs, err := build(ctx, opt, dir)
+	if err != nil {
+		return err
+	}
+	if opt.rtt > 0 { // after the build, which may download modules
+		stop, failed := delayLoopback(opt.rtt)
+		if failed != nil {
+			return failed
+		}
+		defer func() { err = errors.Join(err, stop()) }()
+	}
 	if err := describe(out, dir, opt); err != nil {
 		return err
 	}
 	children := &children{dir: dir}
 	defer children.stop()
-	programs, err := build(ctx, opt, dir)
-	if err != nil {
-		return err
-	}
 	var clusters []*cluster
 	if opt.keys {
 		clusters, err = startWithKeys(ctx, children, newLoopback(), programs.sidecar)
@@ -206,16 +220,12 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 // These are the names of what RaftLock can be compared with.
 const (
 	besideEtcd    = "etcd"
-	besideBolt    = "raft-boltdb"
-	besideWAL     = "raft-wal"
 	besideRedlock = "redlock"
 )
 
 var (
-	// usualBesides need only Go.
-	usualBesides = []string{besideEtcd, besideBolt, besideWAL}
-	besides      = append(slices.Clone(usualBesides), besideRedlock)
-	allPlaces    = []place{atVoter, atLeader, atForwarder, everywhere}
+	besides   = []string{besideEtcd, besideRedlock}
+	allPlaces = []place{atVoter, atLeader, atForwarder, everywhere}
 )
 
 // compares reports whether the run compares RaftLock with one of these.
@@ -234,10 +244,6 @@ func startBeside(ctx context.Context, c *children, net loopback, p programs, opt
 			x, err = startEtcd(ctx, c, net, p, 50)
 		case besideRedlock:
 			x, err = startRedlock(ctx, c, net, p, 75)
-		case besideBolt:
-			x, err = startBare(ctx, c, net, name, "", 100)
-		case besideWAL:
-			x, err = startBare(ctx, c, net, name, p.others, 150)
 		}
 		if err != nil {
 			return nil, err

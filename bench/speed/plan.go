@@ -13,9 +13,6 @@ import (
 )
 
 const (
-	readers = 64
-	// share is how many workers are goroutines of one application.
-	share = 16
 	// holdMax is how long a holder lives at most before it is killed. A lock of Redlock is not renewed, and lasts 10 s.
 	holdMax = time.Second
 	// triesMax is how often a measurement is tried if the leader changes each time.
@@ -26,22 +23,21 @@ const (
 type part string
 
 const (
-	partPairs       part = "pairs"
+	partAcquire     part = "acquire"
 	partStartUnlock part = "start-unlock"
-	partSyncs       part = "syncs"
 	partHandOffs    part = "hand-offs"
 	partReads       part = "reads"
-	partStaleReads  part = "stale-reads" // it is chosen with partReads
+	partStaleReads  part = "stale-reads"
 	partLeader      part = "leader"
 	partHolder      part = "holder"
 )
 
-var parts = []part{partPairs, partStartUnlock, partSyncs, partHandOffs, partReads, partLeader, partHolder}
+var parts = []part{partAcquire, partStartUnlock, partHandOffs, partReads, partStaleReads, partLeader, partHolder}
 
 // measurement is made once in each round, with every cluster.
 type measurement struct {
 	part part
-	// title names the workload and the workers, like "16 contenders".
+	// title names the workload and the clients, like "16 contenders".
 	title   string
 	measure func(context.Context, *cluster) (load.Sample, error)
 	// figures are what is printed of it.
@@ -49,36 +45,29 @@ type measurement struct {
 }
 
 func plan(opt options) (out []measurement) {
-	steady := func(p part, w load.Workload, n int, workers string, share int) measurement {
-		return measurement{part: p, title: count(n, workers), figures: steadyFigures(w), measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
-			return c.measure(ctx, load.Request{Run: w, Workers: n, Share: share, Duration: opt.duration})
-		}}
+	steady := func(p part, w load.Workload, counts []int, noun string, share int) {
+		for _, n := range counts {
+			out = append(out, measurement{part: p, title: count(n, noun), figures: steadyFigures(w), measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+				return c.measure(ctx, load.Request{Run: w, Workers: n, Share: share, Duration: opt.duration})
+			}})
+		}
 	}
-	for _, n := range opt.workers {
-		out = append(out, steady(partPairs, load.Pairs, n, "worker", share))
-	}
-	out = append(out, steady(partStartUnlock, load.StartUnlockPairs, 1, "worker", share))
-	out = append(out, measurement{part: partSyncs, title: count(1, "worker"), figures: []figure{syncsFigure}, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
-		return c.measure(ctx, load.Request{Run: load.Pairs, Workers: 1, Share: 1, Duration: opt.duration, CountSyncs: true})
-	}})
-	for _, n := range opt.contenders {
-		out = append(out, steady(partHandOffs, load.HandOffs, n, "contender", 1))
-	}
-	out = append(out, steady(partReads, load.Reads, readers, "reader", share), steady(partStaleReads, load.StaleReads, readers, "reader", share),
-		measurement{part: partLeader, title: "leader killed", figures: pauseFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+	steady(partAcquire, load.Acquires, opt.clients, "client", opt.share)
+	steady(partStartUnlock, load.StartUnlocks, []int{1}, "client", 1)
+	steady(partHandOffs, load.HandOffs, opt.contenders, "contender", 1)
+	steady(partReads, load.Reads, opt.clients, "client", opt.share)
+	steady(partStaleReads, load.StaleReads, opt.clients, "client", opt.share)
+	out = append(out,
+		measurement{part: partLeader, title: "leader killed", figures: failoverFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.stopLeader(ctx, syscall.SIGKILL, opt.duration)
 		}},
-		measurement{part: partLeader, title: "leader restarted", figures: pauseFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+		measurement{part: partLeader, title: "leader restarted", figures: failoverFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.stopLeader(ctx, syscall.SIGTERM, opt.duration)
 		}},
 		measurement{part: partHolder, title: "holder killed", figures: holderFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.killHolder(ctx, min(opt.duration, holdMax))
 		}})
-	chosen := slices.Clone(opt.parts)
-	if slices.Contains(chosen, partReads) {
-		chosen = append(chosen, partStaleReads)
-	}
-	return slices.DeleteFunc(out, func(m measurement) bool { return !slices.Contains(chosen, m.part) })
+	return slices.DeleteFunc(out, func(m measurement) bool { return !slices.Contains(opt.parts, m.part) })
 }
 
 func count(n int, noun string) string {
@@ -113,7 +102,7 @@ func measureAll(ctx context.Context, opt options, clusters []*cluster, out io.Wr
 }
 
 // measureEach measures every cluster, and prints a line with the results as they come. The clusters take turns at
-// going first, because the one that was measured before may still use the disk or a processor.
+// going first, because the one that was measured before may still use the disk or a CPU.
 func (r *result) measureEach(ctx context.Context, clusters []*cluster, round int, out io.Writer) error {
 	_, _ = fmt.Fprintf(out, "%s:", r.name(0))
 	defer fmt.Fprintln(out)

@@ -32,7 +32,7 @@ func build(ctx context.Context, opt options, dir string) (p programs, err error)
 		dir = opt.programs
 	}
 	p.others, p.etcd = filepath.Join(dir, "others"), filepath.Join(dir, "etcd")
-	if opt.compares(besideEtcd, besideWAL, besideRedlock) {
+	if opt.compares(besideEtcd, besideRedlock) {
 		err = buildOther(ctx, p.others, ".")
 	}
 	if err == nil && opt.compares(besideEtcd) {

@@ -22,13 +22,18 @@ const (
 	syncCount  = 50
 )
 
-// describe prints what the figures depend on: the processors, the disk and the options.
+// describe prints what the figures depend on: the CPUs, the disk, the network and the options.
 func describe(out io.Writer, dir string, opt options) error {
 	each, err := syncTime(dir)
 	if err != nil {
-		return fmt.Errorf("look at the disk: %w", err)
+		return fmt.Errorf("measure the disk: %w", err)
 	}
-	_, _ = fmt.Fprintf(out, "%d processors; 4 KiB written and synced in %s: %.2f ms (median of %d)\n", runtime.NumCPU(), filepath.Dir(dir), milliseconds(each), syncCount)
+	_, _ = fmt.Fprintf(out, "%d CPUs; 4 KiB written and synced in %s: %.2f ms (median of %d)\n", runtime.NumCPU(), filepath.Dir(dir), milliseconds(each), syncCount)
+	rtt, err := roundTrip()
+	if err != nil {
+		return fmt.Errorf("measure the network: %w", err)
+	}
+	_, _ = fmt.Fprintf(out, "round trip: %.2f ms; limit of an acquire (two round trips and one sync): %.2f ms\n", milliseconds(rtt), milliseconds(2*rtt+each))
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err == nil && fs.Type == tmpfsMagic {
 		_, _ = fmt.Fprintf(out, "note: %s is in memory, where nothing is synced: give -dir\n", filepath.Dir(dir))
@@ -73,28 +78,24 @@ type figure struct {
 func (f figure) text(value float64) string { return strconv.FormatFloat(value, 'f', f.digits, 64) }
 
 var (
-	syncsFigure   = figure{name: "waits for the disk per pair", digits: 1, of: func(s load.Sample) float64 { return float64(s.Syncs) / float64(max(s.Ops, 1)) }}
 	holderFigures = []figure{
 		{name: "ms until the next one has the lock", digits: 1, of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
 		{name: "ms until the process is gone", digits: 1, isDetail: true, of: func(s load.Sample) float64 { return milliseconds(s.Elapsed) }},
 	}
-	pauseFigures = []figure{
-		{name: "ms of pause, median application", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
-		{name: "ms of pause, slowest application", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},
+	failoverFigures = []figure{
+		{name: "failover ms, median client", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
+		{name: "failover ms, slowest client", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},
 	}
 )
 
 func steadyFigures(w load.Workload) []figure {
-	perThousand := func(d time.Duration, ops int) float64 { return d.Seconds() * 1000 / float64(max(ops, 1)) }
-	of := func(name string, value func(load.Sample) float64) figure {
-		return figure{name: name + string(w), digits: 2, isDetail: true, of: value}
-	}
+	perOp := func(d time.Duration, ops int) float64 { return milliseconds(d) / float64(max(ops, 1)) }
 	return []figure{
-		{name: string(w) + " a second", of: func(s load.Sample) float64 { return float64(s.Ops) / s.Elapsed.Seconds() }},
-		of("median ms of ", func(s load.Sample) float64 { return milliseconds(s.P50) }),
-		of("99th percentile ms of ", func(s load.Sample) float64 { return milliseconds(s.P99) }),
-		of("CPU s of the servers for 1,000 ", func(s load.Sample) float64 { return perThousand(s.CPU, s.Ops) }),
-		of("CPU s of the applications for 1,000 ", func(s load.Sample) float64 { return perThousand(s.Clients, s.Ops) }),
+		{name: string(w) + " per second", of: func(s load.Sample) float64 { return float64(s.Ops) / s.Elapsed.Seconds() }},
+		{name: string(w) + ", p50 ms", digits: 2, of: func(s load.Sample) float64 { return milliseconds(s.P50) }},
+		{name: string(w) + ", p99 ms", digits: 2, of: func(s load.Sample) float64 { return milliseconds(s.P99) }},
+		{name: string(w) + ", server CPU ms each", digits: 3, isDetail: true, of: func(s load.Sample) float64 { return perOp(s.CPU, s.Ops) }},
+		{name: string(w) + ", client CPU ms each", digits: 3, isDetail: true, of: func(s load.Sample) float64 { return perOp(s.Clients, s.Ops) }},
 	}
 }
 
@@ -158,7 +159,7 @@ func (r *result) cells(f figure) (out []string) {
 func ratioText(r float64) string {
 	switch {
 	case math.IsNaN(r) || math.IsInf(r, 0) || r == 0:
-		return "-" // one of them is nothing, like the processor time of applications inside a server
+		return "-" // one of them is 0
 	case r < 0.1:
 		return strconv.FormatFloat(r, 'g', 1, 64)
 	case r < 10:

@@ -8,15 +8,17 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/bench/bare"
 	"github.com/raftlock/raftlock/bench/load"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -25,7 +27,13 @@ import (
 const programVariable = "RAFTLOCK_SPEED_TEST"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(programVariable) != "" || os.Getenv(bare.Variable) != "" || os.Getenv(applicationsVariable) != "" {
+	if slices.Contains(os.Args, "--data-dir") { // stands in for an agent that never becomes ready
+		signals := make(chan os.Signal, 1)
+		signal.Notify(signals, syscall.SIGTERM)
+		<-signals
+		return
+	}
+	if os.Getenv(programVariable) != "" || os.Getenv(applicationsVariable) != "" {
 		main()
 	}
 	os.Exit(m.Run())
@@ -46,8 +54,8 @@ func TestEveryLineIsPrinted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, args := range map[string]string{
-		"beside bare Raft": "-workers 1,17 -contenders 2 -beside raft-boltdb",
-		"with keys":        "-workers 1 -contenders 2 -measure pairs,hand-offs -keys",
+		"beside another build": "-clients 1,17 -share 16 -contenders 2 -beside none -before " + sidecar,
+		"with keys":            "-clients 1 -contenders 2 -measure acquire,hand-offs -keys",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,7 +104,7 @@ func TestItLeavesNothingBehind(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			cmd := command(t, dir, "-sidecar", os.Args[0], "-beside", "raft-boltdb")
+			cmd := command(t, dir, "-sidecar", os.Args[0], "-beside", "none")
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -165,10 +173,13 @@ func eventually(t *testing.T, what string, done func() bool) {
 func TestFlagsAreRefused(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	for name, args := range map[string]string{
-		"no worker":      "-workers 0",
-		"not a number":   "-workers 1,many",
-		"too many":       "-workers 1025",
+		"no client":      "-clients 0",
+		"not a number":   "-clients 1,many",
+		"too many":       "-clients 1025",
 		"no duration":    "-duration 0s",
+		"negative rtt":   "-rtt -1ms",
+		"huge rtt":       "-rtt 2s",
+		"nobody shares":  "-share 0",
 		"no round":       "-rounds 0",
 		"something else": "more",
 		"no such part":   "-measure all",
@@ -189,12 +200,12 @@ func TestClustersTakeTurnsAtGoingFirst(t *testing.T) {
 	clusters := []*cluster{{name: "a"}, {name: "bb"}, {name: "ccc"}}
 	var order []string
 	r := &result{samples: make([][]load.Sample, len(clusters)), measurement: measurement{
-		figures: []figure{syncsFigure},
+		figures: []figure{holderFigures[0]},
 		measure: func(_ context.Context, c *cluster) (load.Sample, error) {
 			if order = append(order, c.name); len(order) == 8 {
 				return load.Sample{}, io.EOF
 			}
-			return load.Sample{Ops: 1, Syncs: len(c.name)}, nil
+			return load.Sample{Ops: 1, Pause: time.Millisecond * time.Duration(len(c.name))}, nil
 		},
 	}}
 	for round, want := range []error{nil, nil, io.EOF} {
@@ -206,8 +217,42 @@ func TestClustersTakeTurnsAtGoingFirst(t *testing.T) {
 		t.Errorf("the order is %s", got)
 	}
 	// The round that failed has a sample of ccc, and none of a to compare it with.
-	if got := strings.Join(r.cells(syncsFigure), " | "); got != "1.0 (1.0-1.0) | 2.0 (2.0-2.0) | 0.50 | 3.0 (3.0-3.0) | 0.33" {
+	if got := strings.Join(r.cells(holderFigures[0]), " | "); got != "1.0 (1.0-1.0) | 2.0 (2.0-2.0) | 0.50 | 3.0 (3.0-3.0) | 0.33" {
 		t.Errorf("the row is %s", got)
+	}
+}
+
+func TestPacketsAreDelayed(t *testing.T) {
+	needs.Programs(t, "ip")
+	if !needs.Root(t, "the benchmark's network is not delayed") {
+		return
+	}
+	if _, err := os.Stat("/dev/net/tun"); err != nil {
+		needs.LeaveOut(t, "/dev/net/tun")
+	}
+	runtime.LockOSThread() // never unlocked, so that nothing else runs in the namespace
+	const want = 10 * time.Millisecond
+	stop, err := delayLoopback(want)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := roundTrip()
+	if err = errors.Join(err, stop()); err != nil || got < want {
+		t.Errorf("a round trip takes %v, want at least %v; %v", got, want, err)
+	}
+}
+
+func TestASingleClientIsNotAtTheLeader(t *testing.T) {
+	c := &cluster{}
+	for _, address := range strings.Fields("a b c d e forwarder") {
+		c.servers = append(c.servers, &server{address: address})
+	}
+	for p, want := range map[place]string{
+		everywhere: "b c d e forwarder a", notAtLeader: "b c d e forwarder", atVoter: "b", atLeader: "a", atForwarder: "forwarder",
+	} {
+		if got := strings.Join(c.addresses(p, c.servers[0]), " "); got != want {
+			t.Errorf("at %s: got %s, want %s", p, got, want)
+		}
 	}
 }
 
