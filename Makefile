@@ -278,24 +278,19 @@ sed -i 's/^from api\.raftlock\.v1 import/from raftlock._proto import/' $(1)/api/
 mv $(1)/api/raftlock/v1/*.py* $(1)/ && rmdir -p --ignore-fail-on-non-empty $(1)/api/raftlock/v1
 endef
 
-# go-generate,DIRECTORY: the Go code of every .proto. The messages between agents also
-# get code that encodes them without reflection (decision 0023).
+# go-generate,DIRECTORY: the Go code of every .proto.
 define go-generate
 PATH="$(CURDIR)/$(BIN):$$PATH" $(PYTHON_GENERATE)/bin/protoc -I. \
 	--go_out=$(1) --go_opt=module=github.com/raftlock/raftlock \
 	--go-grpc_out=$(1) --go-grpc_opt=module=github.com/raftlock/raftlock \
-	$$(find * -name '*.proto') && \
-PATH="$(CURDIR)/$(BIN):$$PATH" $(PYTHON_GENERATE)/bin/protoc -I. \
-	--go-vtproto_out=$(1) --go-vtproto_opt=module=github.com/raftlock/raftlock,features=marshal+unmarshal+size \
-	fsm/command/command.proto link/linkpb/link.proto
+	$$(find * -name '*.proto')
 endef
 
 # The generators, at the versions tools/go.mod names.
-GENERATORS := $(BIN)/protoc-gen-go $(BIN)/protoc-gen-go-grpc $(BIN)/protoc-gen-go-vtproto
+GENERATORS := $(BIN)/protoc-gen-go $(BIN)/protoc-gen-go-grpc
 
-$(BIN)/protoc-gen-go:         package := google.golang.org/protobuf/cmd/protoc-gen-go
-$(BIN)/protoc-gen-go-grpc:    package := google.golang.org/grpc/cmd/protoc-gen-go-grpc
-$(BIN)/protoc-gen-go-vtproto: package := github.com/planetscale/vtprotobuf/cmd/protoc-gen-go-vtproto
+$(BIN)/protoc-gen-go:      package := google.golang.org/protobuf/cmd/protoc-gen-go
+$(BIN)/protoc-gen-go-grpc: package := google.golang.org/grpc/cmd/protoc-gen-go-grpc
 
 $(GENERATORS): tools/go.mod tools/go.sum
 	@mkdir -p $(BIN)

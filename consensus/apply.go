@@ -34,7 +34,6 @@ func (n *Node) apply(l *Leadership, commands []*command.Command) (fsm.Outcome, e
 		WallNanos: n.cfg.Wall().UnixNano(),
 		Commands:  commands,
 	}
-	// Unlike MarshalVT, this refuses text that is not UTF-8, which older replicas could not read.
 	data, err := proto.Marshal(entry)
 	if err != nil {
 		return fsm.Outcome{}, fmt.Errorf("%w: entry cannot be encoded: %w", ErrNotLeading, err)

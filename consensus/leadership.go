@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
@@ -172,7 +174,7 @@ func (l *Leadership) class(vital bool) (*load, int) {
 
 // commandBytes returns the most bytes that a command can take in an entry: the command
 // itself, and the tag and the length of its field.
-func commandBytes(c *command.Command) int { return c.SizeVT() + 6 }
+func commandBytes(c *command.Command) int { return proto.Size(c) + 6 }
 
 // take removes the proposals of the next round from the queue, in order, and as many as
 // fit into an entry.

@@ -8,16 +8,13 @@ import (
 	"path/filepath"
 	"testing"
 
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // FuzzApply verifies that no entry causes a panic or breaks an invariant, and that the
-// state still answers the next command. If the protobuf library can read an entry, decode
-// must read the same, because replicas of older versions use the library.
+// state still answers the next command.
 func FuzzApply(f *testing.F) {
 	y := &story{s: New(), term: 1, names: map[ID]string{}}
 	for _, line := range [][]string{
@@ -27,19 +24,12 @@ func FuzzApply(f *testing.F) {
 	} {
 		f.Add(marshal(f, 1, y.parse(line)))
 	}
-	// An older leader copies a field with the wrong wire type into the log. Here, seq is sent as a string.
+	// A leader copies a field with the wrong wire type into the log. Here, seq is sent as a string.
 	odd := y.parse([]string{"open", "a"})
 	seq := odd.ProtoReflect().Descriptor().Fields().ByName("seq").Number()
 	odd.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, seq, protowire.BytesType), "1"))
 	f.Add(marshal(f, 1, odd))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var want command.Entry
-		if proto.Unmarshal(data, &want) == nil && want.Format == command.FormatEntry &&
-			len(data) <= command.EntryBytesMax && len(want.Commands) <= command.EntryCommandsMax {
-			if got := decode(data); got == nil || !sameFields(got, &want) {
-				t.Fatalf("decoded %v, and the library %v", got, &want)
-			}
-		}
 		s := mixed(t)
 		s.Apply(s.Index()+1, 1, data)
 		if err := s.Check(); err != nil {
@@ -48,13 +38,6 @@ func FuzzApply(f *testing.F) {
 		restored(t, s)
 		apply1(t, s, &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: 1}}})
 	})
-}
-
-// sameFields compares entries without their unknown fields, which no replica looks at.
-func sameFields(a, b *command.Entry) bool {
-	x, _ := protojson.Marshal(a)
-	y, _ := protojson.Marshal(b)
-	return bytes.Equal(x, y)
 }
 
 // drawing returns a draw that takes its numbers from the fuzzer's bytes. When there are

@@ -82,9 +82,7 @@ func decode(data []byte) *command.Entry {
 		return nil
 	}
 	var e command.Entry
-	// UnmarshalVT is faster. But it refuses a field with the wrong wire type, which proto.Unmarshal skips.
-	// Replicas of older versions use proto.Unmarshal, and all must come to the same result (I6).
-	if e.UnmarshalVT(data) != nil && proto.Unmarshal(data, &e) != nil {
+	if proto.Unmarshal(data, &e) != nil {
 		return nil
 	}
 	if e.Format != command.FormatEntry || len(e.Commands) > command.EntryCommandsMax {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 )
 
 // ErrTooLarge is wrapped by the error of a Send if one of its frames is too large for any
@@ -12,12 +13,12 @@ import (
 var ErrTooLarge = errors.New("frame too large")
 
 // split divides frames into batches that respect the limits, and keeps their order.
-func split[F interface{ SizeVT() int }](frames []F) ([][]F, error) {
+func split[F proto.Message](frames []F) ([][]F, error) {
 	var batches [][]F
 	start, bytes := 0, 0
 	for i, f := range frames {
 		// UpBatch and DownBatch both have their frames in field 2.
-		size := protowire.SizeTag(2) + protowire.SizeBytes(f.SizeVT())
+		size := protowire.SizeTag(2) + protowire.SizeBytes(proto.Size(f))
 		if size > MessageBytesMax {
 			return nil, fmt.Errorf("%w: %d bytes", ErrTooLarge, size)
 		}

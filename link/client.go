@@ -70,7 +70,7 @@ func (c *Client) connect(addr string) (*grpc.ClientConn, error) {
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithNoProxy(),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MessageBytesMax), grpc.ForceCodecV2(newCodec())))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MessageBytesMax)))
 }
 
 // startCall counts a call that starts. It returns false after Close.

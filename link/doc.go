@@ -35,8 +35,7 @@
 // new connections do that. A peer that may connect can make an agent use much memory: 4 MiB
 // for each call, 1024 calls on each connection, and any number of connections.
 //
-// It does not check that text in a frame is UTF-8. Check text where it enters the agent: an
-// older leader closes the link if it gets invalid text.
+// Text in a frame that is not UTF-8 closes the link, so check text where it enters the agent.
 //
 // This package does not know what a frame means.
 //

@@ -30,7 +30,6 @@ func Serve(ctx context.Context, listener net.Listener, handler Handler) error {
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.KeepaliveEnforcementPolicy(pingsAllowed),
-		grpc.ForceServerCodecV2(newCodec()),
 		grpc.WaitForHandlers(true),
 	)
 	s := &server{handler: handler}

@@ -31,9 +31,6 @@ func TestGeneratedFilesHaveTheirSource(t *testing.T) {
 		if service.Match(text) {
 			wanted[stem+"_grpc.pb.go"] = file
 		}
-		if file == "fsm/command/command.proto" || file == "link/linkpb/link.proto" { // decision 0023
-			wanted[stem+"_vtproto.pb.go"] = file
-		}
 	}
 	for _, f := range mustGoFiles(t) {
 		source, ok := wanted[f.path]

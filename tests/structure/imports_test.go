@@ -252,7 +252,7 @@ func fits(dep, banned string) bool {
 // the transport to consensus, and so have to name their types. They call nothing in the
 // library that concerns the log.
 func TestRaftStaysBehindConsensus(t *testing.T) {
-	may := []string{"consensus/...", "agent", "agent/replica", "agent/daemon", "sim/...", "bench/..."}
+	may := []string{"consensus/...", "agent", "agent/replica", "agent/daemon", "sim/..."}
 	for _, f := range mustGoFiles(t) {
 		if f.test || matchesAny(f.dir, may) {
 			continue
