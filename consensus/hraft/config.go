@@ -83,7 +83,6 @@ func (c Config) library(notify chan<- bool) *raft.Config {
 	r.SnapshotInterval = c.SnapshotInterval
 	r.SnapshotThreshold = c.SnapshotThreshold
 	r.TrailingLogs = c.TrailingLogs
-	r.MaxAppendEntries = entriesMax
 	r.NotifyCh = notify
 	r.NoLegacyTelemetry = true
 	r.ShutdownOnRemove = false

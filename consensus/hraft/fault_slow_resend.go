@@ -29,12 +29,8 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raf
 	if isHeartbeat(q) {
 		return t.preVoting.AppendEntries(id, to, q, a)
 	}
-	t.waitForMore(id, q)
 	if err := t.sendUntilAnswered(id, to, q, a); err != nil {
 		return err
-	}
-	if a.Success {
-		t.of.answered(id, q)
 	}
 	return t.of.answeredEntries(q.Entries)
 }

@@ -44,7 +44,6 @@ type Raft struct {
 	writes  failStop
 	// unwritten has the entries that are not on this leader's disk yet.
 	unwritten unwritten
-	answers   answers
 	votes     votesLog
 }
 
@@ -71,7 +70,6 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 func newRaft(cfg Config, hooks Hooks) *Raft {
 	r := &Raft{cfg: cfg, hooks: hooks, writes: failStop{fatal: hooks.Fatal}}
 	r.votes = votesLog{log: hooks.Log, of: r}
-	r.answers.last = make(map[raft.ServerID]answer)
 	return r
 }
 
