@@ -17,7 +17,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -105,7 +104,7 @@ func Start(t testing.TB, bin string, flags ...string) *Agent {
 	t.Cleanup(func() { _ = os.RemoveAll(home) })
 	state := filepath.Join(home, ".local", "state", "raftlock-dev")
 	a := &Agent{
-		Bin: bin, Home: home, HTTP: ownHTTP(),
+		Bin: bin, Home: home, HTTP: OwnAddress() + ":7951",
 		Socket: filepath.Join(state, "raftlock.sock"), AdminSocket: filepath.Join(state, "admin.sock"),
 	}
 	args := append([]string{"--dev", "--dev-dir", state, "--gossip-port", "0", "--peer-port", "0", "--http", a.HTTP}, flags...)
@@ -123,44 +122,25 @@ func Start(t testing.TB, bin string, flags ...string) *Agent {
 	}
 }
 
-// Run starts cmd in a process group of its own, which is killed when the test ends. If
-// the test fails, the output of cmd is logged.
-//
-// cmd is set up to die with the thread that started it. So Run starts it on a thread
-// that exists for as long as cmd runs. stop ends cmd earlier: it sends SIGTERM and
-// returns when cmd has exited.
+// Run starts cmd with Spawn, and kills it when the test ends. If the test fails, the output
+// of cmd is logged. stop ends cmd earlier: it sends SIGTERM and returns when cmd has exited.
 func Run(t testing.TB, cmd *exec.Cmd) (stop func()) {
 	t.Helper()
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = &syscall.SysProcAttr{}
-	}
-	cmd.SysProcAttr.Pdeathsig, cmd.SysProcAttr.Setpgid = syscall.SIGKILL, true
-	started, ended := make(chan error, 1), make(chan struct{})
-	go func() {
-		defer close(ended)
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		err := cmd.Start()
-		started <- err
-		if err == nil {
-			_ = cmd.Wait()
-		}
-	}()
-	if err := <-started; err != nil {
+	p, err := Spawn(cmd)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		<-ended
+		p.Kill()
 		if t.Failed() {
 			t.Logf("%v said:\n%s", cmd.Args, log.String())
 		}
 	})
 	return func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		<-ended
+		<-p.ended
 	}
 }
 
@@ -180,10 +160,10 @@ func (a *Agent) Command(name string, args ...string) *exec.Cmd {
 
 var agents atomic.Uint32
 
-// ownHTTP returns a loopback host:port that no other process uses. Searching for a free
+// OwnAddress returns a loopback address that no other process uses. Searching for a free
 // port on 127.0.0.1 would not do: another process could take the port before the agent
 // does.
-func ownHTTP() string {
+func OwnAddress() string {
 	pid := os.Getpid()
-	return fmt.Sprintf("127.%d.%d.%d:7951", 1+agents.Add(1)%200, pid>>8&0xff, pid&0xff)
+	return fmt.Sprintf("127.%d.%d.%d", 1+agents.Add(1)%200, pid>>8&0xff, pid&0xff)
 }
