@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+const (
+	root = "../.."
+	// pageClient is the directory of the client of docs/protocol.md.
+	pageClient = root + "/examples/protocol"
+	// asGoDriver is the argument that makes this test binary a driver for the Go SDK.
+	asGoDriver = "go-driver"
+)
+
+// bin is the directory with the agent.
+var bin string
+
+func TestMain(m *testing.M) {
+	if os.Args[len(os.Args)-1] == asGoDriver {
+		driveGoSDK()
+		return
+	}
+	os.Exit(devagent.Main(m, root, &bin))
+}
+
+// driveGoSDK has the commands that the contention test and the benchmarks need.
+func driveGoSDK() {
+	var session *raftlock.Session
+	var lock *raftlock.Lock
+	ctx := context.Background()
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		var err error
+		answer := "ok"
+		switch words := strings.Fields(lines.Text()); words[0] {
+		case "open":
+			session, err = raftlock.NewSession(ctx, raftlock.WithSocket(words[1]), raftlock.WithTTL(milliseconds(words[2])))
+		case "lock":
+			waiting, cancel := context.WithTimeout(ctx, milliseconds(words[2]))
+			if lock, err = session.Lock(waiting, words[1]); err == nil {
+				var token uint64
+				token, err = lock.Token()
+				answer = fmt.Sprint("held ", token)
+			}
+			cancel()
+		case "check":
+			if answer = "lost"; lock.Valid() {
+				answer = "valid"
+			}
+		case "unlock":
+			err = lock.Unlock(ctx)
+		}
+		if err != nil {
+			answer = fmt.Sprintf("failed %q", err)
+		}
+		fmt.Println(answer)
+	}
+}
+
+func milliseconds(word string) time.Duration {
+	n, _ := strconv.Atoi(word)
+	return time.Duration(n) * time.Millisecond
+}
+
+// driverOf returns the command of a client's driver, or leaves the test out.
+func driverOf(t testing.TB, client string) []string {
+	switch client {
+	case "go":
+		return []string{os.Args[0], asGoDriver}
+	case "python":
+		python, env := devagent.Python(t, root)
+		return append(append([]string{"env"}, env...), python, "testdata/sdk_driver.py")
+	case "page":
+		return pageDriver(t, pageClient)
+	}
+	built := filepath.Join(root, ".bin", "drivers", client)
+	if needs.Missing(built) != "" {
+		needs.LeaveOut(t, fmt.Sprintf("%s (make %[1]s-driver)", client))
+	}
+	return []string{built}
+}
+
+// pageDriver returns the command of the driver for the client.py in dir.
+func pageDriver(t testing.TB, dir string) []string {
+	python, _ := devagent.Python(t, root)
+	return []string{"env", "PYTHONPATH=" + dir, python, "-B", "testdata/page_driver.py"}
+}
+
+func newCluster(t testing.TB) *cluster {
+	c, err := startCluster(t.Context(), bin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.stop)
+	return c
+}
+
+// ask sends a command, and returns the rest of an answer that begins with want.
+func (d *driver) ask(ctx context.Context, want string, command ...any) (string, error) {
+	d.send(command...)
+	line, err := d.answer(ctx)
+	if err != nil {
+		return "", fmt.Errorf("%v: %w\n%s", command, err, tail(d.log))
+	}
+	word, rest, _ := strings.Cut(line, " ")
+	if word != want {
+		return "", fmt.Errorf("%v: the driver answered %q", command, line)
+	}
+	return rest, nil
+}
