@@ -91,6 +91,8 @@ var table = []row{
 		"used by all, so they use none"},
 	{[]string{"tests/browser", "tests/devagent"}, []string{"tests/needs"},
 		"they start programs for tests, which are left out if the host lacks those"},
+	{[]string{"tests/conformance"}, []string{"tests/devagent", "sdk/go"},
+		"it sees agents and clients only from the outside"},
 	{[]string{"tests/mutant/cmd/mutants"}, []string{"tests/mutant"},
 		"it starts tests, it does not link them"},
 	{[]string{"sim/...", "bench/..."}, []string{"..."},
