@@ -27,18 +27,20 @@ type Keeping struct {
 	TTL    time.Duration `json:"ttl"`
 	// Deadline is a reading of the clock: until then the lock is held if nobody renews it.
 	Deadline time.Duration `json:"deadline"`
+	// Polled describes the descriptor of the process, which the keeper inherits. StartKeeper sets it.
+	Polled bool `json:"polled"`
 }
 
 // StartKeeper starts the keeper for a process. program is the executable and its arguments
 // that call Keep; the work is added to them.
 func StartKeeper(program []string, k Keeping, of *Process) error {
-	k.Socket = absolute(k.Socket)
+	k.Socket, k.Polled = absolute(k.Socket), of.polled
 	work, err := json.Marshal(k)
 	if err != nil {
 		return fmt.Errorf("start the keeper: %w", err)
 	}
 	// In a login session of its own, it is not hit by what a terminal or a shell sends to the script.
-	keeper, err := startHelper("raftlock", append(program, string(work)), of.pidfd, &syscall.SysProcAttr{Setsid: true})
+	keeper, err := startHelper("raftlock", append(program, string(work)), of.file, &syscall.SysProcAttr{Setsid: true})
 	if err != nil {
 		return fmt.Errorf("start the keeper: %w", err)
 	}
@@ -63,7 +65,7 @@ func Keep(ctx context.Context, work string) (int, error) {
 		return ExitUsage, err
 	}
 	defer client.Close()
-	living, done := (&Process{pidfd: os.NewFile(inheritedLine, "process")}).While(ctx)
+	living, done := (&Process{file: os.NewFile(inheritedLine, "process"), polled: k.Polled}).While(ctx)
 	defer done()
 	if k.renew(living, client) {
 		return ExitLost, nil

@@ -6,22 +6,38 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // Process is a process of this host, which need not be a child of this one. It never stands
 // for a later process with the same id.
-type Process struct{ pidfd *os.File }
+type Process struct {
+	// file is a pidfd or, if polled, the process's stat file in /proc. Both stay with their process.
+	file   *os.File
+	polled bool
+}
+
+// statPoll is how often a process without a pidfd is checked.
+const statPoll = 100 * time.Millisecond
 
 // OpenProcess returns the process with this id. While must be called later, to free it.
 func OpenProcess(id int) (*Process, error) {
 	fd, err := unix.PidfdOpen(id, 0)
+	if err == unix.ENOSYS || err == unix.EPERM { // before Linux 5.3, or under a seccomp filter
+		stat, err := os.Open("/proc/" + strconv.Itoa(id) + "/stat")
+		if err != nil {
+			return nil, err
+		}
+		return &Process{file: stat, polled: true}, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +45,7 @@ func OpenProcess(id int) (*Process, error) {
 		_ = unix.Close(fd)
 		return nil, err
 	}
-	return &Process{pidfd: os.NewFile(uintptr(fd), "process")}, nil
+	return &Process{file: os.NewFile(uintptr(fd), "process")}, nil
 }
 
 // While returns a context that ends when the process has ended. The returned function frees
@@ -38,18 +54,33 @@ func (p *Process) While(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		raw, err := p.pidfd.SyscallConn()
-		if err != nil {
-			return // closed
-		}
-		if raw.Read(hasEnded) == nil {
+		if p.polled {
+			p.pollStat(ctx)
+			cancel()
+		} else if raw, err := p.file.SyscallConn(); err == nil && raw.Read(hasEnded) == nil {
 			cancel()
 		}
 	})
 	return ctx, func() {
-		_ = p.pidfd.Close()
-		watching.Wait()
 		cancel()
+		_ = p.file.Close()
+		watching.Wait()
+	}
+}
+
+// pollStat returns when the process or ctx has ended.
+func (p *Process) pollStat(ctx context.Context) {
+	stat := make([]byte, 4096)
+	for {
+		n, err := p.file.ReadAt(stat, 0)
+		if d, _ := parseStat(string(stat[:n])); d.exited || errors.Is(err, unix.ESRCH) {
+			return
+		}
+		select {
+		case <-time.After(statPoll):
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
