@@ -23,7 +23,9 @@ type conn struct {
 	peer   *Peer
 	among  *connections
 	unread []byte
-	once   sync.Once
+	// mu guards closed, and peer.exit until the connection is handed to its protocol.
+	mu     sync.Mutex
+	closed bool
 	// answered is called at every write, and when the connection is closed. Only the
 	// first call has an effect.
 	answered func()
@@ -63,10 +65,13 @@ func (c *conn) tryWrite(p []byte) {
 
 // Close implements net.Conn. The process is still watched if a session watches it.
 func (c *conn) Close() error {
-	c.once.Do(func() {
+	c.mu.Lock()
+	if !c.closed {
+		c.closed = true
 		c.among.remove(c)
 		c.peer.release()
-	})
+	}
+	c.mu.Unlock()
 	c.answered()
 	return c.Conn.Close()
 }

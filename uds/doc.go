@@ -11,7 +11,8 @@
 //   - A [Peer] is the process that called connect, as the kernel reports it. The
 //     exit of that process is seen at once, even if another process, such as a forked
 //     child, keeps the connection open. A zombie counts as exited. [Peer.Same] and
-//     [Kernel.Gone] return true only if that is certain.
+//     [Kernel.Gone] return true only if that is certain. Where the kernel gives this agent
+//     no pidfd of the peer, the peer can send its own with its first bytes.
 //   - One user's connections keep no other user out: their number is limited, in all and
 //     for each user. At a limit, a new connection replaces an idle one. A connection on
 //     which the client sends nothing is closed after some seconds, and so is a gRPC

@@ -90,6 +90,20 @@ func (k *Kernel) LogValue() slog.Value {
 	)
 }
 
+// Limits says what does not work with this kernel, in a sentence each, for people.
+func (k *Kernel) Limits() (limits []string) {
+	if k.pidfdOpen == nil && k.peerPidfd == nil {
+		limits = append(limits, "a dead process keeps its locks until their TTL has passed (needs Linux 5.3: pidfd_open)")
+	}
+	if k.peerPidfd == nil {
+		limits = append(limits, "policy rules for units and pods allow nothing (needs Linux 6.5: SO_PEERPIDFD)")
+	}
+	if !k.pidfs {
+		limits = append(limits, "clients older than 0.3.0 that this agent cannot see in /proc lose their locks when it restarts (needs Linux 6.9: pidfs)")
+	}
+	return limits
+}
+
 // BootID returns the id of this boot of the host. All containers on the host see the
 // same id. It is empty if the kernel does not provide it.
 func BootID() string {

@@ -204,7 +204,7 @@ func (s *Server) Run(ctx context.Context) error {
 	err = s.accept(ctx, func(n net.Conn) error {
 		c, err := s.identify(n, watching)
 		if err == nil {
-			routing.Go(func() { s.route(silent, c) })
+			routing.Go(func() { s.route(silent, c, watching) })
 		}
 		return err
 	})
@@ -330,10 +330,11 @@ func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 // route reads the first bytes, and hands the connection to gRPC if they begin HTTP/2,
 // to Config.Lines if they begin a JSON object, else to HTTP/1.1. If they do not come in time,
 // or before silent ends, it closes the connection.
-func (s *Server) route(silent context.Context, c *conn) {
+func (s *Server) route(silent context.Context, c *conn, watching *exits) {
 	stop := context.AfterFunc(silent, func() { _ = c.Close() })
 	var first [3]byte
 	_ = c.SetReadDeadline(time.Now().Add(s.config.FirstBytesTimeout))
+	c.watchSentPidfd(watching)
 	_, err := io.ReadFull(c.Conn, first[:])
 	stop()
 	if err == nil {

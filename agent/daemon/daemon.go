@@ -217,6 +217,7 @@ func (d *Daemon) openAgent() error {
 		Peer: d.kernel.peer, Identity: identity, Limiter: limiter, Memory: requestMemory{}, Audit: cfg.Audit, Caller: cfg.Caller,
 		Recovery:   d.agent.Recovery(),
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Seen: d.seen, Security: d.security, Version: d.opt.Version, Log: d.log,
+		KernelLimits: d.kernel.Limits(),
 	}
 	if d.rules != nil {
 		services.Policy, d.rules.told = requestRules{d.rules}, d.agent.Sessions().PolicyChanged

@@ -84,9 +84,6 @@ type process struct {
 
 func (p *process) Process() *command.Process {
 	r := p.peer.Recorded()
-	if r.PID == 0 && r.PidfdInode == 0 {
-		return nil // nothing to recognize it by later
-	}
 	return &command.Process{
 		Pid: r.PID, StartTicks: r.StartTicks, BootId: r.BootID,
 		PidNamespace: r.PIDNamespace, InitialNamespace: r.InitialNamespace,

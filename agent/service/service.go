@@ -124,7 +124,9 @@ type Config struct {
 	Security func() Security
 	// Version is the software's version, for people to read.
 	Version string
-	Log     *slog.Logger
+	// KernelLimits says what does not work with this host's kernel, for people to read.
+	KernelLimits []string
+	Log          *slog.Logger
 }
 
 // API serves the application socket: the gRPC service raftlock.v1.RaftLock.

@@ -34,6 +34,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	out := &api.StatusResponse{
 		Agent: s.a.Name(), Version: s.cfg.Version, Doing: s.a.Doing(),
 		ServerId: s.a.ServerID(), ClusterId: s.a.ClusterID(), Reach: s.a.Reach(), Behind: s.a.Behind(), Starting: s.a.Starting(),
+		KernelLimits: s.cfg.KernelLimits,
 	}
 	_, out.Draining = s.a.Sessions().Draining()
 	sessions, holds, waits := s.a.Sessions().Count()

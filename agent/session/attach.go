@@ -46,7 +46,7 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 			return nil, str.refuse(q.Seq, why, detail)
 		}
 	}
-	s, err := h.admit(q.Session, q.Secret, q.Seq, str, peer, 1)
+	s, err := h.admit(q, str, peer, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -66,13 +66,10 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 }
 
 func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
-	if peer.Exited() == nil {
-		return nil, str.refuse(q.Seq, api.Reason_REASON_DENIED, "this process cannot resume: its exit cannot be watched here (see Attached.stream_bound); open a new session")
-	}
 	// Twice the limits: a session that an older start of this agent admitted must find
 	// room, however many were opened since.
 	room := 2
-	s, err := h.admit(q.Session, q.Secret, q.Seq, str, peer, room)
+	s, err := h.admit(q, str, peer, room)
 	if err != nil {
 		return nil, err
 	}
@@ -95,11 +92,20 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 	return &streamOwner{s: s, p: s.opener}, nil
 }
 
+// attachRequest is what an open and a resume have in common.
+type attachRequest interface {
+	GetSession() []byte
+	GetSecret() []byte
+	GetProcessKey() []byte
+	GetSeq() uint64
+}
+
 // admit checks id and secret, refuses every process but the opener, and gives the session
 // the new stream. If this agent knows the session, it keeps what it believes about it. If
 // not, it refuses the session when there are room times as many sessions as the limits
 // allow.
-func (h *Host) admit(id, secret []byte, seq uint64, str *stream, peer Peer, room int) (*session, error) {
+func (h *Host) admit(q attachRequest, str *stream, peer Peer, room int) (*session, error) {
+	id, secret, key, seq := q.GetSession(), q.GetSecret(), q.GetProcessKey(), q.GetSeq()
 	if len(id) != 16 || len(secret) < 16 || seq == 0 {
 		return nil, str.refuse(seq, api.Reason_REASON_INVALID, "a session needs 16 random bytes as id, 16 or more as secret, and a sequence from 1")
 	}
@@ -112,7 +118,7 @@ func (h *Host) admit(id, secret []byte, seq uint64, str *stream, peer Peer, room
 		if h.identities[peer.Identity()] >= room*sessionsOfOneMax {
 			return nil, str.refuse(seq, api.Reason_REASON_LIMIT, fmt.Sprintf("this user has %d sessions at this agent, which is the limit for one user: close some", room*sessionsOfOneMax))
 		}
-		s = newSession(h, ID(id), h.newProcess(peer))
+		s = newSession(h, ID(id), h.newProcess(peer, key))
 		s.secretHash = hash
 		h.sessions[s.id] = s
 		h.identities[peer.Identity()]++
@@ -121,11 +127,11 @@ func (h *Host) admit(id, secret []byte, seq uint64, str *stream, peer Peer, room
 		switch {
 		case subtle.ConstantTimeCompare(s.secretHash[:], hash[:]) != 1:
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "the session has another secret")
-		case !s.opener.peer.Same(peer) && s.attachment == 0 && !s.opener.exited:
+		case !s.opener.is(peer, key) && s.attachment == 0 && !s.opener.exited:
 			// The cluster has not answered yet, so nothing proves which process opened
 			// the session. It may be this one, so it may ask again.
 			return nil, str.refuse(seq, api.Reason_REASON_RATE_LIMITED, "another process's open or resume of this session awaits its answer; applied: no; ask again")
-		case s.opener.exited || !s.opener.peer.Same(peer):
+		case s.opener.exited || !s.opener.is(peer, key):
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "only the process that opened a session can resume it")
 		case s.opener.bound():
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "the session lives and ends with the stream that opened it; open a new one")

@@ -74,6 +74,16 @@ func (s *session) noteListedProcesses(listed []*command.Process) {
 	})
 }
 
+// openerHungUp takes an ErrHungUp for the exit of an opener that cannot be watched. If the
+// opener has a newer stream by now, it has only left the old one.
+func (s *session) openerHungUp(str *stream) {
+	s.host.mu.Lock()
+	defer s.host.mu.Unlock()
+	if s.stream == str && s.opener.peer.Exited() == nil {
+		s.processExited(s.opener)
+	}
+}
+
 // boundStreamEnded handles the end of a stream to which a session is bound. It counts as
 // the exit of the process that opened the session, but only after V of all holds has
 // passed. Until then the process may still rely on them: it may be alive but stopped, and

@@ -12,7 +12,8 @@ import (
 )
 
 // join adds the process at the other end of a stream to a session that this agent knows.
-// The process gets its answer when the log lists it.
+// The process gets its answer when the log lists it. If its exit cannot be watched, it stays
+// listed, so the session ends only when it is closed or its lease runs out.
 func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
 	hash := hashOf(q.Secret)
 	if len(q.Session) != 16 || len(q.Secret) < 16 {
@@ -24,10 +25,8 @@ func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*st
 		return nil, str.refuse(0, api.Reason_REASON_NOT_FOUND, "no such session at this agent: its opener opens or resumes it first")
 	case subtle.ConstantTimeCompare(s.secretHash[:], hash[:]) != 1:
 		return nil, str.refuse(0, api.Reason_REASON_DENIED, "the session has another secret")
-	case peer.Exited() == nil:
-		return nil, str.refuse(0, api.Reason_REASON_DENIED, "this process cannot join: its exit cannot be watched here (see Attached.stream_bound)")
 	}
-	p := s.processOf(peer)
+	p := s.processOf(peer, q.ProcessKey)
 	if p == nil {
 		if s.closed {
 			return nil, str.refuse(0, api.Reason_REASON_SESSION_ENDED, "the session is being closed")
@@ -35,7 +34,7 @@ func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*st
 		if len(s.joined)+1 >= command.ProcessesMax || len(s.repeated) >= s.entriesMax() {
 			return nil, str.refuse(0, api.Reason_REASON_LIMIT, fmt.Sprintf("the session has %d processes, which is the limit: open another session", command.ProcessesMax))
 		}
-		p = h.newProcess(peer)
+		p = h.newProcess(peer, q.ProcessKey)
 		s.joined = append(s.joined, p)
 		s.watch(p)
 		s.addProcess(p)
@@ -54,12 +53,12 @@ func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*st
 
 // processOf returns the living process of s that is certainly the peer; nil: there is
 // none.
-func (s *session) processOf(peer Peer) *process {
-	if !s.opener.exited && s.opener.peer.Same(peer) {
+func (s *session) processOf(peer Peer, key []byte) *process {
+	if !s.opener.exited && s.opener.is(peer, key) {
 		return s.opener
 	}
 	for _, p := range s.joined {
-		if p.peer.Same(peer) {
+		if p.is(peer, key) {
 			return p
 		}
 	}

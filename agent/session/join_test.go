@@ -23,7 +23,7 @@ func (s *side) further(of *app) *app {
 
 func (a *app) join() *app {
 	a.say(&api.SessionRequest{Request: &api.SessionRequest_Join{Join: &api.Join{
-		Session: a.id[:], Secret: secret, ClockNanos: uint64(a.s.now()),
+		Session: a.id[:], Secret: secret, ClockNanos: uint64(a.s.now()), ProcessKey: a.key,
 	}}})
 	return a
 }
@@ -161,11 +161,6 @@ func TestJoinRefused(t *testing.T) {
 			b.say(&api.SessionRequest{Request: &api.SessionRequest_Join{Join: &api.Join{Secret: secret}}})
 			return b
 		}, api.Reason_REASON_INVALID},
-		"a process that cannot be watched": {func(_ *testing.T, s *side, a *app) *app {
-			b := s.further(a)
-			b.exited = nil
-			return b.join()
-		}, api.Reason_REASON_DENIED},
 		"more than a session may have": {func(_ *testing.T, s *side, a *app) *app {
 			for range command.ProcessesMax - 1 {
 				s.joined(a)
@@ -507,24 +502,19 @@ func TestDeathAfterAResume(t *testing.T) {
 	})
 }
 
-// If the kernel cannot report the exit of a process, or cannot tell the process from
-// others, the end of its stream counts as its exit. The application is told so.
+// If neither the kernel nor a key tells the process from others, the end of its stream counts
+// as its exit. The application is told so.
 func TestStreamBoundSession(t *testing.T) {
-	for name, make := range map[string]func(*app){
-		"its exit cannot be seen": func(a *app) { a.exited = nil },
-		"it cannot be recognised": func(a *app) { a.nameless = true },
-	} {
+	for name, key := range map[string][]byte{"no key": nil, "a short key": []byte("short")} {
 		t.Run(name, func(t *testing.T) {
 			holdersSide(t, func(t *testing.T, s *side) {
-				a := s.further(&app{id: ID{1}})
-				make(a)
+				a := s.unseen(key)
 				a.open(1, usualTTL)
 				s.attached(a, s.proposal(), 1)
 				if r := a.attached(); !r.GetStreamBound() {
 					t.Fatalf("told %v", r)
 				}
-				b := s.further(a)
-				b.exited, b.nameless = a.exited, a.nameless
+				b := s.unseen(key)
 				b.resume(2, 0)
 				if r := b.attached(); r.GetReason() != api.Reason_REASON_DENIED {
 					t.Fatalf("a resume was told %v", r)
@@ -623,8 +613,7 @@ func TestLeaveOutlastsARefusedJoin(t *testing.T) {
 // When an agent stops, it ends no session, not even one that is bound to its stream.
 func TestStoppingEndsNothing(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
-		a := s.further(&app{id: ID{1}})
-		a.exited = nil
+		a := s.unseen(nil)
 		a.open(1, usualTTL)
 		s.attached(a, s.proposal(), 1)
 		s.h.Close()

@@ -1,6 +1,9 @@
 package session
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -13,6 +16,8 @@ import (
 // Host's mutex guards it.
 type process struct {
 	peer Peer
+	// keyHash identifies the process if the kernel does not; 0: it gave no key, or needs none.
+	keyHash uint64
 	// id names the process in the log. It is unique in the session, even if other agents,
 	// or other starts of this agent, made the other ids.
 	id       uint64
@@ -25,37 +30,57 @@ type process struct {
 	over     chan struct{} // closed when its join was refused
 }
 
-func (h *Host) newProcess(peer Peer) *process {
+func (h *Host) newProcess(peer Peer, key []byte) *process {
 	// The ids of one start begin near its random number and are stride apart. So they do
 	// not collide with ids from other starts, which the log may still have.
 	const stride = 0x9e3779b97f4a7c15
 	h.processes++
-	return &process{peer: peer, id: h.cfg.Incarnation + h.processes*stride, over: make(chan struct{})}
+	return &process{peer: peer, keyHash: keyHash(peer, key), id: h.cfg.Incarnation + h.processes*stride, over: make(chan struct{})}
 }
 
 // command returns what the log stores about the process. Even a process about which
 // nothing is known is listed, because the session ends when the last listed process has
 // left.
 func (p *process) command() *command.Process {
-	c := &command.Process{}
-	if known := p.peer.Process(); known != nil {
-		c = proto.CloneOf(known)
+	c := proto.CloneOf(p.peer.Process())
+	if p.keyHash != 0 {
+		// Without InitialNamespace, no agent of any version compares the hash with a real inode
+		// and takes the process for dead.
+		c.PidfdInode, c.InitialNamespace = p.keyHash, false
 	}
 	c.Id = p.id
 	return c
 }
 
-// known reports whether the state machine can tell this process from every other one.
-func (p *process) known() bool {
-	c := p.peer.Process()
+// identified reports whether the kernel tells the peer from every other process.
+func identified(peer Peer) bool {
+	c := peer.Process()
 	return c.GetBootId() != "" && (c.GetPidfdInode() != 0 || c.GetPid() != 0 && c.GetStartTicks() != 0)
 }
 
-// bound reports whether the session has to end with the stream of this process. This is
-// so if the kernel does not let the agent watch the process, or if the agent could not
-// recognize the process when it came back: then nothing could prove that a resume comes
-// from the process that opened the session.
-func (p *process) bound() bool { return p.peer.Exited() == nil || !p.known() }
+// keyBytesMin is the length of the shortest process key that counts.
+const keyBytesMin = 16
+
+// keyHash returns what the log stores in place of the inode of a process that the kernel does
+// not identify, or 0 if the key does not count. The user and the pid, as far as this agent sees
+// them, must stay the same too. The highest bit is set, which no real inode has.
+func keyHash(peer Peer, key []byte) uint64 {
+	c := peer.Process()
+	if len(key) < keyBytesMin || c.GetBootId() == "" || identified(peer) {
+		return 0
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "raftlock process key\x00%s\x00%d\x00%s", peer.Identity(), c.GetPid(), key))
+	return binary.BigEndian.Uint64(sum[:]) | 1<<63
+}
+
+// is reports whether p is the process that has connected as peer and sent this key.
+func (p *process) is(peer Peer, key []byte) bool {
+	return p.peer.Same(peer) || p.keyHash != 0 && p.keyHash == keyHash(peer, key)
+}
+
+// bound reports whether the session has to end with the stream of this process, because
+// nothing could prove that a resume comes from the same process.
+func (p *process) bound() bool { return p.keyHash == 0 && !identified(p.peer) }
 
 // beat stores a clock reading that the process sent in a heartbeat. The process reads the
 // same clock as this agent, so a reading in the future is wrong. It counts as now.

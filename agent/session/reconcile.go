@@ -35,9 +35,9 @@ func (s *session) sync() {
 		// This agent does not know the session's holds. If it sent an empty list, the
 		// cluster would release them.
 		s.sendRepeated(s.repeatedKeys())
-		if s.opener.exited {
-			// The opener is dead, so it will send no list. Any command shows whether the
-			// session still exists.
+		if s.opener.exited || s.stream == nil && s.opener.peer.Exited() == nil {
+			// The opener is dead or may be, so it will send no list. Any command shows whether
+			// the session still exists.
 			s.propose(&command.Command{Kind: &command.Command_Acknowledge{Acknowledge: &command.Acknowledge{}}},
 				pending{what: proposeAck})
 		}

@@ -12,10 +12,10 @@ import (
 
 // Serve runs one application's stream until the stream breaks, ctx ends or the session is
 // over. The end of the stream does not end the session: the lease runs on, and the Host
-// watches for the exit of the process as long as it knows the session. There is one
-// exception. If the process cannot be watched, or not be recognized when it comes back,
-// the end of the stream that opened the session counts as the exit of the process. From
-// here on, the peer belongs to the Host; see Peer.Release.
+// watches for the exit of the process as long as it knows the session. There are two
+// exceptions, in which it counts as the exit of the opener: if that could not be recognized when
+// it comes back, and after ErrHungUp if it cannot be watched. From here on, the peer belongs
+// to the Host; see Peer.Release.
 func (h *Host) Serve(ctx context.Context, st Stream, peer Peer) error {
 	str := newStream(st, peer)
 	written := make(chan struct{})
@@ -45,6 +45,9 @@ func (h *Host) Serve(ctx context.Context, st Stream, peer Peer) error {
 	defer h.streamEnded(at, str)
 	for {
 		r, err := st.Recv()
+		if errors.Is(err, ErrHungUp) {
+			at.s.openerHungUp(str)
+		}
 		if err != nil {
 			return err
 		}

@@ -184,7 +184,11 @@ type app struct {
 	exited     chan struct{}
 	released   atomic.Int32
 	memory     atomic.Int64 // what the Host has counted for the stream
-	nameless   bool         // the kernel tells nothing about it except its exit
+	nameless   bool         // the kernel does not identify it
+	pid        int32        // of a nameless one, as under hidepid
+	user       string       // a suffix of its identity
+	key        []byte       // its process key
+	hungUp     bool         // Close counts as a hang-up
 	longLists  bool
 
 	in     chan *api.SessionRequest
@@ -208,6 +212,9 @@ func (a *app) Recv() (*api.SessionRequest, error) {
 	case r := <-a.in:
 		return r, nil
 	case <-a.closed:
+		if a.hungUp {
+			return nil, ErrHungUp
+		}
 		return nil, errors.New("closed")
 	}
 }
@@ -216,17 +223,17 @@ func (a *app) Close() { a.once.Do(func() { close(a.closed) }) }
 
 func (a *app) Process() *command.Process {
 	if a.nameless {
-		return nil
+		return &command.Process{Pid: a.pid, BootId: "boot", InitialNamespace: true}
 	}
 	return &command.Process{Pid: 1, StartTicks: 1, BootId: "boot"}
 }
-func (a *app) Identity() string        { return "uid:1" }
+func (a *app) Identity() string        { return "uid:1" + a.user }
 func (a *app) Command() string         { return "app" }
 func (a *app) Exited() <-chan struct{} { return a.exited }
 func (a *app) Release()                { a.released.Add(1) }
 func (a *app) Same(p Peer) bool {
 	o, ok := p.(*app)
-	return ok && o.exited == a.exited
+	return ok && !a.nameless && o.exited == a.exited
 }
 
 // connect gives the process of an application a new stream; nil: a new process.
@@ -258,14 +265,14 @@ var secret = make([]byte, 32)
 func (a *app) open(seq uint64, ttl time.Duration) {
 	a.ttl = ttl
 	a.say(&api.SessionRequest{Request: &api.SessionRequest_Open{Open: &api.Open{
-		Session: a.id[:], Secret: secret, Seq: seq, TtlNanos: uint64(ttl), ClockNanos: uint64(a.s.now()), LongLists: a.longLists,
+		Session: a.id[:], Secret: secret, Seq: seq, TtlNanos: uint64(ttl), ClockNanos: uint64(a.s.now()), LongLists: a.longLists, ProcessKey: a.key,
 	}}})
 }
 
 func (a *app) resume(seq uint64, deadline time.Duration) {
 	a.say(&api.SessionRequest{Request: &api.SessionRequest_Resume{Resume: &api.Resume{
 		Session: a.id[:], Secret: secret, Seq: seq, TtlNanos: uint64(a.ttl),
-		ClockNanos: uint64(a.s.now()), DeadlineNanos: uint64(deadline), LongLists: a.longLists,
+		ClockNanos: uint64(a.s.now()), DeadlineNanos: uint64(deadline), LongLists: a.longLists, ProcessKey: a.key,
 	}}})
 }
 

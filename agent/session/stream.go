@@ -33,6 +33,9 @@ var (
 	ErrFirst = errors.New("the first request must be open, resume or join")
 	// ErrClosed: the agent is stopping. The session lives on.
 	ErrClosed = errors.New("the agent is stopping")
+	// ErrHungUp is for Stream.Recv: the client closed a connection that the agent had not given up,
+	// and had promised to treat its locks as lost before it does that.
+	ErrHungUp = errors.New("the client hung up")
 )
 
 // Stream is one application's session stream. Serve receives on one goroutine and sends
@@ -58,7 +61,7 @@ type CountedStream interface {
 // Exited may take its time.
 type Peer interface {
 	// Process returns what the log stores about the process, except its id, which the
-	// Host makes. It returns nil if nothing is known.
+	// Host makes. Fields that are not known are empty.
 	Process() *command.Process
 	// Identity returns the user whose limit on sessions applies, such as "uid:1000".
 	Identity() string

@@ -1261,7 +1261,8 @@ type Process struct {
 	// Chosen by the agent, unique in the session while the process is in it.
 	Id uint64 `protobuf:"varint,6,opt,name=id,proto3" json:"id,omitempty"`
 	// Its inode on pidfs, the same in every PID namespace and not used twice
-	// until the next boot (Linux 6.9); 0: not known.
+	// until the next boot (Linux 6.9); 0: not known. With the highest bit set, it
+	// is a hash of the key that the process gave instead (decision 0008).
 	PidfdInode    uint64 `protobuf:"varint,7,opt,name=pidfd_inode,json=pidfdInode,proto3" json:"pidfd_inode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

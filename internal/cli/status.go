@@ -31,8 +31,9 @@ func newStatus(g *global) *cobra.Command {
 		Long: `Show whether the cluster is healthy, the leader, this agent and its role, how
 many more voters may fail, the sessions on this host, the keys that protect the traffic
 between hosts, and the agents. While voters or keys are being replaced, or an upgrade
-is not finished, it also says what is still needed. Dead agents that are neither voters
-nor standbys are only counted: raftlock members and --json list them.
+is not finished, it also says what is still needed. On Linux before 6.9 it says what
+does not work there. Dead agents that are neither voters nor standbys are only counted:
+raftlock members and --json list them.
 
 Exit status: 0 healthy; 1 degraded (there are fewer voters than the cluster is to
 have, or one is missing or catching up), or this host's programs get no lock; 2 unknown:
@@ -172,9 +173,9 @@ func report(w io.Writer, s raftlock.Status, v health, asJSON bool) error {
 	if s.Draining {
 		drained = ", being drained: it accepts no new locks"
 	}
-	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s\n",
+	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s%s\n",
 		plain(v.text), leaderText(s), plain(s.Agent), cmp.Or(v.role, "unknown"), plain(cmp.Or(s.Version, "not known")), drained, quorumText(s, v),
-		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), security(s), changes(s, v))
+		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
 	if err != nil {
 		return err
 	}
@@ -225,14 +226,20 @@ func changes(s raftlock.Status, v health) string {
 	if s.ClusterID == "" && len(s.Nodes) == 1 && !betweenHosts(s.Nodes) {
 		lines = append(lines, "no other host can reach this agent, because it listens on a loopback address: set bind and join, and start it again")
 	}
-	title := "outlook:"
-	for _, line := range lines {
-		fmt.Fprintf(&b, "%-9s %s\n", title, plain(line))
-		title = ""
-	}
+	b.WriteString(titled("outlook:", lines))
 	if v.lost { // last, because the lines above may name a reason that is easier to remove
 		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they are off for good, " +
 			"see \"When the majority is lost\" in recover.md\n")
+	}
+	return b.String()
+}
+
+// titled returns lines of the report, the first one with the title.
+func titled(title string, lines []string) string {
+	var b strings.Builder
+	for _, line := range lines {
+		fmt.Fprintf(&b, "%-9s %s\n", title, plain(line))
+		title = ""
 	}
 	return b.String()
 }

@@ -57,10 +57,11 @@ type Member struct {
 // replace itself by another program (exec). That closes the connection, but the process
 // stays a member until it exits. The new program sends no heartbeats, however. If the
 // opener dies, the session then lives only until its lease runs out.
+// The same is true before Linux 5.3, where the agent does not learn of the opener's death.
 //
 // Errors: ErrNotFound (the agent does not know the session), ErrSessionEnded, ErrDenied
-// (the secret is wrong, or the agent cannot watch this process), ErrLimit, ErrClock, and
-// ctx's, which is also ErrNoQuorum or ErrNoLeader if the agent reported that.
+// (the secret is wrong), ErrLimit, ErrClock, and ctx's, which is also ErrNoQuorum or
+// ErrNoLeader if the agent reported that.
 func (c *Client) Join(ctx context.Context, pass Pass) (*Member, error) {
 	m := &Member{
 		cfg: c.cfg, pass: pass, pid: c.cfg.getpid(), log: c.cfg.log.With("session", pass.Session()),
@@ -210,7 +211,7 @@ func (m *Member) join(st Stream) error {
 	m.attached, m.reach = false, raftlockv1.Reason_REASON_UNSPECIFIED
 	m.joinTime = m.cfg.clock()
 	m.lastBeat = m.joinTime
-	join := &raftlockv1.Join{Session: m.pass.id[:], Secret: m.pass.secret[:], ClockNanos: uint64(m.joinTime)}
+	join := &raftlockv1.Join{Session: m.pass.id[:], Secret: m.pass.secret[:], ClockNanos: uint64(m.joinTime), ProcessKey: processKey()}
 	m.mu.Unlock()
 	if err := st.Send(&message{Request: &raftlockv1.SessionRequest_Join{Join: join}}); err != nil {
 		return fmt.Errorf("send: %w", err)

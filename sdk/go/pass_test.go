@@ -1,13 +1,17 @@
 package raftlock
 
 import (
+	"bytes"
+	"context"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 func somePass() (p Pass) {
@@ -74,6 +78,37 @@ func FuzzParsePass(f *testing.F) {
 		p, err := ParsePass(text)
 		if err == nil && p.Encode() != strings.TrimSpace(text) {
 			t.Errorf("%q became %q", text, p.Encode())
+		}
+	})
+}
+
+// keyStream reports the process key of each Open and Resume.
+type keyStream struct {
+	Stream
+	keys chan<- []byte
+}
+
+func (st keyStream) Send(m *message) error {
+	if m.GetOpen() != nil || m.GetResume() != nil {
+		st.keys <- slices.Concat(m.GetOpen().GetProcessKey(), m.GetResume().GetProcessKey())
+	}
+	return st.Stream.Send(m)
+}
+
+func TestProcessKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, keys := newFake(t), make(chan []byte, 2)
+		s := f.session(WithDialer(func(ctx context.Context) (Stream, error) {
+			st, err := f.dial(ctx)
+			return keyStream{st, keys}, err
+		}))
+		f.breakStream()
+		opened, resumed, pass := <-keys, <-keys, s.Pass()
+		if len(opened) < 16 || !bytes.Equal(opened, resumed) {
+			t.Errorf("opened with %q, resumed with %q", opened, resumed)
+		}
+		if bytes.Contains(slices.Concat(pass.id[:], pass.secret[:]), opened) {
+			t.Error("whoever has the pass can resume the session")
 		}
 	})
 }

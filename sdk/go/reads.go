@@ -269,6 +269,9 @@ type Status struct {
 	// Starting says what the agent waits for before it is ready for the first time. Locks work
 	// meanwhile, but no other agent should be stopped.
 	Starting string `json:"starting,omitempty"`
+	// KernelLimits says what does not work because the agent's host has an old kernel. Each element
+	// is a sentence for people.
+	KernelLimits []string `json:"kernel_limits,omitempty"`
 	// Draining: an administrator is draining the agent, so that it can be stopped (raftlock
 	// admin drain). It accepts no new sessions and acquires.
 	Draining bool `json:"draining"`
@@ -506,7 +509,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 		Sessions: r.GetSessions(), Holds: r.GetHolds(), Waits: r.GetWaits(), Nodes: []Node{}, Behind: r.GetBehind(),
 		Draining: r.GetDraining(), Outlook: append([]string{}, r.GetOutlook()...), VotersWanted: r.GetVotersWanted(),
 		ClusterVersion: r.GetClusterVersion(), ClusterVersionPossible: r.GetClusterVersionPossible(),
-		Keys: []Key{}, Plaintext: r.GetPlaintext(), Starting: r.GetStarting(),
+		Keys: []Key{}, Plaintext: r.GetPlaintext(), Starting: r.GetStarting(), KernelLimits: r.GetKernelLimits(),
 	}
 	if nanos := r.GetCertificateExpiresUnixNanos(); nanos != 0 {
 		s.CertificateExpires = time.Unix(0, nanos).UTC()

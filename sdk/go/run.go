@@ -210,14 +210,14 @@ func (s *Session) attachMessage() *message {
 		}
 		return s.withAcks(&message{Request: &raftlockv1.SessionRequest_Open{Open: &raftlockv1.Open{
 			Session: s.id, Secret: s.secret, Seq: s.attachSeq, TtlNanos: uint64(s.cfg.ttl),
-			LeaseOnExit: s.cfg.leaseOnExit, LongLists: true}}})
+			LeaseOnExit: s.cfg.leaseOnExit, LongLists: true, ProcessKey: processKey()}}})
 	}
 	s.acks.add(s.attachSeq)
 	s.lastSeq++
 	s.attachSeq = s.lastSeq
 	return s.withAcks(&message{Request: &raftlockv1.SessionRequest_Resume{Resume: &raftlockv1.Resume{
 		Session: s.id, Secret: s.secret, Seq: s.attachSeq,
-		TtlNanos: uint64(s.ttls.low()), DeadlineNanos: uint64(s.deadline), LongLists: true}}})
+		TtlNanos: uint64(s.ttls.low()), DeadlineNanos: uint64(s.deadline), LongLists: true, ProcessKey: processKey()}}})
 }
 
 // nextMessage returns what to send now: a heartbeat if one is due, otherwise the oldest

@@ -278,10 +278,9 @@ func (s *Session) Deadline() time.Duration {
 }
 
 // StreamBound reports whether the session ends when its connection to the agent breaks.
-// This is so if the agent cannot watch this process, usually because the kernel is older
-// than Linux 5.3, or older than 6.5 and the process is in another PID namespace. A
-// restart of the agent then loses every lock. Before the agent has answered, StreamBound
-// returns false.
+// This is so if an agent older than 0.3.0 cannot identify or watch this process, which happens
+// only before Linux 6.9. A restart of the agent then loses every lock. Before the agent has
+// answered, StreamBound returns false.
 func (s *Session) StreamBound() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

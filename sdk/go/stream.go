@@ -2,8 +2,10 @@ package raftlock
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -18,6 +20,10 @@ const messageBytesMax = 16 << 20
 // windowBytes is how many bytes of one stream, and of one connection, can be on their way
 // before the receiver has read them.
 const windowBytes = 1 << 20
+
+// processKey identifies this process to an agent whose kernel does not. It is never in a Pass.
+// No goroutine survives a fork, so a child does not send it.
+var processKey = sync.OnceValue(func() []byte { return []byte(rand.Text()) })
 
 // Stream is one session stream to an agent. One goroutine sends and another one receives.
 // After an error the stream is dead. A message is not changed after it was sent.
@@ -43,7 +49,10 @@ func dialSocket(ctx context.Context, path string) (Stream, error) {
 	conn, err := newConn(func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := dialUnix(path)(ctx, addr)
 		dialErr.Store(&err)
-		return conn, err
+		if err != nil {
+			return nil, err
+		}
+		return withPidfd(conn), nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", path, err)

@@ -1141,7 +1141,9 @@ type StatusResponse struct {
 	CertificateExpiresUnixNanos int64 `protobuf:"varint,24,opt,name=certificate_expires_unix_nanos,json=certificateExpiresUnixNanos,proto3" json:"certificate_expires_unix_nanos,omitempty"`
 	// What this agent waits for before it is ready for the first time, for people. Locks work
 	// meanwhile, but no other agent should be stopped. Empty once it has been ready.
-	Starting      string `protobuf:"bytes,25,opt,name=starting,proto3" json:"starting,omitempty"`
+	Starting string `protobuf:"bytes,25,opt,name=starting,proto3" json:"starting,omitempty"`
+	// What does not work because this host's kernel is old; a sentence each, for people.
+	KernelLimits  []string `protobuf:"bytes,26,rep,name=kernel_limits,json=kernelLimits,proto3" json:"kernel_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1349,6 +1351,13 @@ func (x *StatusResponse) GetStarting() string {
 		return x.Starting
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetKernelLimits() []string {
+	if x != nil {
+		return x.KernelLimits
+	}
+	return nil
 }
 
 // Key says which agents have one of the keys that agents prove themselves with.
@@ -1961,7 +1970,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xbb\x06\n" +
+	"\rStatusRequest\"\xe0\x06\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -1992,7 +2001,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04keys\x18\x16 \x03(\v2\x10.raftlock.v1.KeyR\x04keys\x12\x1c\n" +
 	"\tplaintext\x18\x17 \x01(\bR\tplaintext\x12C\n" +
 	"\x1ecertificate_expires_unix_nanos\x18\x18 \x01(\x03R\x1bcertificateExpiresUnixNanos\x12\x1a\n" +
-	"\bstarting\x18\x19 \x01(\tR\bstarting\"/\n" +
+	"\bstarting\x18\x19 \x01(\tR\bstarting\x12#\n" +
+	"\rkernel_limits\x18\x1a \x03(\tR\fkernelLimits\"/\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\"\xbd\x02\n" +

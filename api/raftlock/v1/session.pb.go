@@ -855,7 +855,11 @@ type Open struct {
 	ClockNanos uint64 `protobuf:"varint,6,opt,name=clock_nanos,json=clockNanos,proto3" json:"clock_nanos,omitempty"`
 	// The client can read and write lists of several messages; see Reconcile.more. Without
 	// it, the session can have 4,096 locks and waits at most.
-	LongLists     bool `protobuf:"varint,7,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
+	LongLists bool `protobuf:"varint,7,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
+	// Identifies the process where the kernel does not: 16 or more random bytes, the same in
+	// Open and in every Resume. The client promises that no other process sends them, not even
+	// a forked child. Optional; see Attached.stream_bound.
+	ProcessKey    []byte `protobuf:"bytes,8,opt,name=process_key,json=processKey,proto3" json:"process_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -939,6 +943,13 @@ func (x *Open) GetLongLists() bool {
 	return false
 }
 
+func (x *Open) GetProcessKey() []byte {
+	if x != nil {
+		return x.ProcessKey
+	}
+	return nil
+}
+
 type Resume struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Session    []byte                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -948,8 +959,9 @@ type Resume struct {
 	// The TTL the client believes in force, and the deadline it was last told.
 	TtlNanos      uint64 `protobuf:"varint,5,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	DeadlineNanos uint64 `protobuf:"varint,6,opt,name=deadline_nanos,json=deadlineNanos,proto3" json:"deadline_nanos,omitempty"`
-	// As in Open.
-	LongLists     bool `protobuf:"varint,7,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
+	// Both as in Open.
+	LongLists     bool   `protobuf:"varint,7,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
+	ProcessKey    []byte `protobuf:"bytes,8,opt,name=process_key,json=processKey,proto3" json:"process_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1033,15 +1045,24 @@ func (x *Resume) GetLongLists() bool {
 	return false
 }
 
+func (x *Resume) GetProcessKey() []byte {
+	if x != nil {
+		return x.ProcessKey
+	}
+	return nil
+}
+
 // Join adds the calling process to a living session: the session then ends at
 // once only when every process of it is gone. It is answered with Attached of
 // sequence 0. After it only Beat is taken; it counts once the opener is gone.
 // The stream's break ends nothing. Safe to repeat.
 type Join struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       []byte                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	Secret        []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
-	ClockNanos    uint64                 `protobuf:"varint,3,opt,name=clock_nanos,json=clockNanos,proto3" json:"clock_nanos,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Session    []byte                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	Secret     []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	ClockNanos uint64                 `protobuf:"varint,3,opt,name=clock_nanos,json=clockNanos,proto3" json:"clock_nanos,omitempty"`
+	// As in Open, but of the process that joins.
+	ProcessKey    []byte `protobuf:"bytes,4,opt,name=process_key,json=processKey,proto3" json:"process_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1095,6 +1116,13 @@ func (x *Join) GetClockNanos() uint64 {
 		return x.ClockNanos
 	}
 	return 0
+}
+
+func (x *Join) GetProcessKey() []byte {
+	if x != nil {
+		return x.ProcessKey
+	}
+	return nil
 }
 
 // Beat says that the process is alive and scheduled; every TTL/9. The agent
@@ -1885,8 +1913,8 @@ type Attached struct {
 	TtlNanos      uint64                 `protobuf:"varint,5,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	// The agent's CLOCK_BOOTTIME at sending.
 	ClockNanos uint64 `protobuf:"varint,6,opt,name=clock_nanos,json=clockNanos,proto3" json:"clock_nanos,omitempty"`
-	// The kernel does not let the agent watch this process: the end of the
-	// stream ends the session, which nobody can resume.
+	// Neither the kernel nor a process_key identifies this process: the end of
+	// the stream ends the session, which nobody can resume.
 	StreamBound bool `protobuf:"varint,7,opt,name=stream_bound,json=streamBound,proto3" json:"stream_bound,omitempty"`
 	// The agent reads lists of several messages; see Reconcile.more.
 	LongLists     bool `protobuf:"varint,8,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
@@ -2475,7 +2503,7 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\vtraceparent\x18\x01 \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\x02 \x01(\tR\n" +
-	"tracestate\"\xcb\x01\n" +
+	"tracestate\"\xec\x01\n" +
 	"\x04Open\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x10\n" +
@@ -2485,7 +2513,9 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\vclock_nanos\x18\x06 \x01(\x04R\n" +
 	"clockNanos\x12\x1d\n" +
 	"\n" +
-	"long_lists\x18\a \x01(\bR\tlongLists\"\xd0\x01\n" +
+	"long_lists\x18\a \x01(\bR\tlongLists\x12\x1f\n" +
+	"\vprocess_key\x18\b \x01(\fR\n" +
+	"processKey\"\xf1\x01\n" +
 	"\x06Resume\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x10\n" +
@@ -2495,12 +2525,16 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\tttl_nanos\x18\x05 \x01(\x04R\bttlNanos\x12%\n" +
 	"\x0edeadline_nanos\x18\x06 \x01(\x04R\rdeadlineNanos\x12\x1d\n" +
 	"\n" +
-	"long_lists\x18\a \x01(\bR\tlongLists\"Y\n" +
+	"long_lists\x18\a \x01(\bR\tlongLists\x12\x1f\n" +
+	"\vprocess_key\x18\b \x01(\fR\n" +
+	"processKey\"z\n" +
 	"\x04Join\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x1f\n" +
 	"\vclock_nanos\x18\x03 \x01(\x04R\n" +
-	"clockNanos\"'\n" +
+	"clockNanos\x12\x1f\n" +
+	"\vprocess_key\x18\x04 \x01(\fR\n" +
+	"processKey\"'\n" +
 	"\x04Beat\x12\x1f\n" +
 	"\vclock_nanos\x18\x01 \x01(\x04R\n" +
 	"clockNanos\"\x84\x02\n" +

@@ -1,7 +1,13 @@
 """A forked child cannot use its parent's locks, and does not disturb them."""
 
+import os
+import socket
+
 import pytest
 from conftest import outputs, script
+
+from raftlock._process import process_key
+from raftlock._socket import send_with_pidfd
 
 # The child ends by sys.exit, so that the interpreter runs all finalisers.
 PARENT = """
@@ -236,3 +242,25 @@ def test_a_child_with_the_number_of_its_parent(agent):
 
 def test_a_lock_that_an_earlier_hook_took(agent):
     assert run(EARLY_HOOK, agent) == ["child True", "held False"]
+
+
+def test_forked_child_has_another_process_key() -> None:
+    key = process_key()
+    pid = os.fork()
+    if pid == 0:
+        os._exit(process_key() == key)
+    assert os.waitpid(pid, 0)[1] == 0
+    assert process_key() == key
+
+
+@pytest.mark.parametrize("in_os", [True, False])
+def test_first_bytes_carry_a_pidfd(monkeypatch: pytest.MonkeyPatch, in_os: bool) -> None:
+    if not in_os:
+        monkeypatch.delattr(os, "pidfd_open", raising=False)
+    ours, agents = socket.socketpair()
+    with ours, agents:
+        assert send_with_pidfd(ours, b"PRI") == 3
+        _, (pidfd,), _, _ = socket.recv_fds(agents, 3, 1)
+    with open(f"/proc/self/fdinfo/{pidfd}") as info:
+        assert f"Pid:\t{os.getpid()}\n" in list(info)
+    os.close(pidfd)

@@ -7,6 +7,7 @@ import os
 # The process that counted its fork last, and how many forks there are between it and the one that
 # started the interpreter.
 _counted = os.getpid(), 0
+_RANDOM = os.urandom(32)
 
 
 def _count_fork() -> None:
@@ -26,3 +27,12 @@ def this_process() -> tuple[int, int]:
     """
     pid, (counted, forks) = os.getpid(), _counted
     return pid, forks if pid == counted else forks + 1  # a hook of the program can run before ours
+
+
+def process_key() -> bytes:
+    """Return what identifies this process to an agent whose kernel does not.
+
+    A forked child has another key. Under gevent it inherits the threads of its parent's sessions, and
+    they must not resume these sessions.
+    """
+    return b"%b %d %d" % (_RANDOM, *this_process())

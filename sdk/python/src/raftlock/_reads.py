@@ -135,6 +135,7 @@ class Status:
     certificate_expires: datetime | None = None  # None if this agent has no certificate
     # What the agent waits for before it is ready for the first time. Locks work meanwhile.
     starting: str = ""
+    kernel_limits: tuple[str, ...] = ()  # what does not work because the host's kernel is old
 
 
 def holder(m: read_pb2.Holder, mode: int) -> Holder:
@@ -207,6 +208,7 @@ def status(m: read_pb2.StatusResponse) -> Status:
         nodes=tuple(_node(n) for n in m.nodes),
         behind=m.behind,
         starting=m.starting,
+        kernel_limits=tuple(m.kernel_limits),
         draining=m.draining,
         outlook=tuple(m.outlook),
         cluster_version=m.cluster_version,

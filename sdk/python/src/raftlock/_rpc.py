@@ -22,7 +22,7 @@ from h2.events import DataReceived, ResponseReceived, StreamEnded, StreamReset, 
 from h2.exceptions import H2Error
 
 from raftlock._abort import Abort
-from raftlock._socket import connect, disconnect
+from raftlock._socket import connect, disconnect, send_with_pidfd
 
 SERVICE = "/raftlock.v1.RaftLock/"
 # The longest answer is that to a Reconcile: it names every wait and every held lock of a
@@ -95,6 +95,9 @@ class Rpc:
         except OSError as err:
             raise RpcError(UNAVAILABLE, err.strerror or str(err), unsent=True) from None
         self._selector.register(self._socket, selectors.EVENT_READ)
+        if method == "Session":
+            first = self._http.data_to_send()
+            self._unsent = first[send_with_pidfd(self._socket, first) :]
 
     def close(self) -> None:
         """Close the connection. Calling close again does no harm."""

@@ -15,6 +15,7 @@ from raftlock._errors import InvalidError
 # The longest path, in bytes, that fits into the kernel's sockaddr_un.
 SOCKET_PATH_MAX = 107
 SOCKETS = ("/run/raftlock.sock", "/run/raftlock/raftlock.sock")
+_SYS_PIDFD_OPEN = 434
 
 
 def socket_path(given: str | None) -> str:
@@ -64,6 +65,33 @@ def connect(path: str) -> socket.socket:
         raise
     _open.add(connection)
     return connection
+
+
+def send_with_pidfd(connection: socket.socket, first: bytes) -> int:
+    """Send the first bytes of a connection with a pidfd of this process. Return how many were sent.
+
+    Before Linux 6.5, that is how an agent in another container learns of this process's exit. If there is no
+    pidfd, nothing is sent.
+    """
+    try:
+        pidfd = _open_pidfd()
+        try:
+            return socket.send_fds(connection, [first], [pidfd])
+        finally:
+            os.close(pidfd)
+    except (OSError, ImportError):
+        return 0
+
+
+def _open_pidfd() -> int:
+    if hasattr(os, "pidfd_open"):
+        return os.pidfd_open(os.getpid())
+    import ctypes  # for a Python that was built with older kernel headers, such as conda's
+
+    pidfd: int = ctypes.CDLL(None, use_errno=True).syscall(_SYS_PIDFD_OPEN, os.getpid(), 0)
+    if pidfd < 0:
+        raise OSError(ctypes.get_errno(), "pidfd_open")
+    return pidfd
 
 
 def disconnect(connection: socket.socket) -> None:

@@ -21,6 +21,7 @@ from raftlock._errors import (
     session_ended,
 )
 from raftlock._event import Event
+from raftlock._process import process_key
 from raftlock._proto import session_pb2 as pb
 
 # The session sends nine heartbeats per TTL. The agent has the session renewed only while
@@ -116,6 +117,7 @@ class Core:
                 ttl_nanos=self.ttls.low(),
                 deadline_nanos=self.holds.session_deadline,
                 long_lists=True,
+                process_key=process_key(),
             )
             return self._with_acks(pb.SessionRequest(resume=resume))
         open_ = pb.Open(
@@ -126,6 +128,7 @@ class Core:
             lease_on_exit=self._lease_on_exit,
             clock_nanos=now,
             long_lists=True,
+            process_key=process_key(),
         )
         return self._with_acks(pb.SessionRequest(open=open_))
 

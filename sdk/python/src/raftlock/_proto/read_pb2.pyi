@@ -248,7 +248,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "keys", "leader_id", "leader_name", "nodes", "outlook", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "term", "version", "voters_wanted", "waits"]
+    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "term", "version", "voters_wanted", "waits"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_EXPIRES_UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -259,6 +259,7 @@ class StatusResponse(_message.Message):
     DRAINING_FIELD_NUMBER: _ClassVar[int]
     HAS_QUORUM_FIELD_NUMBER: _ClassVar[int]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
+    KERNEL_LIMITS_FIELD_NUMBER: _ClassVar[int]
     KEYS_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -284,6 +285,7 @@ class StatusResponse(_message.Message):
     draining: bool
     has_quorum: bool
     holds: int
+    kernel_limits: _containers.RepeatedScalarFieldContainer[str]
     keys: _containers.RepeatedCompositeFieldContainer[Key]
     leader_id: str
     leader_name: str
@@ -299,7 +301,7 @@ class StatusResponse(_message.Message):
     version: str
     voters_wanted: int
     waits: int
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ...) -> None: ...
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Waiter(_message.Message):
     __slots__ = ["agent", "expected_wait_nanos", "mode", "owner", "priority", "session"]

@@ -172,14 +172,16 @@ class Ended(_message.Message):
     def __init__(self, reason: _Optional[_Union[Reason, str]] = ...) -> None: ...
 
 class Join(_message.Message):
-    __slots__ = ["clock_nanos", "secret", "session"]
+    __slots__ = ["clock_nanos", "process_key", "secret", "session"]
     CLOCK_NANOS_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_KEY_FIELD_NUMBER: _ClassVar[int]
     SECRET_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
     clock_nanos: int
+    process_key: bytes
     secret: bytes
     session: bytes
-    def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., clock_nanos: _Optional[int] = ...) -> None: ...
+    def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., clock_nanos: _Optional[int] = ..., process_key: _Optional[bytes] = ...) -> None: ...
 
 class Lease(_message.Message):
     __slots__ = ["clock_nanos", "deadline_nanos"]
@@ -190,10 +192,11 @@ class Lease(_message.Message):
     def __init__(self, deadline_nanos: _Optional[int] = ..., clock_nanos: _Optional[int] = ...) -> None: ...
 
 class Open(_message.Message):
-    __slots__ = ["clock_nanos", "lease_on_exit", "long_lists", "secret", "seq", "session", "ttl_nanos"]
+    __slots__ = ["clock_nanos", "lease_on_exit", "long_lists", "process_key", "secret", "seq", "session", "ttl_nanos"]
     CLOCK_NANOS_FIELD_NUMBER: _ClassVar[int]
     LEASE_ON_EXIT_FIELD_NUMBER: _ClassVar[int]
     LONG_LISTS_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_KEY_FIELD_NUMBER: _ClassVar[int]
     SECRET_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -201,11 +204,12 @@ class Open(_message.Message):
     clock_nanos: int
     lease_on_exit: bool
     long_lists: bool
+    process_key: bytes
     secret: bytes
     seq: int
     session: bytes
     ttl_nanos: int
-    def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., seq: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., lease_on_exit: bool = ..., clock_nanos: _Optional[int] = ..., long_lists: bool = ...) -> None: ...
+    def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., seq: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., lease_on_exit: bool = ..., clock_nanos: _Optional[int] = ..., long_lists: bool = ..., process_key: _Optional[bytes] = ...) -> None: ...
 
 class Reach(_message.Message):
     __slots__ = ["reason"]
@@ -248,10 +252,11 @@ class Release(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., hold: _Optional[int] = ..., token: _Optional[int] = ..., lost: bool = ...) -> None: ...
 
 class Resume(_message.Message):
-    __slots__ = ["clock_nanos", "deadline_nanos", "long_lists", "secret", "seq", "session", "ttl_nanos"]
+    __slots__ = ["clock_nanos", "deadline_nanos", "long_lists", "process_key", "secret", "seq", "session", "ttl_nanos"]
     CLOCK_NANOS_FIELD_NUMBER: _ClassVar[int]
     DEADLINE_NANOS_FIELD_NUMBER: _ClassVar[int]
     LONG_LISTS_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_KEY_FIELD_NUMBER: _ClassVar[int]
     SECRET_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -259,11 +264,12 @@ class Resume(_message.Message):
     clock_nanos: int
     deadline_nanos: int
     long_lists: bool
+    process_key: bytes
     secret: bytes
     seq: int
     session: bytes
     ttl_nanos: int
-    def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., seq: _Optional[int] = ..., clock_nanos: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., deadline_nanos: _Optional[int] = ..., long_lists: bool = ...) -> None: ...
+    def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., seq: _Optional[int] = ..., clock_nanos: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., deadline_nanos: _Optional[int] = ..., long_lists: bool = ..., process_key: _Optional[bytes] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
     __slots__ = ["ack_above", "ack_mark", "acquire", "beat", "cancel", "convert", "describe", "end", "join", "open", "reconcile", "release", "resume", "set_ttl", "take", "trace"]
