@@ -268,6 +268,10 @@ release-test: release ## install, upgrade and remove the packages in fresh roots
 	ARCHITECTURES=$$($(GO) env GOARCH) $(RELEASE) 0.0.1 $(BIN)/release/old packages
 	deploy/release/lifecycle.sh $(BIN)/release/old dist
 
+.PHONY: kernel-test
+kernel-test: ## run tests/kernels on a real older kernel in QEMU: KERNEL=FILE (see tests/kernels/qemu.sh)
+	tests/kernels/qemu.sh $(KERNEL)
+
 # python-generate,DIRECTORY: the messages that the SDK uses. The files keep their
 # names in the API (another copy in the same process is then the same), and lie
 # in a package of their own.

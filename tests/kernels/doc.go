@@ -1,0 +1,7 @@
+// Package kernels tests the table of docs/kernels.md on real processes. A seccomp filter takes
+// from the agent and its clients what an older kernel lacks. Each kernel is tried with an agent
+// on the host, in a PID namespace of its own, and under hidepid=2.
+//
+// "make kernel-test" checks that the imitation is true: it runs the same test without a filter
+// on a real older kernel, in QEMU (qemu.sh).
+package kernels

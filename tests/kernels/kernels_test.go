@@ -1,0 +1,229 @@
+//go:build linux
+
+package kernels
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// TestOldestKernel is the part that is short and needs no root.
+func TestOldestKernel(t *testing.T) {
+	m := newMachine(t, 418, host)
+	m.checkStatus()
+	m.checkHold()
+	m.finish(m.run("run"))
+}
+
+// TestKernels tries each row of the table. 5.10 stands for all from 5.3 to 6.4.
+func TestKernels(t *testing.T) {
+	needs.Long(t)
+	kernels := []kernel{418, 510, 608, thisKernel()}
+	var python []string
+	var env []string
+	if os.Getenv("RAFTLOCK_REAL_KERNEL") != "" {
+		kernels = kernels[3:]
+	} else {
+		if thisKernel() < pidfs {
+			needs.LeaveOut(t, "Linux 6.9")
+		}
+		interpreter, itsEnv := devagent.Python(t, root)
+		python, env = []string{interpreter, "testdata/holder.py"}, itsEnv
+	}
+	places := []string{host}
+	if needs.Root(t, "agents that cannot see their clients") {
+		places = append(places, sidecar, hidepid)
+	}
+	var all sync.WaitGroup // t.Parallel would run only a few at a time, and they mostly wait
+	for _, k := range kernels {
+		for _, place := range places {
+			all.Go(func() {
+				t.Run(k.String()+"/"+place, func(t *testing.T) { newMachine(t, k, place).story(python, env) })
+			})
+		}
+	}
+	all.Wait()
+}
+
+// story has clients hold locks through pauses and a restart of the agent, and then kills them.
+func (m *machine) story(python, env []string) {
+	holders := map[string]*process{"go": m.start(host, nil, os.Args[0], "holder")}
+	if python != nil {
+		holders["python"] = m.start(host, env, python...)
+	}
+	run := m.run("run")
+	pids, pass := []int{run.warden}, ""
+	for name, h := range holders {
+		if line := h.line(); name == "go" {
+			pass = line
+		}
+		pids = append(pids, h.Process.Pid)
+	}
+	allStillHold := func(after string) {
+		for name, h := range holders {
+			if h.ask(after) != "true" {
+				m.Fatalf("%s lost its lock after the %s", name, after)
+			}
+		}
+	}
+
+	m.signal(syscall.SIGSTOP, pids...)
+	m.pauseUntilDisconnected()
+	m.checkPassCannotResume(pass)
+	m.signal(syscall.SIGCONT, pids...)
+	allStillHold("pause")
+
+	m.signal(syscall.SIGSTOP, pids...)
+	m.agent.kill()
+	m.startAgent()
+	m.checkPassCannotResume(pass)
+	m.signal(syscall.SIGCONT, pids...)
+	allStillHold("restart")
+	m.await("all to resume", func() bool { return m.status().Sessions == uint64(len(pids)) })
+	m.finish(run)
+
+	m.checkDeaths(holders)
+	m.checkStatus()
+	m.checkHold()
+	m.checkPolicy()
+}
+
+// pauseUntilDisconnected pauses the agent for 8 s. It returns when the agent's keepalive has closed the
+// connections of paused clients, after 15 s.
+func (m *machine) pauseUntilDisconnected() {
+	silent, err := net.Dial("unix", m.socket)
+	m.must(err)
+	defer silent.Close()
+	defer context.AfterFunc(m.ctx, func() { _ = silent.Close() })()
+	_, err = io.WriteString(silent, http2.ClientPreface)
+	m.must(errors.Join(err, http2.NewFramer(silent, nil).WriteSettings()))
+	m.status() // the agent has had time to read that
+	m.signal(syscall.SIGSTOP, m.agent.Process.Pid)
+	<-time.After(8 * time.Second)
+	m.signal(syscall.SIGCONT, m.agent.Process.Pid)
+	_, _ = io.Copy(io.Discard, silent)
+}
+
+// checkPassCannotResume tries to take a session away from its paused opener.
+func (m *machine) checkPassCannotResume(pass string) {
+	both, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(pass, "raftlock1."))
+	m.must(err)
+	conn, err := grpc.NewClient("unix://"+m.socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	m.must(err)
+	defer conn.Close()
+	for _, key := range [][]byte{nil, both[16:]} {
+		stream, err := api.NewRaftLockClient(conn).Session(m.ctx)
+		m.must(err)
+		m.must(stream.Send(&api.SessionRequest{Request: &api.SessionRequest_Resume{Resume: &api.Resume{
+			Session: both[:16], Secret: both[16:], Seq: 100, ProcessKey: key,
+		}}}))
+		var answer *api.SessionResponse
+		for answer.GetAttached() == nil {
+			answer, err = stream.Recv()
+			m.must(err)
+		}
+		if answer.GetAttached().Reason != api.Reason_REASON_DENIED {
+			m.Fatalf("a resume with a pass was told %v", answer)
+		}
+	}
+}
+
+// job is a "raftlock run" whose command runs until its input ends.
+type job struct {
+	*process
+	lock   string
+	warden int
+}
+
+func (m *machine) run(lock string) job {
+	p := m.cli("run", "--ttl", ttl.String(), lock, "--", "sh", "-c", "echo $PPID; exec cat")
+	warden, err := strconv.Atoi(p.line())
+	m.must(err)
+	process, _ := os.FindProcess(warden) // it never fails on Linux
+	m.Cleanup(func() { _ = process.Kill() })
+	return job{p, lock, warden}
+}
+
+func (m *machine) finish(j job) {
+	m.must(errors.Join(j.input.Close(), j.Wait()))
+	m.awaitFree(j.lock)
+}
+
+// checkDeaths kills the holders. It also kills the warden of a run whose runner is paused: that
+// lock must stay taken until the runner has cleaned up.
+func (m *machine) checkDeaths(holders map[string]*process) {
+	run := m.run("killed")
+	m.signal(syscall.SIGSTOP, run.Process.Pid)
+	m.signal(syscall.SIGKILL, run.warden)
+	if m.kernel < pidfdOpen {
+		holders["go"].ask("shorten")
+	}
+	for _, h := range holders {
+		h.kill()
+	}
+	for name := range holders {
+		if m.kernel >= pidfdOpen || name == "go" {
+			m.awaitFree(name)
+		}
+	}
+	if !m.held(run.lock) {
+		m.Fatal("the lock of a run is free before its runner has killed the job")
+	}
+	m.signal(syscall.SIGCONT, run.Process.Pid)
+	_ = run.Wait()
+	if m.kernel >= pidfdOpen {
+		m.awaitFree(run.lock)
+	} else if !m.held(run.lock) {
+		m.Error("the agent saw a death that this kernel cannot report")
+	}
+}
+
+func (m *machine) checkStatus() {
+	text, err := io.ReadAll(m.cli("status").output)
+	m.must(err)
+	for _, k := range []kernel{pidfdOpen, peerPidfd, pidfs} {
+		if strings.Contains(string(text), "needs Linux "+k.String()) != (m.kernel < k) {
+			m.Errorf("status is wrong about Linux %v:\n%s", k, text)
+		}
+	}
+}
+
+func (m *machine) checkHold() {
+	script := m.start(host, nil, "/bin/sh", "-c", "exec cat")
+	m.must(m.cli("hold", "--pid", strconv.Itoa(script.Process.Pid), "--ttl", ttl.String(), "hold").Wait())
+	if script.ask("alive"); !m.held("hold") {
+		m.Fatal("the lock is free while its process lives")
+	}
+	m.must(script.Process.Kill()) // it stays a zombie
+	m.awaitFree("hold")
+}
+
+// checkPolicy checks where the agent knows the unit of a caller.
+func (m *machine) checkPolicy() {
+	const initial = "cgroup:[4026531835]"
+	if namespace, _ := os.Readlink("/proc/self/ns/cgroup"); namespace != initial {
+		return // then it depends on the container
+	}
+	err := m.cli("run", "placed", "--", "true").Wait()
+	if want := m.kernel >= peerPidfd && m.place == host; (err == nil) != want {
+		m.Errorf("a rule for units: got %v, want it to work: %v", err, want)
+	}
+}
