@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/session"
@@ -32,7 +34,7 @@ var errTooLong = fmt.Errorf("the line is longer than %d MiB, which is the limit"
 // Host keeps the sessions: *session.Host.
 type Host interface {
 	Serve(context.Context, session.Stream, session.Peer) error
-	Refused(p session.Peer, why api.Reason, detail string)
+	Refused(p session.Peer, acquire bool, why api.Reason, detail string)
 }
 
 // Config is what a connection is served with.
@@ -105,7 +107,7 @@ func (c *conn) read() {
 		case errors.Is(err, errTooLong):
 			c.refuse(err)
 		case err != nil:
-			c.readErr = err
+			c.readErr = hungUp(err)
 		case len(bytes.TrimSpace(line)) > 0:
 			if err := c.take(line); err != nil {
 				c.refuse(err)
@@ -137,9 +139,18 @@ func (c *conn) readLine(in *bufio.Reader) (line []byte, counted int, err error) 
 	}
 }
 
+// hungUp returns session.ErrHungUp if err means that the client has closed the connection. The
+// kernel says ECONNRESET if the client had not read everything.
+func hungUp(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		return session.ErrHungUp
+	}
+	return err
+}
+
 // refuse ends the connection because of a wrong line.
 func (c *conn) refuse(err error) {
-	c.cfg.Host.Refused(c.cfg.Peer, api.Reason_REASON_INVALID, err.Error())
+	c.cfg.Host.Refused(c.cfg.Peer, false, api.Reason_REASON_INVALID, err.Error())
 	c.end(api.Reason_REASON_INVALID, err.Error())
 }
 

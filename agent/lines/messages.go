@@ -147,7 +147,12 @@ func decodeHello(line []byte) (*helloMessage, error) {
 	case m.ID > 1 && m.Until == nil:
 		return nil, fmt.Errorf("until is missing: id %d resumes a session, and only id 1 opens one", m.ID)
 	}
+	seen := make(map[uint64]bool)
 	for _, x := range m.Locks {
+		if seen[x.ID] {
+			return nil, fmt.Errorf("locks has id %d twice", x.ID)
+		}
+		seen[x.ID] = true
 		if x.ID == 0 || x.ID >= m.ID {
 			return nil, fmt.Errorf("locks has id %d: it must be at least 1, and below the id of hello, %d", x.ID, m.ID)
 		}

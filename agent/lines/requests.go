@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -101,20 +102,25 @@ func (c *conn) takeHello(line []byte) error {
 			c.gone(x.ID, api.Reason_REASON_INVALID, complaint)
 		}
 	}
-	key := []byte(m.Key)
-	id := sha256.Sum256(append([]byte("raftlock session id\x00"), key...))
+	key, id := []byte(m.Key), SessionID(m.Key)
 	now, ttl := uint64(c.greeted.agent), uint64(c.ttl())
 	if m.ID == 1 {
 		c.first = &api.SessionRequest{Request: &api.SessionRequest_Open{Open: &api.Open{
-			Session: id[:command.SessionIDBytes], Secret: key, Seq: m.ID, TtlNanos: ttl, ClockNanos: now, LongLists: true,
+			Session: id[:], Secret: key, ProcessKey: key, Seq: m.ID, TtlNanos: ttl, ClockNanos: now, LongLists: true,
 		}}}
 		return nil
 	}
 	c.first = &api.SessionRequest{Request: &api.SessionRequest_Resume{Resume: &api.Resume{
-		Session: id[:command.SessionIDBytes], Secret: key, Seq: m.ID, TtlNanos: ttl, ClockNanos: now, LongLists: true,
+		Session: id[:], Secret: key, ProcessKey: key, Seq: m.ID, TtlNanos: ttl, ClockNanos: now, LongLists: true,
 		DeadlineNanos: uint64(c.greeted.notBefore(*m.Until)),
 	}}}
 	return nil
+}
+
+// SessionID returns the id of the session with this key. Everybody can see the id, but not the key.
+func SessionID(key string) session.ID {
+	sum := sha256.Sum256([]byte("raftlock session id\x00" + key))
+	return session.ID(sum[:])
 }
 
 func (c *conn) ttl() time.Duration { return time.Duration(c.hello.TTL) * time.Millisecond }
@@ -137,7 +143,7 @@ func (c *conn) takeLock(id uint64, line []byte) error {
 		why, err = api.Reason_REASON_LIMIT, fmt.Errorf("this session has %d locks and requests, which is the limit: unlock some, or open another session", locksMax)
 	}
 	if err != nil {
-		c.cfg.Host.Refused(c.cfg.Peer, why, err.Error())
+		c.cfg.Host.Refused(c.cfg.Peer, true, why, err.Error())
 		c.gone(id, why, err.Error())
 		return nil
 	}

@@ -53,8 +53,12 @@ func (s *session) recordEnd(e *entry, how string) {
 	s.host.cfg.Audit(x)
 }
 
-// Refused records that a Stream has itself refused a request of a process. It does not lock the Host.
-func (h *Host) Refused(p Peer, why api.Reason, detail string) {
+// Refused records that a Stream has itself refused an acquire or another request of a process. It does
+// not lock the Host.
+func (h *Host) Refused(p Peer, acquire bool, why api.Reason, detail string) {
+	if acquire {
+		h.cfg.Metrics.Acquired(measure.Refused)
+	}
 	h.recordRefusal(context.Background(), p, "", why, detail)
 }
 

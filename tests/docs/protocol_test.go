@@ -66,6 +66,9 @@ func TestProtocolConversation(t *testing.T) {
 			continue
 		}
 		got, err := lines.ReadString('\n')
+		for strings.Contains(got, `"reach"`) { // the agent has only just started
+			got, err = lines.ReadString('\n')
+		}
 		want := strings.TrimPrefix(line, "< ")
 		if token.MatchString(want) {
 			tokens = append(tokens, token.FindString(want), token.FindString(got))
