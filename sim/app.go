@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -19,7 +20,7 @@ import (
 // errExited means that the application's process is gone.
 var errExited = errors.New("process exited")
 
-// App is one application process on a member's host. It uses the SDK that we ship.
+// App is one application process on a member's host. It uses the SDK that we ship, or a lineClient.
 type App struct {
 	Name string
 	m    *Member
@@ -271,23 +272,31 @@ func (a *App) Session() *raftlock.Session {
 	return a.session
 }
 
-// dial connects to the agent on the app's host, as a Unix socket would.
-func (a *App) dial(context.Context) (raftlock.Stream, error) {
+// connect connects to the agent on the app's host, as a Unix socket would.
+func (a *App) connect() (ag *agent.Agent, client *Pipe[*api.SessionRequest, *api.SessionResponse], server *Pipe[*api.SessionResponse, *api.SessionRequest], err error) {
 	if a.ctx.Err() != nil {
-		return nil, errExited
+		return nil, nil, nil, errExited
 	}
-	ag := a.m.Agent()
+	ag = a.m.Agent()
 	if ag == nil || !a.m.Host.Up() {
-		return nil, ErrConnectionRefused
+		return nil, nil, nil, ErrConnectionRefused
 	}
-	client, server := NewPipe[*api.SessionRequest, *api.SessionResponse](a.m.Host, a.Name)
+	client, server = NewPipe[*api.SessionRequest, *api.SessionResponse](a.m.Host, a.Name)
 	a.mu.Lock()
+	defer a.mu.Unlock()
 	if a.ctx.Err() != nil { // Kill came in between
-		a.mu.Unlock()
-		return nil, errExited
+		return nil, nil, nil, errExited
 	}
 	a.streams[client] = struct{}{}
-	a.mu.Unlock()
+	return ag, client, server, nil
+}
+
+// dial opens a session stream for the SDK.
+func (a *App) dial(context.Context) (raftlock.Stream, error) {
+	ag, client, server, err := a.connect()
+	if err != nil {
+		return nil, err
+	}
 	host := a.m.Host.Context()
 	a.owned.Go(func() {
 		// This is the agent's end of the stream. Serve returns when the stream breaks.
@@ -403,14 +412,10 @@ func (a *App) acquire(ctx context.Context, name string, do func(context.Context,
 	}
 	ctx, cancel := a.within(ctx)
 	defer cancel()
-	a.mu.Lock()
-	a.waiting++
-	a.mu.Unlock()
+	a.countWaiting(1)
 	call := a.m.c.Checks.asks(owner{a, s}, name)
 	l, err := do(ctx, s)
-	a.mu.Lock()
-	a.waiting--
-	a.mu.Unlock()
+	a.countWaiting(-1)
 	a.ended(ctx, "lock "+name)
 	var token uint64
 	if err == nil {
@@ -432,6 +437,12 @@ func (a *App) acquire(ctx context.Context, name string, do func(context.Context,
 	})
 	a.m.c.W.Logf("%s holds %s with token %d", a.Name, name, token)
 	return h, nil
+}
+
+func (a *App) countWaiting(more int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.waiting += more
 }
 
 // Upgrade makes a shared lock exclusive, if nobody else shares it.

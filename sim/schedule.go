@@ -320,7 +320,11 @@ func (s *Schedule) employ() {
 	rng := s.c.W.Rand("worker/" + name)
 	a := s.c.StartApp(one(rng, s.c.present()), name)
 	s.workers.Go(func() {
-		s.work(a, rng)
+		if s.speaksLines(name) {
+			s.workByLines(a, rng)
+		} else {
+			s.work(a, rng)
+		}
 		if s.stop.Err() == nil {
 			s.employ()
 		}
