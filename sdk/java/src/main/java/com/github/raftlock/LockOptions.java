@@ -1,0 +1,91 @@
+package com.github.raftlock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.regex.Pattern;
+
+/** How to take a lock. Each method changes this object and returns it. */
+public final class LockOptions {
+  private static final Pattern PRINTABLE = Pattern.compile("[^\\p{Cc}\\p{Cs}]+");
+  private static final Duration LONGEST = Duration.ofDays(36_500);
+
+  final Map<String, Object> fields = new HashMap<>();
+  long timeoutMs; // 0: the default
+  long holdAtMostMs = LONGEST.toMillis();
+
+  /** Ends the wait with the reason TIMEOUT. Default: none for lock, 5 s for tryLock. */
+  public LockOptions timeout(Duration timeout) {
+    timeoutMs = millis("timeout", timeout, 1, LONGEST);
+    return this;
+  }
+
+  /** Holds the lock together with others who say so. */
+  public LockOptions shared() {
+    return with("shared", true);
+  }
+
+  /** Lets this many hold the lock at a time: 1 to 4,096. */
+  public LockOptions permits(int permits) {
+    require(permits >= 1 && permits <= 4096, "permits must be from 1 to 4096", permits);
+    return with("permits", permits);
+  }
+
+  /** Higher numbers go first in the queue. Default: 0. */
+  public LockOptions priority(int priority) {
+    return with("priority", priority);
+  }
+
+  /** The lock stays taken for this long, even if it is closed or the process dies. */
+  public LockOptions holdAtLeast(Duration time) {
+    return with("hold_at_least_ms", millis("holdAtLeast", time, 0, LONGEST));
+  }
+
+  /** The lock is lost and released after this long, so that a job that hangs blocks nobody. */
+  public LockOptions holdAtMost(Duration time) {
+    holdAtMostMs = millis("holdAtMost", time, 1, LONGEST);
+    return this;
+  }
+
+  /** Shown with the holder. */
+  public LockOptions metadata(Map<String, String> metadata) {
+    int size = bytes(String.join("", metadata.keySet()) + String.join("", metadata.values()));
+    require(size <= 4096, "metadata must have at most 4096 bytes", size);
+    return with("metadata", Map.copyOf(metadata));
+  }
+
+  /** The W3C trace context. */
+  public LockOptions traceparent(String traceparent) {
+    return with("traceparent", text("traceparent", traceparent));
+  }
+
+  private LockOptions with(String field, Object value) {
+    fields.put(field, value);
+    return this;
+  }
+
+  static String text(String name, String value) {
+    boolean valid = value != null && bytes(value) <= 512 && PRINTABLE.matcher(value).matches();
+    require(valid, name + " must have 1 to 512 bytes without control characters", value);
+    return value;
+  }
+
+  static long millis(String name, Duration value, long minMs, Duration max) {
+    boolean valid = value != null && !value.isNegative() && value.compareTo(max) <= 0;
+    String rule = name + " must be from " + minMs + " ms to " + max.toHours() + " h";
+    require(valid && value.toMillis() >= minMs, rule, value);
+    return value.toMillis();
+  }
+
+  private static int bytes(String text) {
+    return text.getBytes(UTF_8).length;
+  }
+
+  private static void require(boolean valid, String rule, Object value) {
+    if (!valid) {
+      throw new IllegalArgumentException(String.format("%s, got \"%.60s\"", rule, value));
+    }
+  }
+}

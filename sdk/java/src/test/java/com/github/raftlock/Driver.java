@@ -1,0 +1,58 @@
+package com.github.raftlock;
+
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+
+/** The driver for tests/conformance. */
+final class Driver {
+  private final Map<String, Lock> locks = new HashMap<>();
+  private Client client;
+
+  public static void main(String[] args) throws IOException, InterruptedException {
+    Driver driver = new Driver();
+    var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+    for (String line = input.readLine(); line != null; line = input.readLine()) {
+      try {
+        System.out.println(driver.run(line.split(" ")));
+      } catch (RaftLockException e) {
+        System.out.println("failed " + e.getMessage());
+      }
+    }
+  }
+
+  private String run(String[] words) throws InterruptedException {
+    switch (words[0]) {
+      case "open" -> client = new Client(words[1], millis(words[2]));
+      case "lock" -> {
+        var options = new LockOptions().timeout(millis(words[2])).holdAtLeast(millis(words[3]));
+        Lock lock = client.lock(words[1], options);
+        locks.put(words[1], lock);
+        return "held " + lock.token();
+      }
+      case "check" -> {
+        return locks.get(words[1]).isValid() ? "valid" : "lost";
+      }
+      case "unlock" -> {
+        try {
+          locks.get(words[1]).close();
+        } catch (RaftLockException lost) {
+          System.err.println(lost.getMessage());
+        }
+      }
+      case "close" -> client.close();
+      default -> {
+        return "unsupported";
+      }
+    }
+    return "ok";
+  }
+
+  private static Duration millis(String number) {
+    return Duration.ofMillis(Long.parseLong(number));
+  }
+}
