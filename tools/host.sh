@@ -5,6 +5,9 @@
 #   tools/host.sh go          Go, in a version that go.mod accepts
 #   tools/host.sh cc          a C compiler, which the race detector needs
 #   tools/host.sh python      Python with venv
+#   tools/host.sh node        Node.js with npm
+#   tools/host.sh java        a JDK
+#   tools/host.sh maven       Maven
 #   tools/host.sh cluster     what a cluster of real processes needs: ip, curl, and
 #                             the right to make network namespaces
 #
@@ -42,6 +45,17 @@ for check in "$@"; do
 		;;
 	python)
 		python_works || fail "The Python SDK needs Python 3.11 or later with venv, and \"$PYTHON\" is not that. On Debian: apt-get install python3 python3-venv"
+		;;
+	node)
+		hash npm 2>/dev/null && node -e 'process.exit(Symbol.asyncDispose ? 0 : 1)' 2>/dev/null ||
+			fail "The client for Node.js needs Node.js 18.18 or later, and npm. On Debian: apt-get install nodejs npm"
+		;;
+	java)
+		[[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= 17)) ||
+			fail "The client for Java needs a JDK for Java 17 or later. On Debian: apt-get install default-jdk-headless"
+		;;
+	maven)
+		hash mvn 2>/dev/null || fail "The client for Java is built with Maven. On Debian: apt-get install maven"
 		;;
 	cluster)
 		hash curl ip 2>/dev/null || fail "This needs curl and ip. On Debian: apt-get install curl iproute2"

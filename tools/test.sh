@@ -49,6 +49,15 @@ if ! "$MAKE" --silent python-venv >"$logs/python-venv.log" 2>&1; then
 	RAFTLOCK_PYTHON=none
 fi
 
+# client NAME: builds the client for Node.js or Java. Without its tools, its tests leave themselves out.
+client() {
+	rm -f ".bin/drivers/$1"
+	if "$MAKE" "$1-tools" >"$logs/$1-tools.log" 2>&1; then part "$1" "$MAKE" "$1-driver"; fi
+}
+# Maven's downloads take too long for the short form.
+client node
+[[ $form == short ]] || client java
+
 # The simulated packages need much CPU time, but it does not matter when they get it. Most other
 # tests wait for real processes. So both run at the same time, and the others go first (nice).
 # sim/processes and tests/docs take the longest, so they begin first.

@@ -24,11 +24,17 @@ func find(t *testing.T, path, pattern string) string {
 	return string(m[1])
 }
 
-// The changelog says which version "make release" builds. The Python client repeats it.
+// The changelog says which version "make release" builds. The clients repeat it.
 func TestVersionsAgree(t *testing.T) {
 	newest := find(t, "../../CHANGELOG.md", `^## (\S+)`)
-	if python := find(t, "../../sdk/python/pyproject.toml", `^version = "(.+)"`); python != newest {
-		t.Errorf("the changelog begins with version %s, and the Python client has version %s", newest, python)
+	for file, pattern := range map[string]string{
+		"sdk/python/pyproject.toml": `^version = "(.+)"`,
+		"sdk/node/package.json":     `^  "version": "(.+)"`,
+		"sdk/java/pom.xml":          `^  <version>(.+)</version>`,
+	} {
+		if version := find(t, "../../"+file, pattern); version != newest {
+			t.Errorf("the changelog begins with version %s, and %s has version %s", newest, file, version)
+		}
 	}
 }
 

@@ -87,7 +87,7 @@ var table = []row{
 		"an application that imports the SDK must not get the agent with it"},
 	{[]string{"deploy/..."}, nil,
 		"files for other programs, and tests that run those"},
-	{[]string{"internal/completion", "tests/mutant", "tests/structure", "tests/docs", "tests/kernels", "tests/needs", "internal/output", "internal/page", "tests/reference", "tests/released", "internal/spans", "internal/typed", "internal/undecided", "internal/filewatch", "internal/version"}, nil,
+	{[]string{"internal/completion", "tests/mutant", "tests/structure", "tests/clients", "tests/docs", "tests/kernels", "tests/needs", "internal/output", "internal/page", "tests/reference", "tests/released", "internal/spans", "internal/typed", "internal/undecided", "internal/filewatch", "internal/version"}, nil,
 		"used by all, so they use none"},
 	{[]string{"tests/browser", "tests/devagent"}, []string{"tests/needs"},
 		"they start programs for tests, which are left out if the host lacks those"},

@@ -64,7 +64,8 @@ var files = sync.OnceValues(func() ([]string, error) {
 		}
 		rel = filepath.ToSlash(rel)
 		if entry.IsDir() {
-			if slices.Contains([]string{".git", ".bin", ".cache", "bin", "dist"}, rel) {
+			if slices.Contains([]string{".git", ".bin", ".cache", "bin", "dist",
+				"sdk/node/node_modules", "sdk/node/dist", "sdk/node/build", "sdk/java/target"}, rel) {
 				return fs.SkipDir
 			}
 			// Python's tools leave these in any folder.

@@ -1,0 +1,173 @@
+package clients
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+var (
+	bin     string
+	root, _ = filepath.Abs("../..")
+)
+
+func TestMain(m *testing.M) { os.Exit(devagent.Main(m, root, &bin)) }
+
+// A project is a directory in which commands run with the environment of an agent's user.
+type project struct {
+	t     *testing.T
+	dir   string
+	agent *devagent.Agent
+}
+
+func newProject(t *testing.T, dir string) project {
+	t.Helper()
+	t.Parallel()
+	return project{t, dir, devagent.Start(t, bin)}
+}
+
+func (p project) write(name, text string) {
+	p.t.Helper()
+	path := filepath.Join(p.dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		p.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// run returns the output of a command, which has to succeed and to exit by itself.
+func (p project) run(args ...string) string {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), 10*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = p.dir, p.agent.Env(), time.Second
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		p.t.Fatalf("%s: %v\n%s", args, err, out)
+	}
+	return string(out)
+}
+
+func (p project) expect(pattern string, args ...string) {
+	p.t.Helper()
+	if out := p.run(args...); !regexp.MustCompile(pattern).MatchString(out) {
+		p.t.Fatalf("%s did not print %s:\n%s", args, pattern, out)
+	}
+}
+
+// expectFree waits for a lock that a process held when it exited, with a TTL of an hour.
+func (p project) expectFree(lock string) {
+	p.t.Helper()
+	p.run(filepath.Join(bin, "raftlock"), "run", "--wait", "1m", lock, "--", "true")
+}
+
+// fromReadme returns the first group of the pattern in a client's README.
+func fromReadme(t *testing.T, client, pattern string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, "sdk", client, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := regexp.MustCompile(pattern).FindSubmatch(text)
+	if found == nil {
+		t.Fatalf("the README of %s has no %s", client, pattern)
+	}
+	return string(found[1])
+}
+
+func block(language string) string { return "(?s)```" + language + "\n(.*?)```" }
+
+const report = `^writing the report with token \d+\n$`
+
+func needsBuilt(t *testing.T, client, missing string) {
+	t.Helper()
+	if _, err := os.Stat(filepath.Join(root, ".bin", "drivers", client)); err != nil {
+		needs.LeaveOut(t, missing)
+	}
+}
+
+func needsNode(t *testing.T) { needsBuilt(t, "node", "Node.js (make node-driver)") }
+
+func needsMaven(t *testing.T) {
+	needs.Long(t)
+	needsBuilt(t, "java", "Java (make java-driver)")
+}
+
+// maven returns a command that uses the Makefile's repository, in which our jar is installed.
+func maven(goal string) []string {
+	return []string{"mvn", "--batch-mode", "-Dmaven.repo.local=" + filepath.Join(root, ".bin", "maven"), goal}
+}
+
+func TestNode(t *testing.T) {
+	needsNode(t)
+	p := newProject(t, filepath.Join(root, "sdk", "node"))
+	p.expect(`pass [1-9]`, "node", "--test", "build/client.test.js")
+}
+
+func TestNodePackage(t *testing.T) {
+	needsNode(t)
+	p := newProject(t, t.TempDir())
+	sdk := filepath.Join(root, "sdk", "node")
+	p.write("package.json", `{"type": "module"}`)
+	p.run("npm", "install", "--offline", "--no-audit", filepath.Join(root, fromReadme(t, "node", `npm install CLONE/(\S+)`)))
+	p.write("report.ts", fromReadme(t, "node", block("ts")))
+	p.run(filepath.Join(sdk, "node_modules", ".bin", "tsc"), "--strict", "--target", "es2022", "--module", "nodenext",
+		"--typeRoots", filepath.Join(sdk, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "report.ts")
+	p.expect(report, "node", "report.js")
+
+	p.write("forgets.js", `import { Client } from 'raftlock'; await new Client({ ttlMs: 3_600_000 }).lock('forgotten');`)
+	p.run("node", "forgets.js")
+	p.expectFree("forgotten")
+}
+
+func TestJava(t *testing.T) {
+	needsMaven(t)
+	p := newProject(t, filepath.Join(root, "sdk", "java"))
+	p.expect(`Tests run: [1-9]`, maven("surefire:test")...)
+}
+
+// This needs no Maven and downloads nothing, so it is short enough for "make test".
+func TestJavaFromSource(t *testing.T) {
+	if exec.Command(filepath.Join(root, "tools", "host.sh"), "java").Run() != nil {
+		needs.LeaveOut(t, "a JDK for Java 17")
+	}
+	p := newProject(t, t.TempDir())
+	p.write("Report.java", fromReadme(t, "java", block("java")))
+	p.write("Forgets.java", `class Forgets { public static void main(String[] args) throws Exception {
+		new com.github.raftlock.Client(null, java.time.Duration.ofHours(1)).lock("forgotten"); } }`)
+	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-d", ".", "-sourcepath", filepath.Join(root, "sdk/java/src/main/java"), "Report.java", "Forgets.java")
+	p.expect(report, "java", "-cp", ".", "Report")
+	p.run("java", "-cp", ".", "Forgets")
+	p.expectFree("forgotten")
+}
+
+func TestJavaPackage(t *testing.T) {
+	needsMaven(t)
+	p := newProject(t, t.TempDir())
+	ours, err := os.ReadFile(filepath.Join(root, "sdk", "java", "pom.xml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// With the same plugins, nothing more is downloaded.
+	settings := regexp.MustCompile(`(?s)<properties>.*</properties>|<build>.*</build>`).FindAllString(string(ours), -1)
+	p.write("pom.xml", fmt.Sprintf(`<project><modelVersion>4.0.0</modelVersion><groupId>example</groupId><artifactId>report</artifactId>
+		<version>1</version><dependencies>%s</dependencies>%s</project>`, fromReadme(t, "java", block("xml")), strings.Join(settings, "")))
+	p.write("src/main/java/Report.java", fromReadme(t, "java", block("java")))
+	p.write(".mvn/jvm.config", "-XX:TieredStopAtLevel=1")
+	p.run(append(maven("compile"), "--offline")...)
+	version := fromReadme(t, "java", `<version>(.*)</version>`)
+	jar := filepath.Join(root, ".bin/maven/com/github/raftlock/raftlock", version, "raftlock-"+version+".jar")
+	p.expect(report, "java", "-cp", "target/classes:"+jar, "Report")
+}
