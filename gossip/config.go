@@ -15,8 +15,7 @@ import (
 const (
 	// defaultPort is the gossip port if no other one is configured.
 	defaultPort = 7946
-	// joinTargetsMax bounds the list of join targets, and so the length of a round of
-	// joining.
+	// joinTargetsMax bounds the list of join targets, each of which has a goroutine.
 	joinTargetsMax = 64
 	// hostBytesMax is the longest host name that DNS allows.
 	hostBytesMax = 253
@@ -71,12 +70,12 @@ type Config struct {
 
 	Log *slog.Logger
 
-	// JoinRetryMin is the pause after the first round of joining in which a target was
-	// not reached. It doubles after each further round like that. Every pause is made
+	// JoinRetryMin is the pause after the first attempt that has not brought a target
+	// into view. It doubles after each further one. Every pause is made
 	// up to a quarter longer or shorter at random. The default is 500 ms.
 	JoinRetryMin time.Duration
 	// JoinRetryAlone is the longest such pause while this agent sees no other agent.
-	// The default is 3 s.
+	// The default is 1 s.
 	JoinRetryAlone time.Duration
 	// JoinRetryMax is the longest such pause while it sees others. The default is 30 s.
 	JoinRetryMax time.Duration
@@ -94,7 +93,7 @@ func DefaultConfig() Config {
 	return Config{
 		Port:           defaultPort,
 		JoinRetryMin:   500 * time.Millisecond,
-		JoinRetryAlone: 3 * time.Second,
+		JoinRetryAlone: time.Second,
 		JoinRetryMax:   30 * time.Second,
 		JoinCheck:      30 * time.Second,
 		LeaveTimeout:   2 * time.Second,

@@ -54,7 +54,7 @@
 //     an event waits;
 //   - watchMembers copies Serf's members into the view, and warns if a name is used twice;
 //   - sendCard passes published values to Serf, which waits until they are broadcast;
-//   - the joiner joins the targets, one after the other;
+//   - the joiner has one for each join target;
 //   - the exchanger exchanges everything it knows with a few other agents, soon after
 //     this agent has found any;
 //   - watchKeys publishes the ids of this agent's keys when they change;

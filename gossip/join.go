@@ -1,103 +1,137 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 )
 
-// unreachableWarningPause is the pause between two warnings that no target can be
-// joined.
-const unreachableWarningPause = time.Minute
+const (
+	// unreachableWarningPause is the pause between two warnings that no target can be joined.
+	unreachableWarningPause = time.Minute
+	// headStart is the time between the first attempts at two targets. One answer usually brings
+	// all other targets into view, and then they need not be dialled.
+	headStart = 50 * time.Millisecond
+)
 
 // joiner keeps this agent connected to its join targets, as long as the agent runs.
 // Serf alone would not be enough. If Serf cannot reach a node for a day, it forgets the
 // node. After a restart it remembers no nodes at all. And it dials only addresses that
 // it has seen before.
+//
+// Each target has its own goroutine and pauses. A DNS cache may name dead addresses for half a
+// minute, and dialling those must not hold up a target that works.
 type joiner struct {
 	pool *Pool
-	// dial calls Serf's Join with one ip:port.
+	// dial joins the agent at one ip:port.
 	dial func(address string) error
-	// rand makes the pauses random, so that agents that lost each other at the same
-	// moment do not all try again at the same moment. Its seed is the incarnation,
-	// which is random.
-	rand        *rand.Rand
-	pause       time.Duration
+
+	mu          sync.Mutex // guards the rest
+	untried     int        // targets whose first attempt has not ended
 	lastWarning time.Time
 	strangers   strangers
 }
 
-// targetAddresses has the current addresses of the targets, and says which are in view.
+// targetAddresses has the current addresses of a target, and says which are in view.
 type targetAddresses struct {
 	missing, inView []netip.AddrPort
-	// unresolved is the last error from resolving a name. nil means that every name has
-	// an address.
-	unresolved error
 }
 
 func newJoiner(p *Pool, dial func(string) error) *joiner {
-	return &joiner{pool: p, dial: dial, rand: rand.New(rand.NewPCG(p.cfg.Incarnation, 0)),
+	return &joiner{pool: p, dial: dial, untried: len(p.targets),
 		strangers: strangers{log: p.log, known: make(map[netip.AddrPort]stranger)}}
 }
 
 func (j *joiner) run(ctx context.Context) {
-	if len(j.pool.targets) == 0 {
-		return
-	}
-	for ctx.Err() == nil {
-		l := j.resolveTargets(ctx)
-		err := j.joinMissing(ctx, l)
-		j.pool.targetsWereTried(j.strangers.list())
-		j.waitOrLoss(ctx, j.nextPause(err, l), l)
+	// Order and pauses are random, so that agents that lost each other at the same moment do not
+	// all dial one target at the same moment. The incarnation is a random number.
+	seeds := rand.New(rand.NewPCG(j.pool.cfg.Incarnation, 0))
+	var work sync.WaitGroup
+	defer work.Wait()
+	for place, i := range seeds.Perm(len(j.pool.targets)) {
+		random := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+		work.Go(func() {
+			sleep(ctx, time.Duration(place)*headStart)
+			j.follow(ctx, j.pool.targets[i], random)
+		})
 	}
 }
 
-// resolveTargets resolves every target again and compares the addresses with the view.
-func (j *joiner) resolveTargets(ctx context.Context) targetAddresses {
-	var l targetAddresses
-	v, own := j.pool.view.Load(), j.pool.gossipAddress()
-	for _, t := range j.pool.targets {
-		found, err := j.pool.resolve(ctx, t.host)
-		if err != nil {
-			l.unresolved = err
-		}
-		for _, ip := range found {
-			at := netip.AddrPortFrom(ip, j.pool.cfg.portOf(t))
-			if usual := netip.AddrPortFrom(ip, defaultPort); t.port == 0 && (v.reachable[usual] || at == own && ip.IsLoopback()) {
-				// Several agents can share a loopback address only if each has its own
-				// port. So a target without a port cannot mean this agent itself.
-				at = usual
-			}
-			switch {
-			case at == own || slices.Contains(l.missing, at) || slices.Contains(l.inView, at):
-			case v.reachable[at]:
-				l.inView = append(l.inView, at)
-			default:
-				l.missing = append(l.missing, at)
-			}
-		}
-	}
-	return l
-}
-
-// joinMissing joins the missing targets in random order and returns the last error.
-func (j *joiner) joinMissing(ctx context.Context, l targetAddresses) error {
-	err := l.unresolved
-	j.rand.Shuffle(len(l.missing), func(a, b int) { l.missing[a], l.missing[b] = l.missing[b], l.missing[a] })
-	for _, at := range l.missing {
+// follow joins one target whenever it is not in view, until ctx ends.
+//
+// A target may answer and still not be in view, because the address belongs to NAT or to a load
+// balancer such as a Kubernetes Service. Its pauses grow like those after a failure: the first
+// answers may have come from this agent itself, or from only a part of the cluster.
+func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
+	cfg := j.pool.cfg
+	var pause time.Duration
+	for first := true; ctx.Err() == nil; first = false {
+		l, unresolved := j.resolveTarget(ctx, t)
+		err := cmp.Or(unresolved, j.joinMissing(ctx, l.missing, random))
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return
 		}
-		if j.pool.view.Load().reachable[at] {
-			continue // it is known now, from a target that was just joined
+		j.report(first, err)
+
+		wait := cfg.JoinCheck
+		if unresolved == nil && !j.anyOutOfView(l.missing) {
+			pause = 0
+		} else {
+			longest := cfg.JoinRetryMax
+			if j.alone() {
+				longest = cfg.JoinRetryAlone
+			}
+			pause = min(max(2*pause, cfg.JoinRetryMin), longest)
+			wait = pause
+		}
+		if j.waitForLoss(ctx, jitter(random, wait), l) {
+			// Without this pause, a view that changes all the time would make this agent join all the time.
+			pause = 0
+			sleep(ctx, jitter(random, cfg.JoinRetryMin))
+		}
+	}
+}
+
+// resolveTarget resolves a target again and compares its addresses with the view.
+func (j *joiner) resolveTarget(ctx context.Context, t target) (l targetAddresses, err error) {
+	found, err := j.pool.resolve(ctx, t.host)
+	v, own := j.pool.view.Load(), j.pool.gossipAddress()
+	for _, ip := range found {
+		at := netip.AddrPortFrom(ip, j.pool.cfg.portOf(t))
+		if usual := netip.AddrPortFrom(ip, defaultPort); t.port == 0 && (v.reachable[usual] || at == own && ip.IsLoopback()) {
+			// Several agents can share a loopback address only if each has its own
+			// port. So a target without a port cannot mean this agent itself.
+			at = usual
+		}
+		switch {
+		case at == own:
+		case v.reachable[at]:
+			l.inView = append(l.inView, at)
+		default:
+			l.missing = append(l.missing, at)
+		}
+	}
+	return l, err
+}
+
+// joinMissing joins the addresses in random order and returns the last error.
+func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, random *rand.Rand) (err error) {
+	random.Shuffle(len(missing), func(a, b int) { missing[a], missing[b] = missing[b], missing[a] })
+	for _, at := range missing {
+		if ctx.Err() != nil || j.pool.view.Load().reachable[at] {
+			continue // it is known now, from an agent that was just joined
 		}
 		failed := j.dial(at.String())
 		isStranger := j.pool.isStranger(failed)
+		j.mu.Lock()
 		j.strangers.note(at, isStranger, failed)
+		j.mu.Unlock()
 		if failed != nil && !isStranger && j.mayTryDefaultPort(ctx, at) {
 			failed = j.dial(netip.AddrPortFrom(at.Addr(), defaultPort).String())
 		}
@@ -106,10 +140,28 @@ func (j *joiner) joinMissing(ctx context.Context, l targetAddresses) error {
 			err = failed
 		}
 	}
-	if err != nil && ctx.Err() == nil && j.alone() && len(j.strangers.known) == 0 {
+	return err
+}
+
+// report tells the pool and the log how an attempt has ended, once every target has had its first.
+func (j *joiner) report(first bool, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if first {
+		j.untried--
+	}
+	if j.untried > 0 {
+		return
+	}
+	j.pool.targetsWereTried(j.strangers.list())
+	if err != nil && j.alone() && len(j.strangers.known) == 0 {
 		j.warnUnreachable(err)
 	}
-	return err
+}
+
+func (j *joiner) anyOutOfView(addresses []netip.AddrPort) bool {
+	v := j.pool.view.Load()
+	return slices.ContainsFunc(addresses, func(at netip.AddrPort) bool { return !v.reachable[at] })
 }
 
 // mayTryDefaultPort reports whether to try port 7946 on a host that does not answer at
@@ -134,53 +186,21 @@ func (j *joiner) warnUnreachable(err error) {
 	}
 }
 
-// nextPause returns the pause after a round of joining.
-//
-// A target may have answered and still not be in view. Normally this means that it
-// publishes another address than the one that was dialled. It is then treated like a
-// target in view. But if this agent sees no other agent at all, the target was probably
-// just stopping when it answered, and must be tried again soon.
-func (j *joiner) nextPause(err error, l targetAddresses) time.Duration {
-	cfg := j.pool.cfg
-	if err == nil && (len(l.missing) == 0 || !j.alone()) {
-		j.pause = 0
-		return jitter(j.rand, cfg.JoinCheck)
-	}
-	longest := cfg.JoinRetryMax
-	if j.alone() {
-		longest = cfg.JoinRetryAlone
-	}
-	j.pause = min(max(2*j.pause, cfg.JoinRetryMin), longest)
-	return jitter(j.rand, j.pause)
-}
-
-// waitOrLoss waits for d, or until an agent is lost: the last other agent in view, or a
-// target that was in view. After such a loss it still waits for the shortest pause.
-// Otherwise a view that changes all the time would make this agent join all the time.
-func (j *joiner) waitOrLoss(ctx context.Context, d time.Duration, l targetAddresses) {
-	wait := func(d time.Duration, until func(*view) bool) bool {
-		timer := time.After(d)
-		for {
-			v := j.pool.view.Load()
-			if until(v) {
-				return true
-			}
-			select {
-			case <-v.changed:
-			case <-timer:
-				return false
-			case <-ctx.Done():
-				return false
-			}
+// waitForLoss waits for d. It returns true early if an agent is lost: the last other agent in
+// view, or one at an address of the target.
+func (j *joiner) waitForLoss(ctx context.Context, d time.Duration, l targetAddresses) bool {
+	wasAlone, timer := j.alone(), time.After(d)
+	for {
+		changed := j.pool.view.Load().changed
+		if j.alone() && !wasAlone || j.anyOutOfView(l.inView) {
+			return true
 		}
-	}
-	wasAlone := j.alone()
-	lost := func(v *view) bool {
-		return v.others == 0 && !wasAlone ||
-			slices.ContainsFunc(l.inView, func(at netip.AddrPort) bool { return !v.reachable[at] })
-	}
-	if wait(d, lost) {
-		j.pause = 0
-		wait(jitter(j.rand, j.pool.cfg.JoinRetryMin), func(*view) bool { return false })
+		select {
+		case <-changed:
+		case <-timer:
+			return false
+		case <-ctx.Done():
+			return false
+		}
 	}
 }

@@ -28,15 +28,22 @@ type story struct {
 	answer map[string]bool
 	// strange has the addresses at which a stranger answers.
 	strange map[string]bool
-	dialed  []string
-	asked   int
-	ours    []netip.Addr
+	// off has the addresses at which a dial times out.
+	off    []string
+	dialed []string
+	asked  int
+	ours   []netip.Addr
 }
 
 func (s *story) dial(address string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dialed = append(s.dialed, address)
+	if slices.Contains(s.off, address) {
+		s.mu.Unlock()
+		time.Sleep(dialTimeoutMax)
+		s.mu.Lock()
+	}
 	if s.strange[address] {
 		return fmt.Errorf("it has another key: %w", errStranger)
 	}
@@ -173,7 +180,7 @@ func TestJoiningAloneIsQuickAndForEver(t *testing.T) {
 	joins(t, []string{"10.0.0.2"}, func(t *testing.T, s *story) {
 		time.Sleep(10 * time.Minute)
 		n := len(s.dials())
-		if n < 150 || n > 290 {
+		if n < 480 || n > 800 {
 			t.Errorf("%d tries in ten minutes alone", n)
 		}
 		if warnings := s.log.count("level=WARN", "no join target answers"); warnings < 8 || warnings > 10 {
@@ -254,6 +261,34 @@ func TestTargetBehindAnotherAddress(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		if n := len(s.dials()); n < 14 || n > 28 {
 			t.Errorf("%d joins in ten minutes", n)
+		}
+	})
+}
+
+// All pods have new addresses, and DNS still names the old ones. Only the Service's address works,
+// from the moment at which Kubernetes has learned where the pods are.
+func TestDeadAddressesHoldUpNoOtherTarget(t *testing.T) {
+	dead := []string{"10.0.0.2:7946", "10.0.0.3:7946", "10.0.0.4:7946", "10.0.0.5:7946"}
+	const service = "10.96.0.9:7946"
+	joins(t, append([]string{service}, dead...), func(t *testing.T, s *story) {
+		s.set(func() { s.off = dead })
+		for range 20 {
+			time.Sleep(1300 * time.Millisecond)
+			if made := s.dials(); !slices.Contains(made, service) {
+				t.Fatalf("in 1.3 s only %v were dialled", made)
+			}
+		}
+	})
+}
+
+// A load balancer can connect two agents with each other, and three others with each other.
+func TestLoadBalancerIsJoinedAgainSoon(t *testing.T) {
+	joins(t, []string{"10.96.0.9"}, func(t *testing.T, s *story) {
+		s.set(func() { s.answer["10.96.0.9:7946"] = true })
+		s.see("10.0.0.2:7946")
+		time.Sleep(5 * time.Second)
+		if made := s.dials(); len(made) < 3 {
+			t.Errorf("in 5 s only %v were dialled", made)
 		}
 	})
 }

@@ -168,8 +168,6 @@ func (p *Pool) Join(ctx context.Context, address string) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	// Serf's own Join would wait for the joiner, which needs seconds for each target that is
-	// powered off. What it adds matters only to nodes that come back under their old name.
 	_, err := p.serf.Memberlist().Join([]string{address})
 	return err
 }
@@ -263,8 +261,10 @@ func (p *Pool) Run(ctx context.Context) error {
 	work.Go(func() { p.sendCard(ctx, s) })
 	work.Go(func() { p.watchKeys(ctx) })
 	dial := func(address string) error {
-		_, err := s.Join([]string{address}, true)
-		// Serf's error is only a text. The transport has the error that it came from.
+		// Serf's own Join runs one call at a time, and needs seconds for a host that is powered
+		// off. What it adds matters only to nodes that come back under their old name.
+		_, err := s.Memberlist().Join([]string{address})
+		// memberlist's error is only a text. The transport has the error that it came from.
 		if stranger := sockets.takeStranger(address); err != nil && stranger != nil {
 			return stranger
 		}

@@ -19,6 +19,9 @@ const (
 	// started again. Without it, an agent that restarts every second would become a
 	// thousand nodes.
 	keepReplaced = 2 * time.Minute
+	// keepForwarder is how long Serf keeps a failed agent that never votes. The sidecar of a deleted
+	// pod never returns, and a forwarder that does return joins by itself.
+	keepForwarder = time.Minute
 	// keepLeft is how long Serf keeps a node that has left. Other agents that missed
 	// this can learn it from this agent. Nothing else needs the node, because its name
 	// is never used again.
@@ -107,7 +110,11 @@ func (r nodeRetention) ReconnectTimeout(m *serf.Member, timeout time.Duration) t
 	if m.Status == serf.StatusLeft {
 		return min(timeout, keepLeft)
 	}
-	if c, err := readCard(m); err == nil && r.pool.view.Load().replaced(c) {
+	switch c, err := readCard(m); {
+	case err != nil:
+	case c.forwarder:
+		return min(timeout, keepForwarder)
+	case r.pool.view.Load().replaced(c):
 		return min(timeout, keepReplaced)
 	}
 	return timeout

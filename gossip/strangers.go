@@ -72,7 +72,7 @@ func (p *Pool) Strangers() (found []string, complete bool) {
 	return slices.Clone(v.strangers), v.targetsTried
 }
 
-// targetsWereTried ends a round of joining.
+// targetsWereTried notes that every target was tried, and which ones are strangers.
 func (p *Pool) targetsWereTried(strangers map[netip.AddrPort]string) {
 	p.mu.Lock()
 	p.strangers, p.targetsTried = strangers, true

@@ -16,8 +16,8 @@ import (
 
 const (
 	// dialTimeoutMax bounds the time for one connection, with the proof of who this agent
-	// is. Targets are joined one after the other, so a target that does not answer would
-	// otherwise hold up the rest.
+	// is. The addresses of one name are joined one after the other, so one that does not
+	// answer would otherwise hold up the rest.
 	dialTimeoutMax = 2 * time.Second
 	// acceptTimeout is how long an agent that has dialled may take to prove who it is.
 	acceptTimeout = 5 * time.Second

@@ -30,7 +30,7 @@ type Member struct {
 	// Incarnation is a random number that is drawn at each start.
 	Incarnation uint64
 	// Alive is false if Serf thinks that the agent has failed. Such an agent stays in
-	// the view for up to a day. An agent that has left is not in the view any more.
+	// the view for up to a day, a forwarder for a minute. An agent that has left is not in the view any more.
 	Alive bool
 
 	keys keyIDs

@@ -157,7 +157,8 @@ func TestReaper(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old, young := testCard(), testCard()
+	old, young, sidecar := testCard(), testCard(), testCard()
+	old.forwarder, young.forwarder, sidecar.forwarder = false, false, true
 	young.incarnation, young.started = 0xcafe, old.started+1
 	member := func(c card, status serf.MemberStatus) serf.Member {
 		return serf.Member{Name: c.node(), Tags: c.tags(), Status: status, Addr: []byte{10, 0, 0, 2}, Port: 7946}
@@ -171,6 +172,7 @@ func TestReaper(t *testing.T) {
 		"failed and replaced":  {[]serf.Member{member(old, serf.StatusFailed), member(young, serf.StatusAlive)}, keepReplaced},
 		"both failed":          {[]serf.Member{member(old, serf.StatusFailed), member(young, serf.StatusFailed)}, day},
 		"newest is the failed": {[]serf.Member{member(young, serf.StatusFailed), member(old, serf.StatusAlive)}, keepReplaced},
+		"failed forwarder":     {[]serf.Member{member(sidecar, serf.StatusFailed)}, keepForwarder},
 		"left":                 {[]serf.Member{member(old, serf.StatusLeft)}, keepLeft},
 		"stranger":             {[]serf.Member{{Name: "x", Status: serf.StatusFailed}}, day},
 	} {
