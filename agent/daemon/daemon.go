@@ -396,6 +396,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	// Gossip needs half a second to spread its goodbye. The agent serves its applications
 	// until that is done, because their pause begins when the sockets close.
 	end([]*part{pool})
+	d.awaitHolders()
 	end(core)
 	d.api.Wait()
 	d.client.Close()
@@ -429,6 +430,13 @@ func (d *Daemon) handOver() {
 	if err := d.agent.HandOver(ctx); err != nil {
 		d.log.Info("leadership not handed over", "error", err)
 	}
+}
+
+// awaitHolders keeps serving while holders may be about to die, so that their locks are freed.
+func (d *Daemon) awaitHolders() {
+	ctx, cancel := context.WithTimeout(context.Background(), d.opt.AwaitHolders) // a cleanup, bounded
+	defer cancel()
+	d.agent.Sessions().AwaitHolders(ctx)
 }
 
 // raftStream is one of Raft's protocols on the peer port.

@@ -75,6 +75,8 @@ type Options struct {
 	// ReplaceAfterGiven: an administrator has set ReplaceAfter, so it also holds while a starting
 	// agent waits for a voter.
 	ReplaceAfterGiven bool
+	// AwaitHolders is how long a stopping agent keeps serving while processes hold or wait for locks.
+	AwaitHolders time.Duration
 	// KeyFile has the keys by which the agents of the cluster recognize each other. All of them
 	// have the same file. Without one, the agents talk in plaintext.
 	KeyFile string

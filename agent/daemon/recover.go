@@ -11,6 +11,9 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
+// ErrStartAgain ends Run when this host changes to a recovered cluster. The next start completes that.
+var ErrStartAgain = recovery.ErrStartAgain
+
 // recoveryDisk is the data directory as package recovery uses it.
 type recoveryDisk struct {
 	*dataDir

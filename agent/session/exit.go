@@ -6,6 +6,7 @@ package session
 // section 6).
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -59,6 +60,29 @@ func (s *session) removeProcess(id uint64) {
 	s.repeatUntilApplied(repeatedKey{kind: repeatLeave, seq: id}, &command.Command{
 		Kind: &command.Command_Leave{Leave: &command.Leave{Process: id}},
 	})
+}
+
+// AwaitHolders waits until the log has ended every session that holds or waits for a lock now, or
+// until ctx ends.
+func (h *Host) AwaitHolders(ctx context.Context) {
+	h.mu.Lock()
+	var ends []chan struct{}
+	for _, s := range h.sessions {
+		if len(s.entries) > 0 {
+			ends = append(ends, s.gone)
+		}
+	}
+	h.mu.Unlock()
+	if len(ends) > 0 && ctx.Err() == nil {
+		h.cfg.Log.Info("waiting for holders to exit before stopping", "sessions", len(ends))
+	}
+	for _, ended := range ends {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // noteListedProcesses takes over the processes that the log lists in a session that was

@@ -165,3 +165,23 @@ func TestProgramsAreStatic(t *testing.T) {
 		t.Error("it has libraries")
 	}
 }
+
+// A restore or recovery starts the agent again. If its container ended for that, so would the
+// command that "kubectl exec" has started in it.
+func TestContainerOutlivesRestore(t *testing.T) {
+	needs.Long(t)
+	if !asRoot(t) {
+		return
+	}
+	i := build(t)
+	c := i.run(t, alone...)
+	c.until("it is healthy", func() error { _, err := c.exec(i.healthcheck...); return err })
+	const backup = "/var/lib/raftlock/backup"
+	if _, err := c.exec("/usr/bin/raftlock", "snapshot", "save", backup); err != nil {
+		t.Fatal(err)
+	}
+	out, err := c.exec("/usr/bin/raftlock", "snapshot", "restore", backup, "--yes", "--now")
+	if err != nil || !strings.Contains(out, "the new cluster works") {
+		t.Errorf("restore: %v\n%s", err, out)
+	}
+}

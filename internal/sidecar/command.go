@@ -219,10 +219,17 @@ func (f *flags) run(cmd *cobra.Command) error {
 	if err := opt.FromSystemd(); err != nil {
 		return failure{err}
 	}
-	if err := runWithTelemetry(cmd.Context(), opt, f.auditLog); err != nil {
+	if inContainer() {
+		opt.AwaitHolders = containerLinger
+	}
+	switch err := runWithTelemetry(cmd.Context(), opt, f.auditLog); {
+	case err == nil:
+		return nil
+	case errors.Is(err, daemon.ErrStartAgain) && inContainer():
+		return failure{errRestartInPlace}
+	default:
 		return failure{errors.New(f.origins.addOriginsInBrackets(err.Error()) + whatToDo(err))}
 	}
-	return nil
 }
 
 // validate returns everything that is wrong with the options. Each error names the

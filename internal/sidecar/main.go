@@ -27,14 +27,23 @@ func Main() int {
 	context.AfterFunc(ctx, stop)
 	cmd := newCommand()
 	flush := serveOutput(cmd)
-	defer flush()
-	return execute(ctx, cmd)
+	status := execute(ctx, cmd)
+	flush()
+	if status != restartInPlace {
+		return status
+	}
+	if path, found := ownPath(); found && ctx.Err() == nil {
+		startAgain(path)
+	}
+	return exitFailed
 }
 
 // These are the exit statuses besides 0.
 const (
 	exitFailed = 1
 	exitUsage  = 64 // sysexits.h: EX_USAGE
+	// restartInPlace is no exit status: see errRestartInPlace.
+	restartInPlace = -1
 )
 
 // failure is an error that was not caused by wrong flags or settings.
@@ -62,5 +71,8 @@ func execute(ctx context.Context, cmd *cobra.Command) int {
 	}
 	// If printing fails, there is no way to report that.
 	_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock-sidecar:\n  %s%s\n", strings.ReplaceAll(err.Error(), "\n", "\n  "), next)
+	if errors.Is(err, errRestartInPlace) {
+		return restartInPlace
+	}
 	return code
 }
