@@ -67,9 +67,9 @@ class Session:
         with self.changed:
             while not self.ended:
                 self.last_id += 1  # 1
+                self.send(op="lock", id=self.last_id, name=name, **(options or {}))
                 lock = self.locks[self.last_id] = Lock(self, self.last_id, name)
                 try:
-                    self.send(op="lock", id=lock.id, name=name, **(options or {}))
                     while not lock.token and not lock.gone:
                         if not self.changed.wait(give_up - time.monotonic()):
                             raise LockError("TIMEOUT", f"{name} was not granted in {timeout} s")
