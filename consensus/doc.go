@@ -24,8 +24,8 @@
 // Where to look:
 //
 //   - A proposal waits in its Leadership's queue (leadership.go). lead (lead.go) takes what
-//     is queued, after a short wait for more (batching.go), and makes a round of it
-//     (round.go). The round becomes one entry of the log (apply.go).
+//     is queued and makes a round of it (round.go). The round becomes one entry of the
+//     log (apply.go).
 //   - Leadership.Confirm asks the voters whether this node still leads (confirm.go).
 //   - A leader that cannot commit gives up (giveup.go).
 //   - If the leader's process dies, another voter stands at once (deadleader.go).
@@ -51,9 +51,8 @@
 // the library.
 //
 // Only one round of proposals is in flight at a time. Proposals that arrive meanwhile
-// share the next round. That round may wait a little for more proposals (see batching):
-// at most half as long as the last round took, and at most 5 ms. A client that is alone
-// never waits for others.
+// share the next round. It begins at once, unless all of them only join the queue of a
+// lock (patience.go).
 //
 // Lock order: machine.mu, then Leadership.mu. The package holds neither of them while it
 // delivers an answer, asks a voter or waits for raft.

@@ -103,15 +103,13 @@ func (l *Leadership) rounds() error {
 		if !n.leads(l.term) {
 			return ErrNotLeading
 		}
-		if !l.waitForMore() {
+		if !l.waitForUrgent() {
 			continue
 		}
 		if batch := l.take(); len(batch) > 0 {
-			begin := time.Now() // the monotonic clock, as for the timers that limit waiting
 			if err := l.round(batch); err != nil {
 				return err
 			}
-			l.batching.roundEnded(len(batch), time.Since(begin))
 			continue
 		}
 		select {

@@ -35,12 +35,10 @@ type Leadership struct {
 	// See Configuration.
 	configured atomic.Uint64
 
-	wake     chan struct{} // signals that the queue has as much as the proposer waits for
-	batching batching      // used by the proposer only
+	wake chan struct{} // signals that a proposal was queued
 
 	mu    sync.Mutex // guards the fields below
 	ended bool
-	want  int // the proposer is woken when this many proposals are queued
 	queue []queued
 	// deferAbove and deferred belong to DeferNewer. If deferAbove is 0, nothing is deferred.
 	deferAbove uint32
@@ -112,11 +110,9 @@ func (l *Leadership) Propose(p Proposal) error {
 // enqueue appends to the queue, and wakes the proposer. The caller holds mu.
 func (l *Leadership) enqueue(q ...queued) {
 	l.queue = append(l.queue, q...)
-	if l.hasEnough() {
-		select {
-		case l.wake <- struct{}{}:
-		default:
-		}
+	select {
+	case l.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -142,26 +138,9 @@ func (l *Leadership) defers(p Proposal) bool {
 	return l.deferAbove != 0 && !p.NeverDeferred && (len(l.deferred) > 0 || command.KindVersion(p.Command) > l.deferAbove)
 }
 
-// hasEnough reports whether the proposer can stop waiting for more proposals: the queue
-// has as many as it wants, or fills an entry. The caller holds mu.
-func (l *Leadership) hasEnough() bool { return len(l.queue) >= l.want || l.fillsEntry() }
-
 // fillsEntry reports whether the queue has as much as fits into an entry. The caller holds mu.
 func (l *Leadership) fillsEntry() bool {
 	return len(l.queue) >= entryCommandsMax || l.ordinary.bytes+l.vital.bytes >= entryBytesMax
-}
-
-// wakeAt tells Propose to wake the proposer only when n proposals are queued, or when
-// they fill an entry. It returns how many are queued now. If they already fill an entry,
-// it returns at least n, so that the caller does not wait.
-func (l *Leadership) wakeAt(n int) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.want = n
-	if l.hasEnough() {
-		return max(n, len(l.queue))
-	}
-	return len(l.queue)
 }
 
 // class returns the load of ordinary or of vital proposals, and how many there may be.

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"slices"
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
@@ -9,7 +10,7 @@ import (
 // If several processes want one lock, each asks for it again as soon as it has released it. Such a request
 // is patient: it only joins the queue of the lock, so nobody notices when it does. It begins no round by itself,
 // but becomes part of the next one that something else needs, like the release by the next holder. So each time
-// that the lock changes hands takes one round and not two.
+// that the lock changes hands takes one round and not two (decision 0011).
 
 // patientMax is how long patient commands wait for something else that needs a round.
 const patientMax = 5 * time.Millisecond
@@ -17,11 +18,10 @@ const patientMax = 5 * time.Millisecond
 // waitForUrgent waits while all queued commands are patient, but for patientMax at most. It returns
 // false if leadership may have changed or the node closes.
 func (l *Leadership) waitForUrgent() bool {
-	l.wakeAt(0) // each new command wakes the proposer
 	timer := time.After(patientMax)
 	for seen := 0; ; {
 		queue, full := l.peek()
-		if len(queue) == 0 || full || l.countPatient(queue[seen:]) < len(queue)-seen {
+		if len(queue) == 0 || full || !l.allPatient(queue[seen:]) {
 			return true
 		}
 		seen = len(queue)
@@ -45,15 +45,11 @@ func (l *Leadership) peek() (queue []queued, full bool) {
 	return l.queue, l.fillsEntry()
 }
 
-// countPatient returns how many of the commands are patient. The proposer calls it between two rounds, so the
+// allPatient reports whether all of the commands are patient. The proposer calls it between two rounds, so the
 // state says who has each lock now.
-func (l *Leadership) countPatient(queue []queued) (n int) {
+func (l *Leadership) allPatient(queue []queued) (all bool) {
 	l.node.machine.inspect(func(s *fsm.State) {
-		for _, q := range queue {
-			if s.JoinsQueue(q.Command) {
-				n++
-			}
-		}
+		all = !slices.ContainsFunc(queue, func(q queued) bool { return !s.JoinsQueue(q.Command) })
 	})
-	return n
+	return all
 }

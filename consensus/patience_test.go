@@ -7,6 +7,18 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
+// slowCluster returns a cluster of three, and its leader. Each round takes a few
+// milliseconds.
+func slowCluster(t *testing.T) (*cluster, *Leadership) {
+	c := newCluster(t, 3, 0, nil)
+	t.Cleanup(c.close)
+	_, l := c.leader()
+	for _, m := range c.members {
+		m.disk.Change(func() { m.disk.Delay = time.Millisecond })
+	}
+	return c, l
+}
+
 // openSession opens a session, and returns a function that makes commands for it.
 func openSession(t *testing.T, l *Leadership, id byte) func(*command.Command) *command.Command {
 	t.Helper()
@@ -104,12 +116,4 @@ func TestPatientWithoutOtherWaiters(t *testing.T) {
 			t.Errorf("two releases, and the requests between them, are in %d entries", n)
 		}
 	})
-}
-
-// Half of the expected commands came during a wait, but most of them could have come later.
-func TestPatientCommandsMakeNoWaitUseful(t *testing.T) {
-	b := batching{answered: 8}
-	if b.waitEnded(0, 4, 3); b.useless != 1 {
-		t.Errorf("%+v", b)
-	}
 }

@@ -40,7 +40,6 @@ func (l *Leadership) round(batch []queued) error {
 		}
 		return err
 	}
-	l.batching.others = l.wakeAt(0)
 	for i, q := range batch {
 		for _, e := range out.Events[i] {
 			l.leader.Event(e)
@@ -75,7 +74,6 @@ func (l *Leadership) admit(batch []queued) []queued {
 			}
 		}
 	})
-	l.batching.others = l.wakeAt(0)
 	var rest []queued
 	for i, q := range batch {
 		if answers[i] == nil {

@@ -24,8 +24,8 @@ const (
 func init() { runtime.LockOSThread() }
 
 // relaxTimers raises the timer slack to agentSlack, unless somebody has set a different one. While the agent waits
-// for its disk, Go's scheduler wakes up every 20 µs to look for work, and that takes a fifth of the agent's processor
-// time. Late timers break no guarantee, because deadlines are compared with the clock.
+// for its disk, Go's scheduler wakes up every 20 µs to look for work, and that takes a sixth of the agent's CPU time
+// (docs/speed.md). Late timers break no guarantee, because deadlines are compared with the clock.
 //
 // Each thread has its own slack, and the scheduler's thread runs already. So relaxTimers sets the slack of this thread
 // and starts the program again in the same process, where all threads inherit it. If a step fails, the agent goes on
