@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -37,7 +38,7 @@ func TestOldestKernel(t *testing.T) {
 func TestKernels(t *testing.T) {
 	needs.Long(t)
 	kernels := []kernel{418, 510, 608, thisKernel()}
-	var python []string
+	var python string
 	var env []string
 	if os.Getenv("RAFTLOCK_REAL_KERNEL") != "" {
 		kernels = kernels[3:]
@@ -45,8 +46,7 @@ func TestKernels(t *testing.T) {
 		if thisKernel() < pidfs {
 			needs.LeaveOut(t, "Linux 6.9")
 		}
-		interpreter, itsEnv := devagent.Python(t, root)
-		python, env = []string{interpreter, "testdata/holder.py"}, itsEnv
+		python, env = devagent.Python(t, root)
 	}
 	places := []string{host}
 	if needs.Root(t, "agents that cannot see their clients") {
@@ -64,10 +64,11 @@ func TestKernels(t *testing.T) {
 }
 
 // story has clients hold locks through pauses and a restart of the agent, and then kills them.
-func (m *machine) story(python, env []string) {
+func (m *machine) story(python string, env []string) {
 	holders := map[string]*process{"go": m.start(host, nil, os.Args[0], "holder")}
-	if python != nil {
-		holders["python"] = m.start(host, env, python...)
+	if python != "" {
+		holders["python"] = m.start(host, env, python, "testdata/holder.py")
+		holders["lines"] = m.start(host, append(slices.Clip(env), "PYTHONPATH="+root+"/examples/protocol"), python, "testdata/lines.py")
 	}
 	run := m.run("run")
 	pids, pass := []int{run.warden}, ""
@@ -106,7 +107,7 @@ func (m *machine) story(python, env []string) {
 	m.checkPolicy()
 }
 
-// pauseUntilDisconnected pauses the agent for 8 s. It returns when the agent's keepalive has closed the
+// pauseUntilDisconnected pauses the agent for 2 s. It returns when the agent's keepalive has closed the
 // connections of paused clients, after 15 s.
 func (m *machine) pauseUntilDisconnected() {
 	silent, err := net.Dial("unix", m.socket)
@@ -117,7 +118,7 @@ func (m *machine) pauseUntilDisconnected() {
 	m.must(errors.Join(err, http2.NewFramer(silent, nil).WriteSettings()))
 	m.status() // the agent has had time to read that
 	m.signal(syscall.SIGSTOP, m.agent.Process.Pid)
-	<-time.After(8 * time.Second)
+	<-time.After(2 * time.Second) // an only voter stops itself if a commit takes 5 s
 	m.signal(syscall.SIGCONT, m.agent.Process.Pid)
 	_, _ = io.Copy(io.Discard, silent)
 }
@@ -180,7 +181,7 @@ func (m *machine) checkDeaths(holders map[string]*process) {
 		h.kill()
 	}
 	for name := range holders {
-		if m.kernel >= pidfdOpen || name == "go" {
+		if m.kernel >= pidfdOpen || name != "python" { // by its short TTL, or by its hang-up
 			m.awaitFree(name)
 		}
 	}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs TestKernels on a real kernel, without any imitation: qemu.sh VMLINUZ. The Python client
-# is left out. It needs qemu-system-x86, busybox-static and cpio, and neither root nor KVM.
+# Runs TestKernels on a real kernel, without any imitation: qemu.sh VMLINUZ. The clients in Python
+# are left out. It needs qemu-system-x86, busybox-static and cpio, and neither root nor KVM.
 #
 # On Debian 12, this fetches Linux 6.1:
 #
