@@ -107,7 +107,7 @@ func (m *machine) story(python string, env []string) {
 	m.checkPolicy()
 }
 
-// pauseUntilDisconnected pauses the agent for 2 s. It returns when the agent's keepalive has closed the
+// pauseUntilDisconnected pauses the agent for 8 s. It returns when the agent's keepalive has closed the
 // connections of paused clients, after 15 s.
 func (m *machine) pauseUntilDisconnected() {
 	silent, err := net.Dial("unix", m.socket)
@@ -118,7 +118,7 @@ func (m *machine) pauseUntilDisconnected() {
 	m.must(errors.Join(err, http2.NewFramer(silent, nil).WriteSettings()))
 	m.status() // the agent has had time to read that
 	m.signal(syscall.SIGSTOP, m.agent.Process.Pid)
-	<-time.After(2 * time.Second) // an only voter stops itself if a commit takes 5 s
+	<-time.After(8 * time.Second)
 	m.signal(syscall.SIGCONT, m.agent.Process.Pid)
 	_, _ = io.Copy(io.Discard, silent)
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // patience limits one whole story. It is long because QEMU is slow.
-const patience = 5 * time.Minute
+const patience = 8 * time.Minute
 
 // policy refuses a lock to callers whose unit the agent cannot find out.
 const policy = `rules:
@@ -69,7 +69,8 @@ func (m *machine) must(err error) {
 func (m *machine) startAgent() {
 	m.Helper()
 	m.agent = m.start(m.place, nil, filepath.Join(bin, "raftlock-sidecar"), "--dev", "--dev-dir", m.dir, "--gossip-port", "0", "--peer-port", "0",
-		"--policy-file", filepath.Join(m.dir, "policy.yaml"))
+		"--policy-file", filepath.Join(m.dir, "policy.yaml"),
+		"--election-timeout", "30s") // an only voter stops if a commit takes three times that, as it can in a pause
 	m.await("a leader", func() bool { return m.status().HasQuorum })
 }
 
@@ -96,7 +97,7 @@ func (m *machine) await(what string, done func() bool) {
 	m.Helper()
 	for !done() {
 		select {
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(200 * time.Millisecond):
 		case <-m.ctx.Done():
 		}
 		if deadline, _ := m.ctx.Deadline(); time.Until(deadline) < time.Second {

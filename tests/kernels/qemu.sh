@@ -38,6 +38,7 @@ END
 chmod +x "$work/root/init"
 (cd "$work/root" && find . | cpio --quiet --create --format=newc --owner=0:0) >"$work/initramfs"
 
-qemu-system-x86_64 -accel tcg -cpu max -m 1024 -nodefaults -display none -serial stdio -no-reboot \
+# With -icount, time in the guest follows its instructions, however slow or busy the host is.
+qemu-system-x86_64 -accel tcg -icount shift=1,sleep=off -m 1024 -nodefaults -display none -serial stdio -no-reboot \
 	-kernel "$kernel" -initrd "$work/initramfs" -append 'console=ttyS0 quiet panic=-1' </dev/null | tee "$work/log"
 grep -q '^PASS' "$work/log" && ! grep -q 'this needs' "$work/log"
