@@ -20,6 +20,15 @@ export class Client implements AsyncDisposable {
     this.#session = new Session(socket?.replace(/^unix:(\/\/)?/, ''), options.ttlMs ?? 10_000);
   }
 
+  /** Waits until the agent has opened a session. Call it if the program should not start without one. */
+  async connect(timeoutMs = PATIENCE_MS): Promise<void> {
+    check('timeoutMs', timeoutMs, lockRules.timeoutMs);
+    const probe = new Request('', {});
+    await within(timeoutMs, this.#ask(probe));
+    this.#session.release(probe, 'TIMEOUT', `no session in ${timeoutMs} ms: ${this.#session.trouble}`);
+    if (probe.error?.reason !== 'OK') throw probe.error;
+  }
+
   /** Waits for the lock, and if necessary for the agent and a leader. Locks are not reentrant. */
   lock(name: string, options: LockOptions = {}): Promise<Lock> {
     return this.#acquire(name, options, false);
@@ -66,16 +75,20 @@ export class Client implements AsyncDisposable {
     // This timer also keeps the process alive.
     const timer = timeoutMs ? setTimeout(timeOut, timeoutMs) : setInterval(warnOnce, PATIENCE_MS);
     signal?.addEventListener('abort', abort);
-    await new Promise<void>((resolve) => {
-      request.onDecided = resolve;
-      session.ask(request);
-    });
+    await this.#ask(request);
     clearTimeout(timer);
     signal?.removeEventListener('abort', abort);
 
     if (request.token) return new Lock(session, request);
     signal?.throwIfAborted();
     throw request.error;
+  }
+
+  #ask(request: Request): Promise<void> {
+    return new Promise((resolve) => {
+      request.onDecided = resolve;
+      this.#session.ask(request);
+    });
   }
 }
 

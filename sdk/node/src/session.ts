@@ -19,7 +19,7 @@ type Message =
   | { op: 'waiting' | 'revoked'; id: number }
   | { op: 'gone'; id: number; reason: string; message?: string };
 
-/** One call for a lock, and then its hold. */
+/** One call for a lock, and then its hold. One without a name only waits for the session, and ends with OK. */
 export class Request {
   id = 0;
   /** 0 until the application has the lock (duty 7). */
@@ -49,7 +49,8 @@ export class Request {
   ) {}
 
   failure(reason: string, what: string): RaftLockError {
-    return new RaftLockError(reason, `lock "${this.name}"${this.token ? ` with token ${this.token}` : ''}: ${what}`);
+    const token = this.token ? ` with token ${this.token}` : '';
+    return new RaftLockError(reason, this.name ? `lock "${this.name}"${token}: ${what}` : what);
   }
 
   end(reason: string, what: string): void {
@@ -90,6 +91,8 @@ export class Session {
   ask(request: Request): void {
     if (this.#closed) {
       request.end('CLOSED', 'the client was closed');
+    } else if (this.#ready && !request.name) {
+      request.end('OK', '');
     } else if (this.#requests.size + this.#unsent.size >= MAX_REQUESTS) {
       request.end('LIMIT', `this client already holds or waits for ${MAX_REQUESTS} locks, which is the limit`);
     } else if (this.#ready) {

@@ -131,6 +131,7 @@ test('errors name the cause', async () => {
   const socket = `${process.env.RAFTLOCK_SOCKET}.node`;
   await using client = new Client({ socket });
   await assert.rejects(client.tryLock('a', { timeoutMs: 300 }), { reason: 'TIMEOUT', message: /\.node: ENOENT/ });
+  await assert.rejects(client.connect(300), { reason: 'TIMEOUT', message: /^no session in 300 ms: .*ENOENT/ });
   const old = net.createServer((peer) => peer.end('HTTP/1.1 400 Bad Request\r\n').on('error', () => {}));
   old.listen(socket).unref();
   await assert.rejects(client.lock('a', PATIENT), { reason: 'UNSUPPORTED', message: /0\.3\.0 or later/ });

@@ -10,6 +10,7 @@ async function run([command, name = '', ...numbers]: string[]): Promise<string> 
   switch (command) {
     case 'open':
       client = new Client({ socket: name, ttlMs: first });
+      await client.connect(600_000);
       return 'ok';
     case 'lock': {
       const lock = await client.lock(name, { timeoutMs: first, holdAtLeastMs: second });

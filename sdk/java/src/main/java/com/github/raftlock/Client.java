@@ -42,6 +42,21 @@ public final class Client implements AutoCloseable {
     return socket.isEmpty() ? usual : socket.replaceFirst("^unix:(//)?", "");
   }
 
+  /** Waits until the agent has opened a session. Call it if the program needs one to start. */
+  public void connect(Duration timeout) throws InterruptedException {
+    long waitMs = new LockOptions().timeout(timeout).timeoutMs;
+    Lock probe = new Lock(session, "", Map.of(), 0);
+    session.ask(probe);
+    try {
+      probe.decided.await(waitMs, TimeUnit.MILLISECONDS);
+    } finally {
+      session.giveUp(probe, "TIMEOUT", "no session in " + waitMs + " ms");
+    }
+    if (!probe.endReason.equals("OK")) {
+      throw probe.failure();
+    }
+  }
+
   /** Waits for the lock, and if necessary for the agent and a leader. Locks are not reentrant. */
   public Lock lock(String name) throws InterruptedException {
     return lock(name, new LockOptions());

@@ -97,7 +97,7 @@ public final class Lock implements AutoCloseable {
       boolean isLoss = token != 0 && !reason.equals("RELEASED");
       String subject = "lock \"" + name + (token == 0 ? "\"" : "\" with token " + token);
       endReason = isLoss ? "LOST" : reason;
-      endMessage = subject + (isLoss ? ": lost: " : ": ") + what;
+      endMessage = name.isEmpty() ? what : subject + (isLoss ? ": lost: " : ": ") + what;
       decided.countDown();
       if (isLoss) {
         announce(lost, endMessage);

@@ -60,6 +60,8 @@ final class Session {
   synchronized void ask(Lock lock) {
     if (closed) {
       lock.end("CLOSED", "the client was closed");
+    } else if (ready && lock.name.isEmpty()) {
+      lock.end("OK", ""); // it only waited for the session
     } else if (locks.size() + unsent.size() >= MAX_LOCKS) {
       lock.end("LIMIT", "a client can hold or wait for at most " + MAX_LOCKS + " locks");
     } else if (ready) {

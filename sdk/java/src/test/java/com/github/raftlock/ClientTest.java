@@ -197,6 +197,7 @@ class ClientTest {
         ServerSocketChannel old = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       LockOptions brief = new LockOptions().timeout(Duration.ofSeconds(2));
       assertFails("TIMEOUT", "cannot reach the agent at " + socket, () -> lonely.lock("a", brief));
+      assertFails("TIMEOUT", "no session in 1 ms", () -> lonely.connect(Duration.ofMillis(1)));
       old.bind(UnixDomainSocketAddress.of(socket));
       Future<?> call =
           threads.submit(() -> assertFails("UNSUPPORTED", "0.3.0", () -> lonely.lock("a")));

@@ -27,7 +27,10 @@ final class Driver {
 
   private String run(String[] words) throws InterruptedException {
     switch (words[0]) {
-      case "open" -> client = new Client(words[1], millis(words[2]));
+      case "open" -> {
+        client = new Client(words[1], millis(words[2]));
+        client.connect(Duration.ofMinutes(10));
+      }
       case "lock" -> {
         var options = new LockOptions().timeout(millis(words[2])).holdAtLeast(millis(words[3]));
         Lock lock = client.lock(words[1], options);
