@@ -143,7 +143,9 @@ func lateGrant(t *trial) {
 	late := t.message(noDuty, "the client did not get a free lock", "held")
 	sleep(t.ctx, t.ttl)
 	deliver()
-	if t.answer(dutyLost, "the client does not ask again after a late grant", "held") == fmt.Sprint("held ", late.Token) {
+	answer := t.answer(dutyLost, "the client does not ask again after a late grant", "held")
+	// On a new connection, the same grant may have come in time.
+	if answer == fmt.Sprint("held ", late.Token) && len(t.proxy.seen("hello")) == 1 {
 		t.fail(dutyLost, "the application got a lock whose held came after the deadline")
 	}
 }
@@ -193,7 +195,7 @@ func lostUnlock(t *trial) {
 
 func minimumTime(t *trial) {
 	t.open(t.proxy.socket)
-	token := t.lock(t.name, longTTL)
+	token := t.lock(t.name, time.Hour)
 	t.driver.send("unlock", t.name)
 	if t.message(noDuty, "the client does not unlock", "unlock").Token != token {
 		t.fail(dutyToken, "unlock lacks the token %d, so the lock loses its minimum time", token)
@@ -209,7 +211,7 @@ func abandonedWait(t *trial) {
 	t.open(t.proxy.socket)
 	deliver := t.proxy.stall("held")
 	t.proxy.stall("unlock")
-	t.driver.send("lock", t.name, time.Second.Milliseconds(), longTTL.Milliseconds())
+	t.driver.send("lock", t.name, time.Second.Milliseconds(), time.Hour.Milliseconds())
 	t.message(noDuty, "the client did not get a free lock", "held")
 	t.message(dutyToken, "the client does not unlock a wait that has timed out", "unlock")
 	deliver()

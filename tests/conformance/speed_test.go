@@ -27,7 +27,7 @@ func BenchmarkAcquire(b *testing.B) {
 	for _, client := range compared {
 		drivers[client] = openDriver(b, c, client, follower)
 	}
-	var locks, checks map[string][]time.Duration
+	locks, checks := map[string][]time.Duration{}, map[string][]time.Duration{}
 	round := func() {
 		for _, client := range compared {
 			d := drivers[client]
@@ -36,7 +36,6 @@ func BenchmarkAcquire(b *testing.B) {
 			timed(b, d, "ok", "unlock", client)
 		}
 	}
-	locks, checks = map[string][]time.Duration{}, map[string][]time.Duration{}
 	for range warmUp {
 		round()
 	}

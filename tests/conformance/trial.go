@@ -110,7 +110,7 @@ func (t *trial) within(d time.Duration, f func(context.Context) error) error {
 }
 
 // call is for requests to the cluster that do not depend on the client.
-func (t *trial) call(f func(context.Context) error) { t.must(t.within(patience, f)) }
+func (t *trial) call(f func(context.Context) error) { t.must(t.within(startWithin, f)) }
 
 // patience is how long the client may take for its next step.
 func (t *trial) patience() time.Duration {
