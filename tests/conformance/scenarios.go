@@ -164,8 +164,8 @@ func revocation(t *trial) {
 
 func brokenConnection(t *trial) {
 	t.open(t.proxy.socket)
-	t.proxy.inject(t.proxy.connection().client, `{"op":"unknown","id":1,"unknown":[{"a":null}]}`)
 	token := t.lock(t.name, 0)
+	t.proxy.inject(t.proxy.connection().client, `{"op":"unknown","id":1,"unknown":[{"a":null}]}`)
 	until := t.message(noDuty, "the agent sent no deadline", "valid").Until
 	other := t.waitBehindRival(t.name + "-other")
 	hello := t.reconnect()

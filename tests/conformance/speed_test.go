@@ -13,7 +13,7 @@ import (
 var compared = []string{"go", "node", "java"}
 
 // warmUp is how many locks each client takes before the measurement, for the JIT compilers.
-const warmUp = 3000
+const warmUp = 500
 
 // BenchmarkAcquire reports the median latency of acquiring a free lock at a follower, minus the
 // round trip to the driver.
