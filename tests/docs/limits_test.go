@@ -59,6 +59,9 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"headers of an HTTP request, with its path":                          source("uds/http.go", "httpHeaderBytesMax = 32 << 10", "32 KiB"),
 		"message of gRPC":                                                    strconv.Itoa(uds.MessageBytesMax>>20) + " MiB",
 		"locks in one page of a list":                                        source("uds/httpapi/reads.go", "limitMax = 1000", "1,000"),
+		"locks that a session of":                                            source("agent/lines/requests.go", "locksMax = 4096", "4,096"),
+		"line of":                                                            source("agent/lines/conn.go", "lineBytesMax = 8 << 20", "8 MiB") + source("agent/lines/messages.go", "requestBytesMax = 64 << 10", " for `hello`, otherwise 64 KiB"),
+		"JSON lines that the client has not read":                            source("agent/lines/conn.go", "unsentBytesMax = 4 << 20", "4 MiB"),
 		"path of a socket":                                                   source("uds/path.go", "pathBytesMax = 107", "107 bytes"),
 	}
 	page := rows(read(t, limitsPage))
