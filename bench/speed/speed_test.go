@@ -53,9 +53,9 @@ func TestEveryLineIsPrinted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, args := range map[string]string{
-		"beside another build": "-clients 1,17 -share 16 -contenders 2 -beside none -before " + sidecar,
-		"with keys":            "-clients 1 -contenders 2 -measure acquire,hand-offs -keys",
+	for name, args := range map[string]string{ // short names, because they are part of the sockets' paths
+		"builds": "-clients 1,17 -share 16 -contenders 2 -beside none -before " + sidecar,
+		"keys":   "-clients 1 -contenders 2 -measure acquire,hand-offs -keys",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
