@@ -80,6 +80,17 @@ func TestChart(t *testing.T) {
 	}
 }
 
+func TestChartHasTheNewestVersion(t *testing.T) {
+	var chart map[string]string
+	if err := yaml.Unmarshal(read(t, "raftlock/Chart.yaml"), &chart); err != nil {
+		t.Fatal(err)
+	}
+	_, newest, _ := strings.Cut(string(read(t, "../../CHANGELOG.md")), "\n## ")
+	if want := strings.Fields(newest)[0]; chart["version"] != want || chart["appVersion"] != want {
+		t.Errorf("Chart.yaml has %s and %s, and the changelog %s", chart["version"], chart["appVersion"], want)
+	}
+}
+
 func TestWrongValuesAreRefused(t *testing.T) {
 	for value, named := range map[string]string{
 		"voters=4": "voters", "replicas=3": "replicas", "podMonitor.enable=true": "enable", "storage.size=2": "size",

@@ -5,7 +5,7 @@ image:
   repository: raftlock
   tag: latest # may end with @sha256:DIGEST
   pullPolicy: IfNotPresent
-imagePullSecrets: []
+imagePullSecrets: [] # a pod with a sidecar uses its own
 
 # 1, 3 or 5. To change it later, see "Scaling" in docs/kubernetes.md.
 voters: 5
