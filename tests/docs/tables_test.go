@@ -89,7 +89,8 @@ var others = []string{
 	"append", "groups", // usermod
 	"global",                       // git config
 	"now", "strict", "build", "rm", // systemctl, mypy, docker
-	"from-file",                     // kubectl
+	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", // kubectl
+	"set", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
 	"without-lock", "without-guard", // examples
 }
 
