@@ -19,7 +19,7 @@ final class Driver {
     for (String line = input.readLine(); line != null; line = input.readLine()) {
       try {
         System.out.println(driver.run(line.split(" ")));
-      } catch (RaftLockException e) {
+      } catch (RaftLockException | IllegalArgumentException e) {
         System.out.println("failed " + e.getMessage());
       }
     }
