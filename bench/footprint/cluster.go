@@ -1,0 +1,142 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"time"
+)
+
+const (
+	// members is how many agents are voters or standbys.
+	voters, members = 5, 7
+	// joinTimeout is how long agents may take to join.
+	joinTimeout = 30 * time.Second
+)
+
+// system is a program whose agents are measured.
+type system struct {
+	name, path string
+	args       func(c *cluster, i int) []string
+	// An agent prints joined when it is a part of the cluster. trouble is a line that a cluster without faults
+	// does not print after its start.
+	joined, trouble *regexp.Regexp
+}
+
+func raftLock(name, path string) system {
+	return system{name, path, func(c *cluster, i int) []string {
+		own := filepath.Join(c.dir, agentName(i))
+		return []string{
+			"--name", agentName(i), "--expect", fmt.Sprint(voters), "--initial", "n0,n1,n2,n3,n4", "--key-file", c.keyFile,
+			"--bind", c.address(i), "--join", c.address(0), "--join", c.address(1),
+			"--data-dir", own, "--socket", own + ".sock", "--admin-socket", own + "-admin.sock",
+		}
+	}, regexp.MustCompile(`msg=linked`), regexp.MustCompile(`msg=leading|msg="agent failed"`)}
+}
+
+func bareSerf(path string) system {
+	return system{"bare Serf", path, func(c *cluster, i int) []string {
+		return []string{agentName(i), c.address(i), c.keyFile, c.address(0)}
+	}, regexp.MustCompile(`joined`), regexp.MustCompile(`member failed`)}
+}
+
+func agentName(i int) string { return fmt.Sprint("n", i) }
+
+// cluster has the processes of one system. Each has its own address in a random part of 127.0.0.0/8.
+type cluster struct {
+	system
+	dir, keyFile string
+	network      int
+	agents       []*exec.Cmd
+}
+
+func newCluster(s system, dir, keyFile string) (*cluster, error) {
+	dir, err := os.MkdirTemp(dir, "")
+	return &cluster{system: s, dir: dir, keyFile: keyFile, network: 16<<8 + rand.IntN(220<<8)}, err
+}
+
+func (c *cluster) address(i int) string {
+	block := c.network + i/250
+	return fmt.Sprintf("127.%d.%d.%d", block>>8, block&255, 1+i%250)
+}
+
+func (c *cluster) logFile(i int) string { return filepath.Join(c.dir, agentName(i)+".log") }
+
+// add starts n agents at once, and waits until all have joined.
+func (c *cluster) add(ctx context.Context, n int) error {
+	first := len(c.agents)
+	for i := first; i < first+n; i++ {
+		log, err := os.Create(c.logFile(i))
+		if err != nil {
+			return err
+		}
+		cmd := exec.Command(c.path, c.args(c, i)...)
+		cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		err = cmd.Start()
+		_ = log.Close()
+		if err != nil {
+			return err
+		}
+		c.agents = append(c.agents, cmd)
+	}
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	for i := first; i < first+n; i++ {
+		for !c.joined.Match(c.log(i)) {
+			if err := sleep(ctx, 100*time.Millisecond); err != nil {
+				_ = c.agents[i].Process.Signal(syscall.SIGQUIT) // it prints its goroutines
+				_ = c.agents[i].Wait()
+				return fmt.Errorf("agent %d of %s has not joined: %w; its log:\n%s", i, c.name, err, c.log(i))
+			}
+		}
+	}
+	return nil
+}
+
+func (c *cluster) log(i int) []byte {
+	text, _ := os.ReadFile(c.logFile(i)) // add has created it
+	return text
+}
+
+// count returns how often something occurs in the logs of all agents.
+func (c *cluster) count(what *regexp.Regexp) (n int) {
+	for i := range c.agents {
+		n += len(what.FindAllIndex(c.log(i), -1))
+	}
+	return n
+}
+
+// usage returns that of each agent.
+func (c *cluster) usage() ([]usage, error) {
+	all := make([]usage, len(c.agents))
+	for i, cmd := range c.agents {
+		var err error
+		if all[i], err = readUsage(cmd.Process.Pid); err != nil {
+			return nil, fmt.Errorf("agent %d of %s: %w", i, c.name, err)
+		}
+	}
+	return all, nil
+}
+
+func (c *cluster) kill() {
+	for _, cmd := range c.agents {
+		_ = cmd.Process.Kill()
+	}
+	for _, cmd := range c.agents {
+		_ = cmd.Wait() // it reports the signal
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
