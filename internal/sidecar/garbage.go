@@ -7,16 +7,19 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 const (
 	// gcPercent limits garbage to half of the live memory; Go's default allows as much as
 	// the live memory. The memory of a host is for its applications.
 	gcPercent = 50
-	// garbageMin is how much garbage there may always be. Most agents have less than 10 MiB
-	// of live memory. With half of that as garbage, Go would collect all the time while
+	// garbageMin is how much garbage a busy agent may always have. Most agents have less than
+	// 10 MiB of live memory. With half of that as garbage, Go would collect all the time while
 	// locks are taken.
 	garbageMin = 16 << 20
+	// An agent is busy if it allocates garbageMin within busyTime.
+	busyTime = 4 * time.Second
 )
 
 // limitGarbage decides how much garbage there may be, unless GOGC does. A limit in
@@ -26,21 +29,32 @@ func limitGarbage() {
 		return
 	}
 	debug.SetGCPercent(gcPercent)
-	runtime.SetFinalizer(new(collection), (*collection).ended)
+	runtime.SetFinalizer(&collection{since: time.Now()}, (*collection).ended)
 }
 
 // collection is garbage whenever memory is collected, so Go calls its finalizer each time.
-// It is not empty, because Go does not finalize objects without a size.
-type collection struct{ _ *collection }
+type collection struct {
+	busy bool
+	// since is when busy was decided last, and allocated how many bytes had been allocated then.
+	since     time.Time
+	allocated uint64
+}
 
 func (c *collection) ended() {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(percentFor(live[0].Value.Uint64()))
+	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(s)
+	debug.SetGCPercent(c.percent(time.Now(), s[0].Value.Uint64(), s[1].Value.Uint64()))
 	runtime.SetFinalizer(c, (*collection).ended)
 }
 
-// percentFor returns how much garbage there may be beside so many bytes of live memory.
-func percentFor(live uint64) int {
+// percent returns how much garbage there may be beside so many bytes of live memory. allocated counts from the start of
+// the process.
+func (c *collection) percent(now time.Time, live, allocated uint64) int {
+	if slow := now.Sub(c.since) >= busyTime; slow || allocated-c.allocated >= garbageMin {
+		*c = collection{busy: !slow, since: now, allocated: allocated}
+	}
+	if !c.busy {
+		return gcPercent
+	}
 	return int(max(gcPercent, garbageMin*100/max(live, 1<<20)))
 }

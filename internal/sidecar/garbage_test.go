@@ -5,14 +5,35 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"testing"
+	"time"
 )
 
-func TestGarbageIsLimited(t *testing.T) {
-	for live, want := range map[uint64]int{0: 1600, 8 << 20: 200, 32 << 20: 50, 1 << 30: 50} {
-		if got := percentFor(live); got != want {
-			t.Errorf("%d%% beside %d bytes, want %d%%", got, live, want)
+func TestOnlyABusyAgentHasMuchGarbage(t *testing.T) {
+	now := time.Now()
+	c := collection{since: now}
+	var allocated uint64
+	for i, step := range []struct {
+		after           time.Duration
+		live, allocates uint64
+		want            int
+	}{
+		{time.Millisecond, 4 << 20, 8 << 20, 50}, // the start
+		{time.Minute, 4 << 20, 16 << 20, 50},
+		{time.Second, 8 << 20, 16 << 20, 200},
+		{time.Second, 0, 1 << 20, 1600},
+		{time.Second, 1 << 30, 1 << 30, 50},
+		{2 * time.Minute, 4 << 20, 1 << 20, 50},
+	} {
+		now, allocated = now.Add(step.after), allocated+step.allocates
+		if got := c.percent(now, step.live, allocated); got != step.want {
+			t.Errorf("step %d: %d%%, want %d%%", i, got, step.want)
 		}
 	}
+}
+
+var garbage []byte
+
+func TestGarbageIsLimited(t *testing.T) {
 	before := debug.SetGCPercent(100)
 	t.Cleanup(func() { debug.SetGCPercent(before) })
 	setting := func() uint64 {
@@ -28,6 +49,7 @@ func TestGarbageIsLimited(t *testing.T) {
 	t.Setenv("GOGC", "")
 	limitGarbage()
 	for setting() == gcPercent { // the test hangs here if the limit is not set again after a collection
+		garbage = make([]byte, garbageMin/4)
 		runtime.GC()
 	}
 	much := make([]byte, 64<<20)
