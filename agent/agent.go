@@ -50,6 +50,8 @@ type Agent struct {
 	census    census
 	startup   startup
 
+	publishing sync.Mutex // keeps an older state from being published after a newer one
+
 	wakeTicker chan struct{}      // capacity 1
 	askTicker  chan chan struct{} // questions to the ticker; see Progress
 	ended      chan struct{}      // closed when Run stops
@@ -78,12 +80,12 @@ func New(cfg Config) (*Agent, error) {
 		return nil, err
 	}
 	if cluster := a.bootstrap.ClusterID(); cluster == "" {
-		cfg.Gossip.Publish(id, "")
+		cfg.Gossip.Publish(id, "", false)
 	} else {
 		// Another agent may run on a copy of this data directory. Until belong knows
 		// that none does, this agent publishes no server id, so that nobody looks for
 		// the Raft server here.
-		cfg.Gossip.Publish("", cluster)
+		cfg.Gossip.Publish("", cluster, false)
 	}
 	tracer := tracing.Of(cfg.TracerProvider)
 	a.sessions = session.New(session.Config{
@@ -110,7 +112,7 @@ func New(cfg Config) (*Agent, error) {
 	a.peers = a.newPeers(self)
 	a.member = replica.NewSwitch(replica.SwitchConfig{
 		Self: self, Server: a.raft, ClusterID: a.ClusterID, Members: a.membersNow, Twins: a.twins, Record: a.bootstrap, Log: cfg.Log,
-		TryDisk: a.tryDisk, Marked: a.sessions.BeatSoon,
+		TryDisk: a.tryDisk, Marked: a.sessions.BeatSoon, Switched: a.publish,
 	})
 	if a.recovery, err = recovery.New(recovery.Config{
 		Self: self, Expect: cfg.Bootstrap.Expect, Forwarder: cfg.Bootstrap.Forwarder, ClusterID: a.bootstrap.ClusterID, Members: a.bootstrap.Members,
@@ -389,7 +391,7 @@ func (a *Agent) belong(ctx context.Context) error {
 		}
 	}
 	a.clusterID.Store(&d.ClusterID)
-	a.cfg.Log.Info("belongs to a cluster", key.Cluster, d.ClusterID, "member", a.Node() != nil)
+	a.cfg.Log.Info("joined cluster", key.Cluster, d.ClusterID, "member", a.Node() != nil)
 	if a.Node() == nil { // a member logs its role when it gets Raft's configuration
 		a.cfg.Log.Info("role", key.Role, telemetry.Forwarder)
 	}
@@ -402,13 +404,20 @@ func (a *Agent) belong(ctx context.Context) error {
 			return err
 		}
 	}
-	a.cfg.Gossip.Publish(a.ServerID(), d.ClusterID)
+	a.publish()
 	if d.Kind == membership.Start {
 		if err := a.recovery.CheckVote(ctx); err != nil {
 			return err
 		}
 	}
 	return a.bootstrap.Watch(ctx)
+}
+
+// publish tells the other agents what this one is, once it belongs to a cluster.
+func (a *Agent) publish() {
+	a.publishing.Lock()
+	defer a.publishing.Unlock()
+	a.cfg.Gossip.Publish(a.ServerID(), a.ClusterID(), a.Node() == nil)
 }
 
 // endOrphans ends the sessions that earlier runs of this agent have left behind.

@@ -27,8 +27,9 @@ type Gossip interface {
 	membership.Locator
 	// Publish tells the other agents which Raft server this agent is, and to which
 	// cluster it belongs. clusterID is empty as long as it belongs to none. While
-	// serverID is empty, the others do not look for a Raft server here.
-	Publish(serverID, clusterID string)
+	// serverID is empty, the others do not look for a Raft server here. noRaft says that
+	// this agent runs none, so that nobody asks it who leads.
+	Publish(serverID, clusterID string, noRaft bool)
 	// Claims returns the peer addresses of other agents that say they are that Raft
 	// server. These are hints: an earlier run of this same agent may be among them.
 	Claims(serverID string) []string

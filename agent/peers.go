@@ -32,12 +32,16 @@ func (a *Agent) leaderReached() string {
 	return a.router.Link().ServerID
 }
 
-// voters returns the server ids of the voters. It returns none if this agent is a forwarder and
-// the leader does not answer.
+// voters returns the server ids of the voters, and of the standbys, which may be voters at any moment.
+// It returns none if this agent is a forwarder and no member answers. The leader is asked last: all
+// agents ask when the members change, and its answer lists all agents.
 func (a *Agent) voters(ctx context.Context) (ids []string) {
-	for _, s := range a.Members(ctx, a.router.Link().Address).GetServers() {
-		if s.Voter {
+	for _, at := range append(a.router.SomeVoters(), a.router.Link().Address) {
+		for _, s := range a.Members(ctx, at).GetServers() {
 			ids = append(ids, s.ServerId)
+		}
+		if len(ids) > 0 {
+			break
 		}
 	}
 	return ids

@@ -29,7 +29,7 @@ type nobody struct{}
 
 func (nobody) Members() []membership.Member  { return nil }
 func (nobody) Changed() <-chan struct{}      { return nil }
-func (nobody) Publish(string, string)        {}
+func (nobody) Publish(string, string, bool)  {}
 func (nobody) Claims(string) []string        { return nil }
 func (nobody) Address(string) (string, bool) { return "", false }
 

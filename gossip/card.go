@@ -32,10 +32,12 @@ const (
 	tagKeys        = "k"
 )
 
-// roleForwarder is the only role that is published by gossip: the agent is configured
-// never to vote. Which agents vote is decided by Raft's configuration. Newer agents may
-// publish other roles; these are ignored.
-const roleForwarder = "forwarder"
+// These roles are published. Which agents vote is decided by Raft's configuration. Newer agents
+// may publish other roles; these are ignored.
+const (
+	roleForwarder = "forwarder" // the agent is configured never to vote
+	roleNoRaft    = "no-raft"   // it runs no Raft server now, but the leader may change that
+)
 
 // A card is what an agent says about itself.
 type card struct {
@@ -47,7 +49,7 @@ type card struct {
 	started             int64
 	address             string
 	serverID, clusterID string
-	forwarder           bool
+	forwarder, noRaft   bool
 	keys                keyIDs
 }
 
@@ -65,6 +67,8 @@ func (c card) tags() map[string]string {
 	}
 	if c.forwarder {
 		tags[tagRole] = roleForwarder
+	} else if c.noRaft {
+		tags[tagRole] = roleNoRaft
 	}
 	return tags
 }
@@ -90,6 +94,7 @@ func readCard(m *serf.Member) (card, error) {
 		serverID:  m.Tags[tagServerID],
 		clusterID: m.Tags[tagClusterID],
 		forwarder: m.Tags[tagRole] == roleForwarder,
+		noRaft:    m.Tags[tagRole] == roleNoRaft,
 		keys:      readKeyIDs(m.Tags[tagKeys]),
 	}
 	var err error

@@ -69,6 +69,9 @@ type Config struct {
 	Stranger error
 
 	Log *slog.Logger
+	// Reports says whether this agent logs at level info which agents come and go. One agent of a
+	// cluster should; the others log it at level debug. If it is nil, the answer is always yes.
+	Reports func() bool
 
 	// JoinRetryMin is the pause after the first attempt that has not brought a target
 	// into view. It doubles after each further one. Every pause is made

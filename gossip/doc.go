@@ -52,7 +52,7 @@
 //
 //   - drain takes Serf's events and does nothing else, because Serf holds locks while
 //     an event waits;
-//   - watchMembers copies Serf's members into the view, and warns if a name is used twice;
+//   - watchMembers copies Serf's members into the view when they change, and warns if a name is used twice;
 //   - sendCard passes published values to Serf, which waits until they are broadcast;
 //   - the joiner has one for each join target;
 //   - the exchanger exchanges everything it knows with a few other agents, soon after

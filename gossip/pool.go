@@ -22,10 +22,17 @@ var (
 	ErrRan = errors.New("gossip ran already")
 )
 
-// refreshInterval is how often Serf's members are read even if there is no event. The
-// check for names that are used twice measures time, so it must run even when nothing
-// changes.
+// refreshInterval is how often a name that is used twice is checked again. That check measures
+// time, so it must run even when nothing changes.
 const refreshInterval = 5 * time.Second
+
+// Making a view takes time in proportion to the number of members, here and for everybody who
+// waits for a change. So after each view there is a pause of pauseShare for each member, and of
+// pauseMax at most. The changes that come meanwhile go into one view.
+const (
+	pauseShare = 2 * time.Millisecond
+	pauseMax   = time.Second
+)
 
 const (
 	// duplicateAfter: if two starts with the same name are both alive for this long,
@@ -184,20 +191,20 @@ func (p *Pool) gossipAddress() netip.AddrPort {
 	return p.self.gossip
 }
 
-// Publish tells the other agents which Raft server this agent is, and which cluster it
-// says it belongs to. An empty id means that there is none yet. An id must have at most
+// Publish tells the other agents which Raft server this agent is, which cluster it
+// says it belongs to, and whether that server is switched off. An empty id means that there is none yet. An id must have at most
 // 64 bytes of printable ASCII without spaces. Otherwise Publish logs an error and
 // publishes nothing.
 //
 // Publish may be called before Run and while it runs. The values of the last call are
 // the ones that count.
-func (p *Pool) Publish(serverID, clusterID string) {
+func (p *Pool) Publish(serverID, clusterID string, noRaft bool) {
 	if !isID(serverID) || !isID(clusterID) {
 		p.log.Error("ids cannot be published: they must be at most 64 printable characters",
 			slog.Int("server_id_bytes", len(serverID)), slog.Int("cluster_id_bytes", len(clusterID)))
 		return
 	}
-	p.publish(func(c *card) { c.serverID, c.clusterID = serverID, clusterID })
+	p.publish(func(c *card) { c.serverID, c.clusterID, c.noRaft = serverID, clusterID, noRaft && !c.forwarder })
 }
 
 // publish changes this agent's card, and tells the others.
@@ -234,7 +241,7 @@ func (p *Pool) updateViewLocked() (report func()) {
 	}
 	p.view.Store(next)
 	close(old.changed)
-	return func() { logChanges(p.log, old.members, next.members) }
+	return func() { p.logChanges(old.members, next.members) }
 }
 
 func (p *Pool) card() card {
@@ -310,14 +317,19 @@ func (p *Pool) drain(events <-chan serf.Event, shutdown <-chan struct{}) {
 func (p *Pool) watchMembers(ctx context.Context, s *serf.Serf) {
 	duplicates := newDuplicateNames(p.duplicateAfter)
 	unreadable := newUnreadableCards(p.log)
-	tick := time.NewTicker(p.refresh)
-	defer tick.Stop()
 	for {
-		p.updateView(s.Members(), unreadable)
-		duplicates.check(time.Now(), p.view.Load().duplicates, p.log)
+		members := s.Members()
+		p.updateView(members, unreadable)
+		twice := p.view.Load().duplicates
+		duplicates.check(time.Now(), twice, p.log)
+		var again <-chan time.Time
+		if len(twice) > 0 {
+			again = time.After(p.refresh)
+		}
+		sleep(ctx, min(time.Duration(len(members))*pauseShare, pauseMax))
 		select {
 		case <-p.membersChanged:
-		case <-tick.C:
+		case <-again:
 		case <-ctx.Done():
 			return
 		}
@@ -327,8 +339,8 @@ func (p *Pool) watchMembers(ctx context.Context, s *serf.Serf) {
 // updateView makes a new view from Serf's members.
 func (p *Pool) updateView(members []serf.Member, unreadable *unreadableCards) {
 	own := p.card().node()
-	var seen []sighting
-	reachable, stopped := make(map[netip.AddrPort]bool), make(map[string]string)
+	seen := make([]sighting, 0, len(members))
+	reachable, stopped := make(map[netip.AddrPort]bool, len(members)), make(map[string]string)
 	for i := range members {
 		m := &members[i]
 		if m.Status != serf.StatusFailed && !isAlive(m) {

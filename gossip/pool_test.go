@@ -55,13 +55,13 @@ func TestBackAtNewAddressBeforeTheOldOneFailed(t *testing.T) {
 	seed := slow(newRunner(t, testConfig("a", newIP())))
 	other := slow(newRunner(t, testConfig("b", newIP(), seed.GossipAddress())))
 	old := newRunner(t, testConfig("c", newIP(), seed.GossipAddress()))
-	old.Publish("old-server", "")
+	old.Publish("old-server", "", false)
 	slow(old)
 	other.sees("a", "b", "c")
 	old.crash()
 
 	back := newRunner(t, testConfig("c", newIP(), seed.GossipAddress()))
-	back.Publish("new-server", "")
+	back.Publish("new-server", "", false)
 	slow(back)
 	for _, r := range []*runner{seed, other, back} {
 		r.await("the new start of c", func(members []Member) bool {
@@ -80,7 +80,7 @@ func TestBackAtNewAddressBeforeTheOldOneFailed(t *testing.T) {
 func TestPublishIsSeenByOthers(t *testing.T) {
 	t.Parallel()
 	a := newRunner(t, testConfig("a", newIP()))
-	a.Publish("server-a", "")
+	a.Publish("server-a", "", false)
 	if address, ok := a.Address("server-a"); !ok || address != a.cfg.PeerAddress {
 		t.Errorf("before Run, the own server is at %q, %v", address, ok)
 	}
@@ -94,7 +94,7 @@ func TestPublishIsSeenByOthers(t *testing.T) {
 	}
 	b.await("what a published before Run", is("server-a", ""))
 	changed := a.Changed()
-	a.Publish("server-a", "cluster")
+	a.Publish("server-a", "cluster", false)
 	select {
 	case <-changed:
 	default:
@@ -107,7 +107,7 @@ func TestPublishIsSeenByOthers(t *testing.T) {
 	if _, ok := b.Address("stranger"); ok {
 		t.Error("a stranger has an address")
 	}
-	a.Publish(strings.Repeat("x", idBytesMax+1), "")
+	a.Publish(strings.Repeat("x", idBytesMax+1), "", false)
 	if m := find(a.Members(), "a"); m.ServerID != "server-a" {
 		t.Errorf("what cannot be told is told: %+v", m)
 	}
@@ -123,7 +123,7 @@ func TestFailedIsKeptAndLeftIsGone(t *testing.T) {
 	}
 	b.leave()
 	a.await("b gone", func(members []Member) bool { return len(members) == 2 && members[1].Name == "c" })
-	c.Publish("server-c", "")
+	c.Publish("server-c", "", false)
 	a.await("server-c", func(members []Member) bool { return find(members, "c").ServerID != "" })
 	c.crash()
 	a.await("c failed", func(members []Member) bool { return len(members) == 2 && !members[1].Alive })
@@ -230,10 +230,10 @@ func TestNameTwiceIsWarnedOf(t *testing.T) {
 	a := newRunner(t, c)
 	a.start()
 	one := newRunner(t, testConfig("twin", newIP(), a.GossipAddress()))
-	one.Publish("one", "")
+	one.Publish("one", "", false)
 	one.start()
 	other := newRunner(t, testConfig("twin", newIP(), a.GossipAddress()))
-	other.Publish("other", "")
+	other.Publish("other", "", false)
 	other.start()
 	eventually(t, "a warning of the name", func() bool {
 		return log.count("level=WARN", "two agents have one name", "agent=twin", one.cfg.PeerAddress, other.cfg.PeerAddress) == 1
@@ -276,7 +276,7 @@ func TestLongestCardFits(t *testing.T) {
 	c.Forwarder = true
 	c.Guard, c.Plaintext = newTestGuard(true, key1, key2, key3, key4), true
 	long := newRunner(t, c)
-	long.Publish(strings.Repeat("s", idBytesMax), strings.Repeat("c", idBytesMax))
+	long.Publish(strings.Repeat("s", idBytesMax), strings.Repeat("c", idBytesMax), false)
 	long.start()
 	a := run(t, testConfig("a", newIP(), long.GossipAddress()))
 	a.sees("a", c.Name)

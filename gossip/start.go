@@ -92,6 +92,8 @@ func (p *Pool) serfConfig(at netip.AddrPort) *serf.Config {
 
 	m := memberlist.DefaultLANConfig()
 	m.LogOutput = nil
+	// The library allocates 64 KiB to compress each packet, even a ping. It reads both kinds of packets.
+	m.EnableCompression = false
 	m.AdvertiseAddr, m.AdvertisePort = at.Addr().String(), int(at.Port())
 	m.BindPort = int(at.Port())
 	// memberlist never sends a message that is larger than a packet. The longest card makes

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"log/slog"
@@ -37,23 +36,17 @@ type udpWatch struct {
 	unsent   bool     // a packet did not leave this host
 }
 
-// udpFilter passes the library's log on, with the failures of UDP at level debug.
+// udpFilter passes the library's log on, and counts the failures of UDP in it.
 type udpFilter struct {
 	pool *Pool
 	next io.Writer
 }
 
 func (f udpFilter) Write(line []byte) (int, error) {
-	match := udpFailure.FindSubmatch(line)
-	if match == nil {
-		return f.next.Write(line)
-	}
-	if f.pool.udp.failed(string(match[1])) {
+	if match := udpFailure.FindSubmatch(line); match != nil && f.pool.udp.failed(string(match[1])) {
 		f.pool.log.Warn("UDP is blocked", slog.String("detail", f.pool.UDPProblem()))
 	}
-	_, rest, _ := bytes.Cut(line, []byte("]"))
-	_, err := f.next.Write(append([]byte("[DEBUG]"), rest...))
-	return len(line), err
+	return f.next.Write(line)
 }
 
 // failed counts a failure, and reports whether it is the one that shows that UDP is blocked.

@@ -2,11 +2,8 @@ package gossip
 
 import (
 	"cmp"
-	"maps"
-	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/hashicorp/serf/serf"
@@ -27,6 +24,8 @@ type Member struct {
 	ClusterID string
 	// Forwarder: the agent is configured never to vote.
 	Forwarder bool
+	// NoRaft: the agent could vote, and says that it runs no Raft server now.
+	NoRaft bool
 	// Incarnation is a random number that is drawn at each start.
 	Incarnation uint64
 	// Alive is false if Serf thinks that the agent has failed. Such an agent stays in
@@ -55,6 +54,7 @@ func (s sighting) member() Member {
 		ServerID:      s.card.serverID,
 		ClusterID:     s.card.clusterID,
 		Forwarder:     s.card.forwarder,
+		NoRaft:        s.card.noRaft,
 		Incarnation:   s.card.incarnation,
 		Alive:         s.alive,
 		keys:          s.card.keys,
@@ -104,33 +104,25 @@ type view struct {
 // self is passed separately, because this package knows the agent's own card better
 // than Serf does.
 func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) *view {
-	byName := map[string]sighting{self.card.name: self}
-	byServer := make(map[string]sighting)
-	living := make(map[string][]sighting)
-	note := func(s sighting) {
-		if s.alive {
-			living[s.card.name] = append(living[s.card.name], s)
-		}
-		if known, ok := byServer[s.card.serverID]; s.card.serverID != "" && (!ok || s.isBetterThan(known)) {
-			byServer[s.card.serverID] = s
-		}
-		// For this agent's own name, the view always shows this agent, because it knows
-		// that it is alive itself.
-		if known, ok := byName[s.card.name]; s.card.name != self.card.name && (!ok || s.isBetterThan(known)) {
-			byName[s.card.name] = s
-		}
-	}
-	note(self)
 	v := &view{
-		servers:   make(map[string]string, len(byServer)),
-		claims:    make(map[string][]string, len(byServer)),
+		members:   make([]Member, 0, len(seen)+1),
+		all:       make([]Member, 0, len(seen)+1),
+		servers:   make(map[string]string, len(seen)+1),
+		claims:    make(map[string][]string, len(seen)),
 		reachable: reachable,
 		changed:   make(chan struct{}),
 
+		duplicates:   make(map[string][]sighting),
 		cannotUnseal: make(map[string]bool),
 	}
-	for _, s := range seen {
-		note(s)
+	byServer := make(map[string]*sighting, len(seen))
+	starts := append(make([]*sighting, 0, len(seen)+1), &self)
+	for i := range seen {
+		s := &seen[i]
+		starts = append(starts, s)
+		if known := byServer[s.card.serverID]; s.card.serverID != "" && (known == nil || s.isBetterThan(*known)) {
+			byServer[s.card.serverID], v.servers[s.card.serverID] = s, s.card.address
+		}
 		if !s.card.keys.shares(self.card.keys) {
 			v.cannotUnseal[s.card.node()] = true
 		}
@@ -139,24 +131,49 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 			v.claims[s.card.serverID] = append(v.claims[s.card.serverID], s.card.address)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		shown := byName[name]
-		v.members = append(v.members, shown.member())
-		for _, s := range distinctAgents(shown, living[name]) {
-			v.all = append(v.all, s.member())
+	slices.SortFunc(starts, func(a, b *sighting) int { return strings.Compare(a.card.name, b.card.name) })
+	for len(starts) > 0 {
+		n := 1
+		for n < len(starts) && starts[n].card.name == starts[0].card.name {
+			n++
 		}
-	}
-	for id, s := range byServer {
-		v.servers[id] = s.card.address
+		v.addName(starts[:n], &self)
+		starts = starts[n:]
 	}
 	// For this agent's own server id, its own address is used, even if other agents
 	// claim the same id.
 	if self.card.serverID != "" {
 		v.servers[self.card.serverID] = self.card.address
 	}
-	maps.DeleteFunc(living, func(_ string, starts []sighting) bool { return len(starts) < 2 })
-	v.duplicates = living
 	return v
+}
+
+// addName adds the starts that have one name. For this agent's own name, the view always shows this
+// agent, because it knows that it is alive itself.
+func (v *view) addName(starts []*sighting, self *sighting) {
+	shown := starts[0]
+	for _, s := range starts[1:] {
+		if s == self || shown != self && s.isBetterThan(*shown) {
+			shown = s
+		}
+	}
+	member := shown.member()
+	v.members, v.all = append(v.members, member), append(v.all, member)
+	if len(starts) == 1 {
+		return
+	}
+	var living []sighting
+	for _, s := range starts {
+		if s.alive {
+			living = append(living, *s)
+		}
+	}
+	for _, s := range distinctAgents(*shown, living)[1:] {
+		v.all = append(v.all, s.member())
+	}
+	if len(living) > 1 {
+		v.duplicates[shown.card.name] = living
+	}
 }
 
 // distinctAgents returns shown, which is the sighting that Members shows, and then the
@@ -212,5 +229,5 @@ func addressText(a netip.AddrPort) string {
 	if !a.IsValid() {
 		return ""
 	}
-	return net.JoinHostPort(a.Addr().String(), strconv.Itoa(int(a.Port())))
+	return a.String()
 }

@@ -310,19 +310,10 @@ func TestStrangersAreLoggedOnceInBoundedMemory(t *testing.T) {
 }
 
 func TestLinesOfSerf(t *testing.T) {
-	for line, want := range map[string]string{
-		"[DEBUG] memberlist: x":               "level=DEBUG",
-		"[INFO] serf: EventMemberJoin: a":     "level=INFO",
-		"[WARN] serf: x":                      "level=WARN",
-		"[ERR] memberlist: x":                 "level=ERROR",
-		"[ERR] Failed to shutdown transport":  "level=ERROR",
-		"no level":                            "level=INFO",
-		"[INFO] two\nlevel=ERROR lines":       "level=INFO",
-		"[INFO] " + strings.Repeat("x", 9999): "level=INFO",
-	} {
+	for _, line := range []string{"[INFO] serf: EventMemberJoin: a", "[ERR] two\nlevel=ERROR lines", strings.Repeat("x", 9999)} {
 		var log journal
 		newSerfLogger(log.logger()).Print(line)
-		if log.count() != 1 || log.count(want, "component=serf") != 1 {
+		if log.count() != 1 || log.count("level=DEBUG", "component=serf") != 1 {
 			t.Errorf("%.40q gives %s", line, log.text.String())
 		}
 		if log.text.Len() > lineBytesMax+200 {
@@ -331,27 +322,16 @@ func TestLinesOfSerf(t *testing.T) {
 	}
 }
 
-// Even if unknown nodes send a great number of packets, the number of log lines is
-// bounded.
-func TestLinesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+// Only one agent of a cluster tells the operator who comes and goes.
+func TestChangesAreLoggedByOneAgent(t *testing.T) {
+	old := []Member{{Name: "fails", Alive: true}, {Name: "leaves"}, {Name: "publishes"}, {Name: "same"}}
+	next := []Member{{Name: "fails"}, {Name: "joins"}, {Name: "publishes", ClusterID: "c"}, {Name: "same"}}
+	for reports, want := range map[bool]int{true: 3, false: 0} {
 		var log journal
-		library := newSerfLogger(log.logger())
-		for range 60_000 {
-			time.Sleep(time.Millisecond)
-			library.Print("[ERR] memberlist: decrypt packet failed")
+		p := &Pool{cfg: Config{Reports: func() bool { return reports }}, log: log.logger()}
+		p.logChanges(old, next)
+		if log.count("level=INFO") != want || log.count() != 4 {
+			t.Errorf("want %d of 4 lines at level info:\n%s", want, log.text.String())
 		}
-		if n := log.count("level=ERROR"); n != 6*linesMax {
-			t.Errorf("%d lines in a minute", n)
-		}
-		if n := log.count("level=WARN", "left untold"); n != 5 {
-			t.Errorf("%d words of what was left out", n)
-		}
-		for range 2 * linesMax {
-			library.Print("[DEBUG] memberlist: x")
-		}
-		if n := log.count("level=DEBUG"); n != 2*linesMax {
-			t.Errorf("%d of debugging", n)
-		}
-	})
+	}
 }

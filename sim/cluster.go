@@ -60,6 +60,8 @@ type Cluster struct {
 
 	mu   sync.Mutex // guards apps
 	apps []*App
+
+	logLines atomic.Int64 // of all agents
 }
 
 // Member is the agent of one host, in all its incarnations.
@@ -269,6 +271,7 @@ func (l watchful) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 
 func (l watchful) Handle(ctx context.Context, r slog.Record) error {
+	l.c.logLines.Add(1)
 	switch r.Message {
 	case "leading":
 		r.Attrs(func(a slog.Attr) bool {

@@ -19,9 +19,12 @@ type Pool struct {
 	servers map[string]string  // the name of the host on which a Raft server runs, by the server's id
 	hidden  map[[2]string]bool // by the names of the viewer and of the hidden member
 	changed chan struct{}
+	reads   int // how often an agent has read the whole list
 	// islands is nil while the join targets work. After that, an agent sees only those that have the
 	// same island: the name and incarnation of one of them. The keys are the names of the hosts.
 	islands map[string]string
+	// addresses: members have gossip addresses although there are no islands.
+	addresses bool
 }
 
 func newPool() *Pool {
@@ -46,6 +49,14 @@ func (p *Pool) LoseJoinTargets() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.islands = make(map[string]string)
+	p.stirLocked()
+}
+
+// ShowGossipAddresses makes agents remember each other, while their join targets go on working.
+func (p *Pool) ShowGossipAddresses() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.addresses = true
 	p.stirLocked()
 }
 
@@ -78,11 +89,11 @@ func (p *Pool) of(h *Host, name string, incarnation uint64, forwarder bool) *sea
 	return &seat{p, h}
 }
 
-func (s *seat) Publish(serverID, clusterID string) {
+func (s *seat) Publish(serverID, clusterID string, noRaft bool) {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
 	m := s.p.members[s.h.Name]
-	m.ServerID, m.ClusterID = serverID, clusterID
+	m.ServerID, m.ClusterID, m.NoRaft = serverID, clusterID, noRaft
 	s.p.members[s.h.Name] = m
 	s.p.servers[serverID] = s.h.Name
 	s.p.stirLocked()
@@ -91,10 +102,11 @@ func (s *seat) Publish(serverID, clusterID string) {
 func (s *seat) Members() []membership.Member {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
-	var out []membership.Member
+	s.p.reads++
+	out := make([]membership.Member, 0, len(s.p.members))
 	for name, m := range s.p.members {
 		h := s.p.hosts[name]
-		if s.p.islands != nil {
+		if s.p.islands != nil || s.p.addresses {
 			m.GossipAddress = m.Address
 		}
 		if name == s.h.Name || h.Up() && !s.hiddenLocked(name) {
@@ -126,11 +138,14 @@ func (s *seat) Address(serverID string) (string, bool) {
 // Claims returns the addresses of all other visible agents that say that they are this
 // Raft server.
 func (s *seat) Claims(serverID string) (out []string) {
-	for _, m := range s.Members() {
-		if m.Address != s.h.Addr() && m.ServerID == serverID {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	for name, m := range s.p.members {
+		if m.ServerID == serverID && m.Address != s.h.Addr() && s.p.hosts[name].Up() && !s.hiddenLocked(name) {
 			out = append(out, m.Address)
 		}
 	}
+	slices.Sort(out)
 	return out
 }
 

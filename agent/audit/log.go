@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -184,12 +185,12 @@ func (l *Log) Close() {
 func (l *Log) run() {
 	defer close(l.done)
 	defer func() { _ = l.file.f.Close() }()
-	seconds := time.NewTicker(time.Second) // see endSecond
-	defer seconds.Stop()
+	second := chore.After(time.Second) // see endSecond
 	for last := false; !last; {
 		select {
 		case <-l.wake:
-		case <-seconds.C:
+		case <-second:
+			second = chore.After(time.Second)
 		case <-l.closing:
 			last = true
 		}

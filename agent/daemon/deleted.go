@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/chore"
 )
 
 // ErrDeleted: the data of a Raft member was deleted while its agent ran. If the agent
@@ -61,7 +63,7 @@ func (d *Daemon) watchData(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(deletedPause):
+		case <-chore.After(deletedPause):
 		}
 		if !d.data.deleted() {
 			continue

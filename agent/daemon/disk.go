@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/chore"
 )
 
 const (
@@ -42,7 +44,7 @@ func (d *Daemon) watchDisk(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(diskPause):
+		case <-chore.After(diskPause):
 		}
 		switch hangs := d.disk.hangs(); {
 		case hangs && !hung:

@@ -16,11 +16,12 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/uds/httpapi"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
-// Limits of the HTTP listener, and how often health is checked.
+// Limits of the HTTP listener.
 const (
 	httpTimeout = 10 * time.Second
 	// Idle connections use up httpConnections, so they are closed soon.
@@ -29,7 +30,6 @@ const (
 	httpConnections = 1024
 	// metricsConnections is plenty for scrapers and probes.
 	metricsConnections = 128
-	reportInterval     = 250 * time.Millisecond
 )
 
 // httpServer serves one TCP listener: that of --http, or that of --metrics-addr.
@@ -141,11 +141,10 @@ func (s *httpServer) run(ctx context.Context) error {
 // report tells the gRPC health service and the log whether the agent reaches a
 // leader, whenever that changes.
 func (d *Daemon) report(ctx context.Context) error {
-	tick := time.NewTicker(reportInterval)
-	defer tick.Stop()
 	last := api.Reason_REASON_UNSPECIFIED
 	reached := d.opt.Reached
 	for {
+		changed := d.agent.Sessions().ReachChanged()
 		if now := d.agent.Reach(); now != last {
 			status := healthpb.HealthCheckResponse_NOT_SERVING
 			if now == api.Reason_REASON_OK {
@@ -153,7 +152,11 @@ func (d *Daemon) report(ctx context.Context) error {
 			}
 			d.app.Health().SetServingStatus("", status)
 			d.app.Health().SetServingStatus(api.RaftLock_ServiceDesc.ServiceName, status)
-			d.log.Info("reach", "reach", reasons.Name(now))
+			if now == api.Reason_REASON_OK {
+				d.log.Info("the leader answers: locks are available")
+			} else if last != api.Reason_REASON_UNSPECIFIED { // every agent starts without a leader
+				d.log.Info("locks are unavailable until a leader answers", key.Reason, reasons.Name(now))
+			}
 			last = now
 			if now == api.Reason_REASON_OK && reached != nil {
 				reached()
@@ -164,7 +167,7 @@ func (d *Daemon) report(ctx context.Context) error {
 		case <-ctx.Done():
 			d.app.Health().Shutdown()
 			return nil
-		case <-tick.C:
+		case <-changed:
 		}
 	}
 }

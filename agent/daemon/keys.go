@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/service"
+	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/trust"
 )
 
@@ -65,8 +66,6 @@ const (
 // watchExpiry calls warn when a certificate expires soon, and once a day after that, until
 // ctx ends.
 func watchExpiry(ctx context.Context, soon func() bool, warn func()) {
-	tick := time.NewTicker(expiryInterval)
-	defer tick.Stop()
 	for warned := (time.Time{}); ; {
 		switch {
 		case !soon():
@@ -76,7 +75,7 @@ func watchExpiry(ctx context.Context, soon func() bool, warn func()) {
 			warn()
 		}
 		select {
-		case <-tick.C:
+		case <-chore.After(expiryInterval):
 		case <-ctx.Done():
 			return
 		}

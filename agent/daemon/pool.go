@@ -16,6 +16,7 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort
 	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == RoleForwarder
 	cfg.Join, cfg.Log = d.opt.Join, d.log
+	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // the agent publishes while it is made
 	cfg.Guard, cfg.Plaintext, cfg.Stranger = d.trust, d.opt.trust().Plaintext, trust.ErrStranger
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
 		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())
@@ -30,14 +31,15 @@ type poolView struct{ *gossip.Pool }
 
 // Members implements membership.View.
 func (v poolView) Members() []membership.Member {
-	var out []membership.Member
-	for _, m := range v.Pool.All() {
+	all := v.All()
+	out := make([]membership.Member, 0, len(all))
+	for _, m := range all {
 		if !m.Alive && m.ClusterID == "" {
 			continue
 		}
 		out = append(out, membership.Member{
 			Name: m.Name, Address: m.Address, GossipAddress: m.GossipAddress, ServerID: m.ServerID, ClusterID: m.ClusterID,
-			Forwarder: m.Forwarder, Dead: !m.Alive, Incarnation: m.Incarnation,
+			Forwarder: m.Forwarder, NoRaft: m.NoRaft, Dead: !m.Alive, Incarnation: m.Incarnation,
 		})
 	}
 	return out

@@ -61,7 +61,7 @@ func TestWhatTheLogTells(t *testing.T) {
 		t.Errorf("status %d where HTTP is said to be", got)
 	}
 
-	log.until(t, ctx, "msg=reach", "reach=OK")
+	log.until(t, ctx, "level=INFO", "locks are available")
 	log.until(t, ctx, "REACHED")
 
 	dialer := &net.Dialer{}

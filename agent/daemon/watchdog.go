@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/chore"
 )
 
 const (
@@ -56,8 +58,6 @@ func (d *Daemon) show(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	tick := time.NewTicker(statusInterval)
-	defer tick.Stop()
 	last := ""
 	for {
 		if now := d.doing(); now != last {
@@ -67,7 +67,7 @@ func (d *Daemon) show(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-chore.After(statusInterval):
 		}
 	}
 }

@@ -169,7 +169,7 @@ func (b *Bootstrap) Run(ctx context.Context) (Decision, error) {
 			return Decision{}, err
 		}
 		if d, ok := decision(rec); ok {
-			b.log.Info("decided", "decision", d.Kind, "cluster", d.ClusterID)
+			b.log.Debug("the cluster is chosen", "decision", d.Kind, "cluster", d.ClusterID)
 			return d, nil
 		}
 		v := b.trackView()

@@ -54,12 +54,17 @@ type Member struct {
 	ClusterID string
 	// Forwarder: the agent is configured never to vote, so no founder lists it.
 	Forwarder bool
+	// NoRaft: the agent says that it runs no Raft server now. Agents of 0.2.0 never say so.
+	NoRaft bool
 	// Dead: gossip does not reach the agent any more.
 	Dead bool
 	// Incarnation is a random number that the agent draws at each start. So a restart
 	// counts as a change of the view.
 	Incarnation uint64
 }
+
+// MayRunRaft reports whether the agent may be a voter or a standby.
+func (m Member) MayRunRaft() bool { return !m.Forwarder && !m.NoRaft }
 
 // View is what this agent knows of the gossip pool, itself included. Its methods are
 // called from any goroutine. They must not block and must not call Bootstrap.

@@ -28,9 +28,9 @@ func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapsh
 	}
 }
 
-// hasLeader asks some agents of the cluster whether they reach a leader.
+// hasLeader asks the agents of the cluster that may run Raft whether they reach a leader.
 func (b *Bootstrap) hasLeader(ctx context.Context, clusterID string, v snapshot) bool {
-	members := slices.DeleteFunc(slices.Clone(v.members), func(m Member) bool { return m.ClusterID != clusterID || b.isSelf(m) })
+	members := slices.DeleteFunc(slices.Clone(v.members), func(m Member) bool { return m.ClusterID != clusterID || b.isSelf(m) || !m.MayRunRaft() })
 	members = members[:min(len(members), askedAtOnce)]
 	return slices.Contains(Each(members, func(m Member) chance { return b.askForLeader(ctx, m) }), works)
 }

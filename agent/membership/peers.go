@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -18,11 +19,11 @@ import (
 const (
 	// peersKey is the key of the remembered agents in the store.
 	peersKey = "peers"
-	// peersMax is how many agents are remembered: all voters, and at least nine others.
+	// peersMax is how many agents are remembered: all voters and standbys, and at least seven others.
 	peersMax = 16
 	// savePause is the shortest time between two writes.
 	savePause = time.Second
-	// votersAge is for how long the leader's list of voters is used before it is asked again.
+	// votersAge is the shortest time between two questions for the list of voters.
 	votersAge = 30 * time.Second
 	// searchPause is the time between two attempts to find the remembered agents.
 	searchPause = 2 * time.Second
@@ -36,8 +37,8 @@ type PeersConfig struct {
 	ClusterID func() string
 	// Leader returns the server id of the leader that this agent reaches, or "".
 	Leader func() string
-	// Voters returns the server ids of the voters, or none if it cannot find out. It may use
-	// the network.
+	// Voters returns the server ids of the voters and standbys, or none if it cannot find out. It
+	// may use the network.
 	Voters func(context.Context) []string
 
 	Network Asker
@@ -140,7 +141,7 @@ func (p *Peers) Remember(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-changed:
-		case <-time.After(votersAge):
+		case <-chore.After(votersAge):
 		}
 	}
 	return nil
@@ -151,6 +152,7 @@ func (p *Peers) Remember(ctx context.Context) error {
 // form a ring, and an agent that is away is forgotten only when its place is needed.
 func (p *Peers) choose(ctx context.Context) []remembered {
 	var next []remembered
+	unlisted := len(p.voters) == 0 // there may be a voter that is not in p.voters
 	for _, m := range p.living() {
 		// The peer address may be a name, and another host may get that name. Search asks one port
 		// and joins the other, so both have to be on one host.
@@ -158,6 +160,7 @@ func (p *Peers) choose(ctx context.Context) []remembered {
 		_, port, _ := net.SplitHostPort(m.Address)
 		if err == nil && m.ServerID != "" && p.ours(m.ClusterID) {
 			next = append(next, remembered{ServerID: m.ServerID, Address: net.JoinHostPort(host, port), Gossip: m.GossipAddress})
+			unlisted = unlisted || m.MayRunRaft() && !slices.Contains(p.voters, m.ServerID)
 		}
 	}
 	slices.SortFunc(next, func(a, b remembered) int {
@@ -172,7 +175,7 @@ func (p *Peers) choose(ctx context.Context) []remembered {
 	if len(next) <= peersMax {
 		return next
 	}
-	if time.Since(p.votersAsked) >= votersAge {
+	if unlisted && time.Since(p.votersAsked) >= votersAge {
 		if voters := p.cfg.Voters(ctx); len(voters) > 0 {
 			p.voters, p.votersAsked = voters, time.Now()
 		}
@@ -217,20 +220,30 @@ func (p *Peers) save(next []remembered) {
 // Search joins the remembered agents that are not in view, until ctx ends. It rests while this
 // agent reaches a leader and gossip shows that leader: if all agents do, they are in one pool.
 func (p *Peers) Search(ctx context.Context) error {
+	var seen string             // the leader that gossip has shown
+	var changed <-chan struct{} // that was before this change
 	for ctx.Err() == nil {
-		if !p.seesLeader() {
-			Each(p.list(), func(r remembered) bool { return p.join(ctx, r) })
+		select {
+		case <-changed:
+			seen = ""
+		default:
+		}
+		if leader := p.cfg.Leader(); leader == "" || leader != seen {
+			seen, changed = leader, p.cfg.Gossip.Changed()
+			if !p.sees(leader) {
+				seen = ""
+				Each(p.list(), func(r remembered) bool { return p.join(ctx, r) })
+			}
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(searchPause):
+		case <-chore.After(searchPause):
 		}
 	}
 	return nil
 }
 
-func (p *Peers) seesLeader() bool {
-	leader := p.cfg.Leader()
+func (p *Peers) sees(leader string) bool {
 	return leader == p.cfg.ServerID || leader != "" && slices.ContainsFunc(p.living(), func(m Member) bool { return m.ServerID == leader })
 }
 

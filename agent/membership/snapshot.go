@@ -41,17 +41,13 @@ func (b *Bootstrap) readView() snapshot {
 		found, complete := b.cfg.Strangers()
 		v.strangers, v.untried = found, !complete
 	}
-	clusters := make(map[string]bool)
 	servers := make(map[string]int)
 	for _, m := range v.members {
 		if !b.isSelf(m) {
 			servers[m.ServerID]++
-			if m.ClusterID != "" {
-				clusters[m.ClusterID] = true
-			}
 		}
 	}
-	v.clusters = withoutLost(slices.Sorted(maps.Keys(clusters)))
+	v.clusters = b.clustersOf(v.members)
 	// A name can be on a list only once. If several agents have the same name, only the
 	// first is taken, because each of them would answer questions that are meant for
 	// the other. No agent lists another one that has its own name.
@@ -71,6 +67,17 @@ func (b *Bootstrap) readView() snapshot {
 	}
 	slices.SortFunc(v.candidates, func(a, b peer) int { return cmp.Compare(a.Name, b.Name) })
 	return v
+}
+
+// clustersOf returns what snapshot.clusters has.
+func (b *Bootstrap) clustersOf(members []Member) []string {
+	clusters := make(map[string]bool)
+	for _, m := range members {
+		if m.ClusterID != "" && !b.isSelf(m) {
+			clusters[m.ClusterID] = true
+		}
+	}
+	return withoutLost(slices.Sorted(maps.Keys(clusters)))
 }
 
 // isSelf reports whether a member is this agent. The view may still have old

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -202,7 +203,7 @@ func (t *Twins) Watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(twinPause):
+		case <-chore.After(twinPause):
 		}
 		claims := t.cfg.Gossip.Claims(t.cfg.ServerID)
 		if len(claims) == 0 {

@@ -32,9 +32,12 @@ func (b *Bootstrap) Watch(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		v := b.trackView()
-		b.reportClusters(v, rec.Cluster)
-		wait := warnPause
+		v := snapshot{members: b.cfg.View.Members()}
+		v.clusters = b.clustersOf(v.members)
+		wait := time.Hour // only a change brings something new
+		if b.reportClusters(v, rec.Cluster) {
+			wait = warnPause
+		}
 		if rec.founder() && rec.Founded && !rec.Told {
 			if !time.Now().Before(next) {
 				b.tellToStart(ctx, rec.Own, v, acknowledged)
@@ -70,8 +73,8 @@ func (b *Bootstrap) tellToStart(ctx context.Context, l *list, v snapshot, acknow
 }
 
 // reportClusters logs an error if there is more than one cluster in the gossip pool. own
-// is this agent's cluster, or empty.
-func (b *Bootstrap) reportClusters(v snapshot, own string) {
+// is this agent's cluster, or empty. It reports whether there is more than one.
+func (b *Bootstrap) reportClusters(v snapshot, own string) bool {
 	// Agents of a lost cluster from which this one was made wait for an administrator.
 	ids := slices.DeleteFunc(slices.Clone(v.clusters), func(id string) bool { return Descends(own, id) })
 	if own != "" && !slices.Contains(ids, own) {
@@ -83,4 +86,5 @@ func (b *Bootstrap) reportClusters(v snapshot, own string) {
 	if len(ids) > 1 && b.mayWarn("clusters") {
 		b.log.Error("more than one cluster in one gossip pool", "clusters", strings.Join(ids, " "), "own", own)
 	}
+	return len(ids) > 1
 }

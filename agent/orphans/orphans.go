@@ -20,6 +20,7 @@ import (
 	"github.com/raftlock/raftlock/agent/session"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -86,7 +87,7 @@ func Run(ctx context.Context, cfg Config) error {
 			}
 		}
 		select {
-		case <-time.After(checkInterval):
+		case <-chore.After(checkInterval):
 		case <-ctx.Done():
 			return nil
 		}

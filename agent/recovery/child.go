@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/membership"
+	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -87,7 +88,7 @@ func (r *Recovery) Watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(watchPause):
+		case <-chore.After(watchPause):
 		}
 		if r.noteReach() {
 			r.forgetChild()

@@ -45,7 +45,9 @@ type SwitchConfig struct {
 	TryDisk func() error
 	// Marked is called when the data directory has a new mark, for which the leader waits.
 	Marked func()
-	Log    *slog.Logger
+	// Switched is called after the server was started or stopped.
+	Switched func()
+	Log      *slog.Logger
 }
 
 // Twins looks for another agent that runs on a copy of this agent's data. *membership.Twins
@@ -213,6 +215,7 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 		return nil
 	}
 	w.succeeded()
+	w.cfg.Switched()
 	w.cfg.Log.Info("runs a Raft server: the leader has made it a member")
 	return nil
 }
@@ -278,6 +281,7 @@ func (w *Switch) stop() error {
 	if err := w.server.Stop(); err != nil {
 		return fmt.Errorf("stop the Raft server: %w", err)
 	}
+	w.cfg.Switched()
 	w.cfg.Log.Info("runs no Raft server any more: the leader has removed it")
 	if role != telemetry.Forwarder {
 		w.cfg.Log.Info("role", key.Role, telemetry.Forwarder)

@@ -119,7 +119,7 @@ func switching(t *testing.T, d *desk, f func(w *Switch, hear func(m linkpb.Membe
 		w := NewSwitch(SwitchConfig{
 			ClusterID: func() string { return "c" }, Twins: d, Record: d, Log: slog.New(slog.DiscardHandler),
 			Members: func(context.Context) ([]membership.Member, int, error) { return nil, 0, nil },
-			TryDisk: d.tryDisk, Marked: func() {},
+			TryDisk: d.tryDisk, Marked: func() {}, Switched: func() {},
 		})
 		w.server = d
 		ctx, stop := context.WithCancel(t.Context())

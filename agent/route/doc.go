@@ -1,7 +1,7 @@
 // Package route finds the leader and keeps one link to it. The sessions of this host use
 // that link.
 //
-// A [Router] asks the agents that may be voters who leads, makes a link to that leader,
+// A [Router] asks the agents that may run Raft who leads, makes a link to that leader,
 // and passes the frames that arrive to the sessions. When the link breaks, or when the
 // leader no longer answers heartbeats, it looks again. Meanwhile it reports why no leader
 // is reached: because there is none, or because too few voters answer.

@@ -17,6 +17,9 @@ const (
 	askTimeout = 500 * time.Millisecond
 	// askedMax bounds how many agents are asked at once.
 	askedMax = 64
+	// othersAsked is how many of the agents that say that they run no Raft server are asked too, if
+	// no majority answers. What gossip shows may be out of date.
+	othersAsked = 1
 	// roundsWithoutQuorum is how many polls in a row must lack a majority before this
 	// agent reports that there is no quorum. One is not enough, because answers may be
 	// late.
@@ -69,7 +72,11 @@ type search struct {
 // gossip shows would not do, because gossip may have dropped dead ones.
 func (s *search) ask(ctx context.Context) *poll {
 	s.voters = max(s.voters, int(s.cfg.Raft.Term().GetVoters()))
-	p := s.findLeader(ctx, s.Voters(), s.voters, 0)
+	others := 0
+	if s.silent >= roundsWithoutQuorum {
+		others = othersAsked
+	}
+	p := s.findLeader(ctx, s.places(others), s.voters, 0)
 	if p.voters != 0 {
 		s.voters = p.voters
 	}
@@ -184,7 +191,11 @@ func (r *Router) askWhoLeads(ctx context.Context, to string) *linkpb.Answer {
 // own address comes first. Then come the other members, both where gossip says they are
 // now and where Raft's configuration has them. Last come the agents that may be voters as
 // far as gossip knows.
-func (r *Router) Voters() []string {
+func (r *Router) Voters() []string { return r.places(askedMax) }
+
+// places is like Voters, but has at most so many of the agents that say that they run no Raft server.
+// Each question to another agent costs a TLS handshake, and after an election all agents ask at once.
+func (r *Router) places(others int) []string {
 	seen := make(map[string]bool)
 	var out []string
 	add := func(address string) {
@@ -204,33 +215,41 @@ func (r *Router) Voters() []string {
 			add(address)
 		}
 	}
-	for _, m := range r.likelyVoters(r.cfg.Gossip.Members()) {
+	for _, m := range r.likelyVoters(others) {
 		add(m.Address)
 	}
 	return out
 }
 
-// likelyVoters returns the agents in members that may be voters. If there are too many to
-// ask at once, those come first that have said before that they are Raft members. The
-// others follow in random order, because nothing tells which of them vote.
-func (r *Router) likelyVoters(members []membership.Member) []membership.Member {
-	members = slices.DeleteFunc(slices.Clone(members), func(m membership.Member) bool { return m.Forwarder })
-	if len(members) <= askedMax {
+// likelyVoters returns the agents that may be voters as far as gossip knows. First come those that have
+// answered as Raft members before, then those that may run Raft, then at most so many others. If not all
+// of a kind can be asked, their order is random.
+func (r *Router) likelyVoters(others int) []membership.Member {
+	var known, possible, rest []membership.Member
+	members := r.cfg.Gossip.Members()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range members {
+		switch {
+		case m.Forwarder:
+		case r.members[m.ServerID]:
+			known = append(known, m)
+		case m.MayRunRaft():
+			possible = append(possible, m)
+		default:
+			rest = append(rest, m)
+		}
+	}
+	return slices.Concat(known, sample(possible, askedMax-len(known)), sample(rest, others))
+}
+
+// sample returns at most n of the members. It may change their order.
+func sample(members []membership.Member, n int) []membership.Member {
+	if len(members) <= n {
 		return members
 	}
 	rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	slices.SortStableFunc(members, func(x, y membership.Member) int {
-		switch first, second := r.members[x.ServerID], r.members[y.ServerID]; {
-		case first == second:
-			return 0
-		case first:
-			return -1
-		}
-		return 1
-	})
-	return members
+	return members[:max(n, 0)]
 }
 
 // noteMember notes that a server has said that it is a Raft member.

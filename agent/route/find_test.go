@@ -77,3 +77,25 @@ func TestStandbysMakeNoMajority(t *testing.T) {
 		t.Errorf("found %+v", p)
 	}
 }
+
+// Agents that run no Raft server are not asked who leads. But gossip may be out of date, so one of them is
+// asked while no majority answers, and from then on if it turns out to be a member.
+func TestOnlyRaftMembersAreAsked(t *testing.T) {
+	pool := crowd{{ServerID: "gone", Address: "gone"}, {ServerID: "v", Address: "v", NoRaft: true}, {ServerID: "x", Address: "x", NoRaft: true}}
+	s := search{Router: New(Config{Gossip: pool, Raft: noRaft{}, ClusterID: func() string { return "c" }, Network: answering{answers: map[string]*linkpb.TermAnswer{
+		"v": {Member: true, Leading: true, Term: 2, Voters: 1}, "x": {},
+	}}})}
+	if p := s.ask(t.Context()); p.asked != 1 {
+		t.Errorf("asks %d agents", p.asked)
+	}
+	s.silent = roundsWithoutQuorum
+	for polls := 0; s.ask(t.Context()).leader.address != "v"; polls++ {
+		if polls == 1000 {
+			t.Fatal("the leader is never asked")
+		}
+	}
+	s.silent = 0
+	if p := s.ask(t.Context()); p.asked != 2 || p.leader.address != "v" {
+		t.Errorf("found %+v", p)
+	}
+}

@@ -14,9 +14,6 @@ import (
 const (
 	// dialTimeout bounds one try to make a link.
 	dialTimeout = time.Second
-	// An agent checks at least this often whether its heartbeats are answered, because a
-	// session with a shorter TTL may have been opened since the last check.
-	beatCheckMost = 500 * time.Millisecond
 	// If the leader says that it leads but answers no heartbeat, the connection may hang.
 	// So after two thirds of a TTL the agent makes a new link to the same leader. But the
 	// leader may also be slow, and then a new link only throws away the answers that are
@@ -46,8 +43,8 @@ func (s *search) serveLink(ctx context.Context, to leader) error {
 	both.Go(up.Run)
 	live, end := context.WithCancel(ctx)
 	defer end()
-	both.Go(func() { s.watchBeats(live, up) })
 	waits, later := newAwaited(up), leader{}
+	both.Go(func() { s.watchBeats(live, up, waits) })
 	both.Go(func() {
 		if later = s.awaitSuccessor(live, waits); later.address != "" {
 			up.Close()
@@ -65,8 +62,11 @@ func (s *search) serveLink(ctx context.Context, to leader) error {
 		if err != nil {
 			break
 		}
-		waits.received(frames)
+		beat := waits.received(frames)
 		s.cfg.Parts.Receive(frames)
+		if beat {
+			waits.signalBeat()
+		}
 	}
 	s.cfg.Parts.LinkDown()
 	if ctx.Err() == nil {
@@ -96,17 +96,27 @@ func (s *search) dial(ctx context.Context, to leader) (link.UpConn, *linkpb.Welc
 // watchBeats closes the link when ctx ends. It also closes the link when heartbeats stay
 // unanswered and there is a leader to link to. As long as there is none, the link stays:
 // a leader that was cut off may come back before another one is elected.
-func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up]) {
+func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], waits *awaited) {
 	defer up.Close()
 	sessions := s.cfg.Sessions
-	tries, wait := 0, min(sessions.UntilLeaderSilent(), beatCheckMost)
-	for s.pause(ctx, wait) {
+	for tries := 0; ctx.Err() == nil; {
 		if !sessions.LeaderSilent() {
 			if sessions.LeaderAnswered() {
 				s.relinks, s.silent = 0, 0
 				s.noteUnreached("")
 			}
-			tries, wait = 0, min(sessions.UntilLeaderSilent(), beatCheckMost)
+			tries = 0
+			// A session with a shorter TTL shortens this time. It also causes a heartbeat, which ends the wait.
+			var due <-chan time.Time
+			if waits.awaitsBeat() {
+				due = time.After(sessions.UntilLeaderSilent())
+			}
+			select {
+			case <-waits.beats:
+			case <-due:
+			case <-s.probes:
+			case <-ctx.Done():
+			}
 			continue
 		}
 		p := s.ask(ctx)
@@ -125,6 +135,6 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up]) {
 			return
 		}
 		tries++
-		wait = s.retryDelay(tries)
+		s.pause(ctx, s.retryDelay(tries))
 	}
 }

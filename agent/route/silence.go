@@ -27,27 +27,28 @@ const (
 // A server says that it leads only when a majority has stored an entry of its term. Meanwhile the
 // link stays, because the old leader may answer again.
 func (s *search) awaitSuccessor(ctx context.Context, waits *awaited) (next leader) {
-	for wait := doubtAfter; next.address == ""; {
+	for due := waits.doubt.C; next.address == ""; {
 		select {
-		case <-time.After(wait):
+		case <-due:
 		case <-ctx.Done():
 			return leader{}
 		}
-		if silence := waits.silence(); silence < doubtAfter {
-			wait = doubtAfter - silence
+		if waits.silence() < doubtAfter {
+			due = waits.doubt.C
 			continue
 		}
-		wait = s.retryDelay(doubtTries)
+		wait := s.retryDelay(doubtTries)
 		asking, cancel := context.WithTimeout(ctx, doubtAfter)
-		next = s.findLeader(asking, s.someVoters(), 1, s.term).leader
+		next = s.findLeader(asking, s.SomeVoters(), 1, s.term).leader
 		cancel()
+		due = time.After(wait)
 	}
 	return next
 }
 
-// someVoters returns the addresses of doubtAsked agents that have said that they are Raft members,
+// SomeVoters returns the addresses of doubtAsked agents that have said that they are Raft members,
 // without that of the present leader.
-func (r *Router) someVoters() []string {
+func (r *Router) SomeVoters() []string {
 	r.mu.Lock()
 	members, linked := slices.Collect(maps.Keys(r.members)), r.link.ServerID
 	r.mu.Unlock()
@@ -64,6 +65,11 @@ func (r *Router) someVoters() []string {
 // awaited has the requests and heartbeats of one link that the leader has not answered yet.
 type awaited struct {
 	uplink.Sender
+	// doubt fires when the silence has lasted for doubtAfter. It is stopped while nothing is awaited, so
+	// that it never wakes an idle agent.
+	doubt *time.Timer
+	// beats signals that a heartbeat was sent or answered. Its capacity is 1.
+	beats chan struct{}
 
 	mu       sync.Mutex // guards the rest
 	requests map[uint64]struct{}
@@ -74,7 +80,9 @@ type awaited struct {
 }
 
 func newAwaited(up uplink.Sender) *awaited {
-	return &awaited{Sender: up, requests: make(map[uint64]struct{})}
+	a := &awaited{Sender: up, doubt: time.NewTimer(doubtAfter), beats: make(chan struct{}, 1), requests: make(map[uint64]struct{})}
+	a.doubt.Stop()
+	return a
 }
 
 // Send sends a frame. The answer to a watcher's question may take long, so it is not awaited.
@@ -86,6 +94,7 @@ func (a *awaited) Send(f *link.Up) {
 	a.mu.Lock()
 	if a.isEmpty() {
 		a.since = time.Now()
+		a.doubt.Reset(doubtAfter)
 	}
 	if request != 0 {
 		a.requests[request] = struct{}{}
@@ -93,10 +102,27 @@ func (a *awaited) Send(f *link.Up) {
 	a.beat = max(a.beat, f.GetBeat().GetNumber())
 	a.mu.Unlock()
 	a.Sender.Send(f)
+	if f.GetBeat() != nil {
+		a.signalBeat()
+	}
 }
 
-// received takes note of what the leader has sent.
-func (a *awaited) received(frames []*link.Down) {
+func (a *awaited) signalBeat() {
+	select {
+	case a.beats <- struct{}{}:
+	default:
+	}
+}
+
+// awaitsBeat reports whether a heartbeat is unanswered.
+func (a *awaited) awaitsBeat() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.beat != 0
+}
+
+// received takes note of what the leader has sent, and reports whether that answers a heartbeat.
+func (a *awaited) received(frames []*link.Down) (beat bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.since = time.Now()
@@ -106,7 +132,14 @@ func (a *awaited) received(frames []*link.Down) {
 		if f.GetBeat().GetNumber() >= a.beat {
 			a.beat = 0
 		}
+		beat = beat || f.GetBeat() != nil
 	}
+	if a.isEmpty() {
+		a.doubt.Stop()
+	} else {
+		a.doubt.Reset(doubtAfter)
+	}
+	return beat
 }
 
 // silence returns for how long the leader has sent nothing although an answer is awaited.

@@ -114,6 +114,8 @@ type Host struct {
 	drainedAt  time.Duration // when leaving was changed last
 	mayStop    bool          // see MayStop
 	reach      api.Reason
+	// reachChanged is closed and replaced when reach changes.
+	reachChanged chan struct{}
 	// processes counts the processes that this start of the agent has seen.
 	processes uint64
 
@@ -173,6 +175,8 @@ func New(cfg Config) *Host {
 		identities: make(map[string]int),
 		gone:       make(chan struct{}),
 		reach:      api.Reason_REASON_NO_LEADER,
+
+		reachChanged: make(chan struct{}),
 	}
 }
 

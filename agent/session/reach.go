@@ -43,6 +43,13 @@ func (h *Host) Reach() api.Reason {
 	return h.reach
 }
 
+// ReachChanged returns a channel that is closed when the result of Reach changes.
+func (h *Host) ReachChanged() <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.reachChanged
+}
+
 // LeaderApplied returns the index up to which the leader had applied the log when it
 // answered the last heartbeat.
 func (h *Host) LeaderApplied() uint64 { return h.leaderApplied.Load() }
@@ -72,6 +79,8 @@ func (h *Host) setReach(r api.Reason) {
 		return
 	}
 	h.reach = r
+	close(h.reachChanged)
+	h.reachChanged = make(chan struct{})
 	for _, s := range h.sessions {
 		for _, str := range s.streams() {
 			str.send(h.reachMessage())

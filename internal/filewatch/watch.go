@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/chore"
 )
 
 // Interval is the time between two reads.
@@ -56,15 +58,13 @@ func read(path string) (string, error) {
 // Run reads the files every second until ctx ends. It calls changed with what Read
 // returned, when that differs from the last call. known is what the caller has read before.
 func Run(ctx context.Context, known []string, changed func(contents []string, err error), paths ...string) {
-	tick := time.NewTicker(Interval)
-	defer tick.Stop()
 	reported := reading{contents: known}
 	previous := reported
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-chore.After(Interval):
 		}
 		var now reading
 		now.contents, now.err = Read(paths...)
