@@ -2,12 +2,15 @@
 
 import os
 import signal
+import socket
 from typing import Any
 
 from client import LockError, Session
 
 path = os.environ["RAFTLOCK_SOCKET"]
+socket.setdefaulttimeout(0.001)  # must not make the client hang up
 ours, theirs = Session(path), Session(path)
+connection = ours.socket
 
 
 def refusal(name: str, options: dict[str, Any], timeout: float = 60) -> str:
@@ -43,6 +46,7 @@ if (child := os.fork()) == 0:
 assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == -signal.SIGKILL
 assert refusal("child", {}) == "granted"
 assert parents.valid()
+assert ours.socket is connection
 
 ours.close()
 assert not parents.valid()

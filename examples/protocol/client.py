@@ -114,6 +114,7 @@ class Session:
     def connect(self) -> None:
         while not self.ended:
             sock, rest = socket.socket(socket.AF_UNIX), b""
+            sock.settimeout(None)  # 9: whatever socket.setdefaulttimeout says
             try:
                 sock.connect(self.path)
                 with self.changed:
