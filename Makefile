@@ -117,6 +117,10 @@ deploy-check: ## run what is deployed: units, image, manifests (most of it as ro
 	$(GO) test -count=1 -v -timeout $(TEST_TIMEOUT) ./deploy/...
 	$(GO) -C deploy/schematest test -count=1 -timeout $(TEST_TIMEOUT) ./...
 
+.PHONY: kubernetes-test
+kubernetes-test: programs ## run docs/kubernetes.md and disrupt pods, in a throw-away Kubernetes (as root; RUN=regexp)
+	GO='$(GO)' tests/kubernetes/run.sh all -test.run='$(RUN)'
+
 .PHONY: adapters-test
 adapters-test: ## test the lock for client-go, and tokens in SQLite and PostgreSQL (which must be installed)
 	for module in $(ADAPTERS); do \
@@ -140,13 +144,13 @@ lint-format:
 
 .PHONY: lint-vet
 lint-vet:
-	$(GO) vet ./...
+	$(GO) vet -tags kubernetes ./...
 	$(GO) -C deploy/schematest vet ./...
 	$(GO) -C bench/others vet ./...
 
 .PHONY: lint-static
 lint-static:
-	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck ./... # in 0.8 GB, and a fifth faster
+	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags kubernetes ./... # in 0.8 GB, and a fifth faster
 
 # The Python SDK has three virtual environments: one with today's dependencies, to
 # work with; one with the oldest that the package supports; and one to generate

@@ -176,8 +176,8 @@ func TestCheckedBlocksNameWhatIsThere(t *testing.T) {
 	}
 }
 
-// No test runs commands of Docker, Kubernetes or systemd as the pages show them. So no
-// block with such commands may say "run by".
+// No test runs commands of Docker or systemd as the pages show them. So no block with such
+// commands may say "run by".
 func TestNoBlockClaimsToRunWhatNoTestCan(t *testing.T) {
 	for _, page := range pages(t) {
 		for _, b := range blocks(page, read(t, page)) {
@@ -192,7 +192,7 @@ func TestNoBlockClaimsToRunWhatNoTestCan(t *testing.T) {
 }
 
 // beyond matches commands whose program these tests do not have, or that take minutes.
-var beyond = regexp.MustCompile(`(?m)^(sudo |docker |kubectl |systemctl |make )`)
+var beyond = regexp.MustCompile(`(?m)^(sudo |docker |systemctl |make )`)
 
 func TestBlocks(t *testing.T) {
 	text := "words\n<!-- exits with 75 -->\n```sh\nfalse\ntrue\n```\n<!-- lost -->\n\n```json\n{}\n```\n"

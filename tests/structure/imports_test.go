@@ -93,6 +93,8 @@ var table = []row{
 		"it reads files, and does not know what is in them"},
 	{[]string{"tests/browser", "tests/devagent"}, []string{"tests/needs"},
 		"they start programs for tests, which are left out if the host lacks those"},
+	{[]string{"tests/kubernetes/..."}, []string{"tests/kubernetes", "tests/devagent", "sdk/go"},
+		"it sees agents only through kubectl, and its worker is a client like any application"},
 	{[]string{"tests/conformance"}, []string{"tests/devagent", "sdk/go"},
 		"it sees agents and clients only from the outside"},
 	{[]string{"tests/mutant/cmd/mutants"}, []string{"tests/mutant"},

@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Runs the tests in a real Kubernetes. The programs must be in bin/ ("make programs").
+#
+#   run.sh short           the page's installation and a rolling update, for CI
+#   run.sh all [FLAG...]   every test; the flags are those of a test binary, such as -test.run=Upgrade
+#
+# It starts a throw-away cluster (cluster.sh), and exits with 69 if this host cannot. To use another
+# cluster on this machine, name its context and a command that loads an image archive:
+#
+#   KUBE_CONTEXT=kind-kind LOAD_IMAGE='kind load image-archive' make kubernetes-test
+#
+# That replaces the images raftlock:latest, :0.2.0 and :0.3.0 there, and needs helm and kubectl.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+readonly here=tests/kubernetes go=${GO:-go} form=${1:-}
+case $form in
+short) flags=('-test.run=^(TestPage|TestRollingUpdate)$' -test.short) ;;
+all) flags=("${@:2}") ;;
+*) sed -n '4,5s/^# *//p' "$0" >&2 && exit 64 ;;
+esac
+
+export CGO_ENABLED=0 PATH=$PWD/bin:$PWD/.bin/kubernetes/bin:$PATH
+work=$(mktemp -d /tmp/kubernetes.XXXXXX) # short, because it holds sockets
+trap '$here/cluster.sh down "$work/node"; rm -rf "$work"' EXIT
+
+unavailable() {
+	tail -n 5 "$work"/node/log/* 2>/dev/null || true
+	echo 'Left out: the tests in Kubernetes, because no cluster can be started here.' \
+		"$0 says how to use another one." >&2
+	exit 69
+}
+
+if [[ -n ${KUBE_CONTEXT:-} ]]; then
+	read -ra load <<<"${LOAD_IMAGE:?KUBE_CONTEXT needs it: give a command that loads an image archive}"
+	hash helm kubectl busybox
+	export RAFTLOCK_KUBECONFIG=$work/kubeconfig
+	kubectl config view --minify --flatten --context "$KUBE_CONTEXT" >"$RAFTLOCK_KUBECONFIG"
+	enter=()
+else
+	{ $here/cluster.sh check && $here/install.sh .bin/kubernetes && $here/cluster.sh up "$work/node"; } || unavailable
+	echo "Kubernetes is up after $SECONDS s."
+	export RAFTLOCK_KUBECONFIG=$work/node/kubeconfig
+	load=("$here/cluster.sh" load "$work/node") enter=("$here/cluster.sh" run "$work/node")
+fi
+
+image() { $here/image.sh "$@" >"$work/image.tar" && "${load[@]}" "$work/image.tar"; }
+
+"$go" build -o "$work/worker" ./$here/worker
+"$go" test -c -vet=off -tags kubernetes -o "$work/tests" ./$here
+image shell raftlock-worker:latest "$work/worker"
+image agent raftlock:latest bin
+if [[ $form == all ]]; then
+	image agent raftlock:0.3.0 bin
+	image agent raftlock:0.2.0 "$("$go" run ./$here/released)"
+fi
+"${enter[@]}" env -C $here "$work/tests" -test.v -test.parallel=3 -test.timeout=45m "${flags[@]}"

@@ -1,0 +1,86 @@
+//go:build kubernetes
+
+package kubernetes
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// defaultTTL is that of the SDKs.
+const defaultTTL = 10 * time.Second
+
+// workers selects the workers' pods.
+const workers = "-l app.kubernetes.io/name=worker"
+
+// A worker runs as the agent's user and sees its process, so that a test can kill the sidecar.
+const workerManifest = `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: worker, labels: {raftlock.dev/sidecar: "true"}}
+spec:
+  replicas: %d
+  selector: {matchLabels: {app.kubernetes.io/name: worker}}
+  template:
+    metadata: {labels: {app.kubernetes.io/name: worker}}
+    spec:
+      terminationGracePeriodSeconds: 5
+      shareProcessNamespace: true
+      containers:
+        - name: app
+          image: raftlock-worker
+          imagePullPolicy: IfNotPresent
+          command: [worker, -ttl, %s]
+          securityContext: {runAsUser: 65532}
+`
+
+// startWorkers returns when each of the new workers has had a turn.
+func (s *site) startWorkers(count int, ttl time.Duration) {
+	s.Helper()
+	s.write("workers/deployment.yaml", fmt.Sprintf(workerManifest, count, ttl))
+	s.write("workers/kustomization.yaml", "resources: [deployment.yaml]\ncomponents: [../deploy/kubernetes/sidecar]\n")
+	s.sh("k apply -k workers; k rollout status deployment worker --timeout 5m")
+	s.checkWorkers(count)
+}
+
+// checkWorkers waits until each worker has had another turn, and fails if one has ever lost a
+// lock, or two have held the same. It returns the longest time for which nobody had a turn.
+func (s *site) checkWorkers(count int) (longestPause time.Duration) {
+	s.Helper()
+	now := time.Now()
+	s.await(patience, func() error {
+		logs, err := s.try("k logs -c app --tail -1 " + workers)
+		if err != nil {
+			return err
+		}
+		var records []Record
+		working := make(map[string]bool)
+		for line := range strings.Lines(logs) {
+			var r Record
+			if err := json.Unmarshal([]byte(line), &r); err != nil {
+				return fmt.Errorf("%q: %w", line, err)
+			}
+			if records = append(records, r); r.From.After(now) {
+				working[r.Pod] = true
+			}
+		}
+		// The logs are read one after the other, so the newest turns have gaps.
+		_, err = Check(records)
+		s.must(err)
+		longestPause, _ = Check(slices.DeleteFunc(records, func(r Record) bool { return r.From.After(now) }))
+		if len(working) != count {
+			return fmt.Errorf("%d of %d workers get turns", len(working), count)
+		}
+		return nil
+	})
+	return longestPause.Round(10 * time.Millisecond)
+}
+
+// noLockWasLost ends a test in which three workers have run.
+func (s *site) noLockWasLost() {
+	s.Helper()
+	s.Logf("no lock was lost; the longest pause between two grants was %s", s.checkWorkers(3))
+}
