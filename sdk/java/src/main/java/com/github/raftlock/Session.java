@@ -6,6 +6,7 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.net.BindException;
 import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
 import java.nio.channels.Channels;
 import java.nio.channels.SocketChannel;
 import java.util.ArrayList;
@@ -119,10 +120,7 @@ final class Session {
     while (awaitDemand()) {
       String path = socket.get();
       try (SocketChannel connection = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
-        BufferedReader lines = new BufferedReader(Channels.newReader(connection, UTF_8));
-        for (boolean open = hello(connection); open; ) {
-          open = receive(lines.readLine());
-        }
+        read(connection);
       } catch (IOException e) {
         trouble = "cannot reach the agent at " + path + ": " + e.getMessage();
         if (e instanceof BindException) { // this is how Java reports EACCES
@@ -130,6 +128,17 @@ final class Session {
         }
       }
       pauseAfterBreak();
+    }
+  }
+
+  private void read(SocketChannel connection) throws IOException {
+    try {
+      BufferedReader lines = new BufferedReader(Channels.newReader(connection, UTF_8));
+      for (boolean open = hello(connection); open; ) {
+        open = receive(lines.readLine());
+      }
+    } catch (RuntimeException | Error e) {
+      fail(e); // before the caller closes the connection (duty 9)
     }
   }
 
@@ -300,7 +309,17 @@ final class Session {
     SocketChannel target = channel;
     if (target != null) {
       String line = Json.encode(message) + "\n";
-      writer.submit(() -> target.write(UTF_8.encode(line))); // the reader sees a break too
+      writer.execute(() -> runOrStop(() -> write(target, UTF_8.encode(line))));
+    }
+  }
+
+  private static void write(SocketChannel target, ByteBuffer line) {
+    try {
+      while (line.hasRemaining()) {
+        target.write(line);
+      }
+    } catch (IOException expected) {
+      // The reader sees the break too.
     }
   }
 
@@ -312,9 +331,14 @@ final class Session {
   private void runOrStop(Loop loop) {
     try {
       loop.run();
-    } catch (InterruptedException | RuntimeException e) {
-      stop("the client has failed: " + e);
+    } catch (InterruptedException | RuntimeException | Error e) {
+      fail(e);
     }
+  }
+
+  private synchronized void fail(Throwable cause) {
+    until = 0; // no hold is valid now, even if there is no memory for the rest
+    stop("the client has failed: " + cause);
   }
 
   static Thread daemon(Runnable task) {

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
+import java.nio.channels.Channels;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
@@ -15,6 +16,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
@@ -187,6 +189,42 @@ class ClientTest {
       raftlock("admin force-release asked --yes");
       assertContains(lock.revoked().get(), "revoked");
       assertTrue(lock.isValid());
+    }
+  }
+
+  // The agent may take the hang-up for the death of the process, and release its locks (duty 9).
+  @Test
+  void outOfMemoryInTheReaderLosesHoldsBeforeItHangsUp() throws Exception {
+    String socket = System.getenv("RAFTLOCK_SOCKET") + ".memory";
+    Session session = new Session(() -> socket, HOUR.toMillis());
+    Map<String, Object> fields =
+        new HashMap<>() {
+          @Override
+          public void putAll(Map<? extends String, ?> more) {
+            if (!isEmpty()) {
+              throw new OutOfMemoryError("when the lock is asked for again");
+            }
+            super.putAll(more);
+          }
+        };
+    Lock hold = new Lock(session, "held", new HashMap<>(), HOUR.toMillis());
+    try (ServerSocketChannel agent = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      agent.bind(UnixDomainSocketAddress.of(socket));
+      session.ask(hold);
+      session.ask(new Lock(session, "other", fields, 1));
+      try (SocketChannel peer = agent.accept()) {
+        String lines =
+            """
+            {"op":"welcome"}
+            {"op":"valid","until":9000000000000}
+            {"op":"held","id":2,"token":7}
+            {"op":"gone","id":3,"reason":"AGAIN"}
+            """;
+        peer.write(UTF_8.encode(lines));
+        Channels.newInputStream(peer).readAllBytes();
+        assertFalse(hold.isValid());
+        assertContains(hold.lost().get(), "OutOfMemoryError");
+      }
     }
   }
 
