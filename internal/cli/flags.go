@@ -45,9 +45,8 @@ func checkPermits(cmd *cobra.Command, permits int) error {
 
 // checkTTL refuses a --ttl that no agent accepts. 0 stands for the default.
 func checkTTL(ttl time.Duration) error {
-	const ttlMax = 24 * time.Hour
-	if ttl != 0 && (ttl < raftlock.TTLMin || ttl > ttlMax) {
-		return exit(runner.ExitUsage, fmt.Errorf("--ttl %v is out of range; give %v to %v", ttl, raftlock.TTLMin, ttlMax))
+	if ttl != 0 && (ttl < raftlock.TTLMin || ttl > raftlock.TTLMax) {
+		return exit(runner.ExitUsage, fmt.Errorf("--ttl %v is out of range; give %v to %v", ttl, raftlock.TTLMin, raftlock.TTLMax))
 	}
 	return nil
 }

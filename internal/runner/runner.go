@@ -113,8 +113,8 @@ func (c *Config) Validate() error {
 	if c.TTL < raftlock.TTLMin {
 		wrong = append(wrong, fmt.Errorf("--ttl %v is below %v; raise it", c.TTL, raftlock.TTLMin))
 	}
-	if c.TTL > ttlMax {
-		wrong = append(wrong, fmt.Errorf("--ttl %v is above %v; lower it: a lock is renewed for as long as the command runs", c.TTL, ttlMax))
+	if c.TTL > raftlock.TTLMax {
+		wrong = append(wrong, fmt.Errorf("--ttl %v is above %v; lower it: a lock is renewed for as long as the command runs", c.TTL, raftlock.TTLMax))
 	}
 	if c.StopTimeout < 0 || c.StopTimeout > c.TTL/2 {
 		wrong = append(wrong, fmt.Errorf("--stop-timeout %v is not between 0 and half the TTL (%v); lower it or raise --ttl",
@@ -127,11 +127,8 @@ func (c *Config) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// These are limits of the cluster.
-const (
-	lockBytesMax = 512
-	ttlMax       = 24 * time.Hour
-)
+// lockBytesMax is a limit of the cluster.
+const lockBytesMax = 512
 
 // validName uses the same rules as the agent, so that a wrong name is reported even if
 // there is no agent.

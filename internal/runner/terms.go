@@ -39,8 +39,8 @@ func (t Terms) Validate() error {
 	if t.Shared && t.AtLeast != 0 {
 		wrong = append(wrong, errors.New("a shared lock has no minimum time; leave out --hold-at-least"))
 	}
-	if t.AtLeast < 0 || t.AtLeast > ttlMax {
-		wrong = append(wrong, fmt.Errorf("--hold-at-least %v is not between 0 and %v; give how long the lock stays taken", t.AtLeast, ttlMax))
+	if t.AtLeast < 0 || t.AtLeast > raftlock.TTLMax {
+		wrong = append(wrong, fmt.Errorf("--hold-at-least %v is not between 0 and %v; give how long the lock stays taken", t.AtLeast, raftlock.TTLMax))
 	}
 	if t.AtMost < 0 {
 		wrong = append(wrong, fmt.Errorf("--hold-at-most %v is negative; give how long the command may run", t.AtMost))

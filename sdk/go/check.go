@@ -16,7 +16,6 @@ const (
 	metadataBytesMax = 4 << 10
 	permitsMax       = 4096
 	leastMax         = 24 * time.Hour
-	ttlMax           = 24 * time.Hour
 )
 
 // checkName does not repeat the name in its errors, because its callers put the name in front.
@@ -61,7 +60,7 @@ func checkMetadata(metadata map[string]string) error {
 }
 
 func checkTTL(parameter string, ttl time.Duration) error {
-	if ttl < TTLMin || ttl > ttlMax {
+	if ttl < TTLMin || ttl > TTLMax {
 		return invalid("%s must be %v to 24h, got %v", parameter, TTLMin, ttl)
 	}
 	return nil

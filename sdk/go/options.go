@@ -16,6 +16,8 @@ import (
 const (
 	// TTLMin is the shortest TTL that a session can have.
 	TTLMin = 200 * time.Millisecond
+	// TTLMax is the longest TTL that a session can have.
+	TTLMax = 24 * time.Hour
 	// DefaultTTL is long enough for locks to survive a leader's crash: an election takes
 	// up to 3 s.
 	DefaultTTL = 10 * time.Second
