@@ -6,9 +6,9 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// unlinkedAfter is how old the last heartbeat of an agent may be before its link counts as
-// broken. Agents send one every second or more often.
-const unlinkedAfter = 5 * time.Second
+// HeartbeatTimeout is how long an agent may go without a heartbeat before the leader considers
+// it unreachable. Agents send one about every second, or more often.
+const HeartbeatTimeout = 5 * time.Second
 
 // MarkTroubles marks the servers whose agents have no working link, or say that their disk hangs.
 func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer) {
@@ -17,7 +17,7 @@ func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer) {
 	now := l.clock()
 	stalled := make(map[string]bool) // has every server with a working link
 	for _, d := range l.links {
-		if id := d.hello.Server.GetId(); now-d.heardAt < unlinkedAfter {
+		if id := d.hello.Server.GetId(); now-d.heardAt < HeartbeatTimeout {
 			stalled[id] = stalled[id] || d.heard.GetStalled()
 		}
 	}

@@ -15,8 +15,8 @@ func TestMarkTroubles(t *testing.T) {
 	}
 	link(&linkpb.HelloServer{Id: "well"}, time.Second, false)
 	link(&linkpb.HelloServer{Id: "stalled"}, time.Second, true)
-	link(&linkpb.HelloServer{Id: "mute"}, unlinkedAfter, false)
-	link(&linkpb.HelloServer{Id: "restarted"}, unlinkedAfter, true)
+	link(&linkpb.HelloServer{Id: "mute"}, HeartbeatTimeout, false)
+	link(&linkpb.HelloServer{Id: "restarted"}, HeartbeatTimeout, true)
 	link(&linkpb.HelloServer{Id: "restarted"}, 0, false)
 	check := func(id string, stalled, unlinked bool) {
 		t.Helper()

@@ -21,7 +21,7 @@ const unwritten = math.MaxUint64
 func (k *Keeper) noteStarting(agents []leader.Agent, now time.Duration) {
 	starting := make(map[uint64]uint64)
 	for _, a := range agents {
-		if !a.Starting || now-a.LastBeat > beatsAfter {
+		if !a.Starting || now-a.LastBeat > leader.HeartbeatTimeout {
 			continue
 		}
 		starting[a.Incarnation] = unwritten

@@ -17,9 +17,6 @@ const (
 	// and whether it is leaving. After that it must be an agent of an older release, which
 	// says nothing of this.
 	linkTime = 15 * time.Second
-	// beatsAfter is how old the last heartbeat of an agent may be before the agent counts as
-	// away. Agents send one every second or more often.
-	beatsAfter = 5 * time.Second
 	// behindMax is how many log entries a server may lack and still count as caught up. The
 	// newest entries are always still on their way: some hundred at full load.
 	behindMax = 1000
@@ -55,7 +52,7 @@ func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
 		}
 		other, ok := out[id]
 		// A restarted agent has two links for a moment. Only one of them has new heartbeats.
-		twins := other.twins || ok && min(a.LastBeat, other.LastBeat) > now-beatsAfter
+		twins := other.twins || ok && min(a.LastBeat, other.LastBeat) > now-leader.HeartbeatTimeout
 		if ok && other.LastBeat > a.LastBeat {
 			a = other.Agent
 		}
@@ -131,7 +128,7 @@ func (k *Keeper) member(m consensus.Server, agents map[string]linked, now time.D
 	}
 	contact := k.cfg.Leadership.Contact(m.ID)
 	x.Away = min(contact.Silence, max(now-k.since, 1))
-	x.Running = contact.Silence == 0 || linked && now-a.LastBeat <= beatsAfter
+	x.Running = contact.Silence == 0 || linked && now-a.LastBeat <= leader.HeartbeatTimeout
 	if !linked && now-k.since < linkTime {
 		x.Away = max(x.Away, 1)
 	}
@@ -189,7 +186,7 @@ func (a linked) mayJoin(version uint32) bool {
 // candidate describes an agent that could become a member.
 func (k *Keeper) candidate(a linked, now time.Duration) Server {
 	x := Server{ID: a.Server.Id, Name: a.Name, Address: a.Server.Address, Zone: a.Server.Zone, Leaving: a.Leaving}
-	if away := now - a.LastBeat; away > beatsAfter {
+	if away := now - a.LastBeat; away > leader.HeartbeatTimeout {
 		x.Away = away
 	}
 	if slow, ok := k.slow[x.ID]; ok && now < slow.until {
