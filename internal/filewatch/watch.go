@@ -61,10 +61,14 @@ func Run(ctx context.Context, known []string, changed func(contents []string, er
 	reported := reading{contents: known}
 	previous := reported
 	for {
+		after := chore.After
+		if !previous.equal(reported) {
+			after = time.After // chore.After may be early, and the writer needs its whole second
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-chore.After(Interval):
+		case <-after(Interval):
 		}
 		var now reading
 		now.contents, now.err = Read(paths...)
