@@ -119,6 +119,13 @@ func runAll(ctx context.Context, out io.Writer, c *cluster, command []string, ch
 			fmt.Fprintf(out, "ok   %s\n", s.name)
 		}
 	}
+	if chosen[0].first { // a client that fails it would fail all others in the same way
+		run(chosen[0])
+		if !passed {
+			return false
+		}
+		chosen = chosen[1:]
+	}
 	var parallel sync.WaitGroup
 	for _, s := range chosen {
 		if !s.killsAgent {

@@ -37,10 +37,12 @@ type scenario struct {
 	name       string
 	ttl        time.Duration
 	story      func(*trial)
+	first      bool
 	killsAgent bool
 }
 
 var scenarios = []scenario{
+	{name: "first lock", ttl: longTTL, story: firstLock, first: true},
 	{name: "lost welcome", ttl: longTTL, story: lostWelcome},
 	{name: "pings", ttl: shortTTL, story: pings},
 	{name: "pause", ttl: shortTTL, story: pause},
@@ -59,6 +61,11 @@ var scenarios = []scenario{
 	{name: "fork", ttl: longTTL, story: fork},
 	{name: "agent restart", ttl: longTTL, story: func(t *trial) { outage(t, t.agent) }, killsAgent: true},
 	{name: "leader failure", ttl: longTTL, story: func(t *trial) { outage(t, t.leader) }, killsAgent: true},
+}
+
+func firstLock(t *trial) {
+	t.open(t.proxy.socket)
+	t.lock(t.name, 0)
 }
 
 func lostWelcome(t *trial) {

@@ -27,6 +27,16 @@ func TestOurClientsPass(t *testing.T) {
 	}
 }
 
+func TestBrokenDriverIsReportedOnce(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	var out strings.Builder
+	passed := runAll(t.Context(), &out, newCluster(t), []string{"sh", "-c", "echo syntax error >&2"}, scenarios)
+	if got := out.String(); passed || strings.Count(got, "FAIL") != 1 || !strings.Contains(got, "syntax error") {
+		t.Errorf("passed is %t, want one failure with the driver's log:\n%s", passed, got)
+	}
+}
+
 // An omission takes a duty, or a part of one, out of the client of docs/protocol.md.
 type omission struct {
 	duty           duty
