@@ -42,7 +42,7 @@ func (a *Agent) doubts(b *linkpb.BeatAnswer) string {
 		return "" // a voter that was replaced while it was away does not learn that from Raft
 	}
 	node := a.Node()
-	if node == nil || a.startup.waitsFor() == "" || node.CaughtUp() || a.raft.Role() != telemetry.Voter {
+	if node == nil || a.startup.waitsFor() == "" || node.LogVerified() || a.raft.Role() != telemetry.Voter {
 		return ""
 	}
 	return "waiting until this voter has verified its log"

@@ -13,11 +13,10 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// boundTicks is the number of equal parts in which ApplyBound is waited for. Suppose that
-// the process is stopped (SIGSTOP) for a minute. When it goes on, only one part counts as
-// over, although the clock says that ApplyBound has passed. That is fair: the process's
-// disk writes made no progress in that minute either.
-const boundTicks = 10
+// timeoutTicks is the number of ticks in which ApplyTimeout is counted. If the process is stopped
+// (SIGSTOP) for a minute, that counts as one tick only, because its disk writes could make no
+// progress in that minute either.
+const timeoutTicks = 10
 
 // errTooSlow is the ErrUnknown of a round that got no answer in time (see applyOnce).
 var errTooSlow = fmt.Errorf("%w: no answer in time", ErrUnknown)
@@ -75,7 +74,7 @@ func outcomeOf(answer any, err error, commands int) (fsm.Outcome, error) {
 	return out, nil
 }
 
-// applyOnce gives the entry to raft and waits for the answer, for at most ApplyBound.
+// applyOnce gives the entry to raft and waits for the answer, for at most ApplyTimeout.
 // Once the node closes, it waits only for one more HeartbeatTimeout.
 func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 	type answer struct {
@@ -86,9 +85,9 @@ func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 	stop := make(chan struct{})
 	defer close(stop)
 	if !n.spawn(func() {
-		// The 0 means that raft gets no time limit for taking the entry. raft takes no
-		// entry while it waits for its disk. With a time limit, that would look like a
-		// refusal, although the node still leads.
+		// The 0 means that raft has no timeout for accepting the entry. raft takes no entry while
+		// it waits for its disk. With a timeout, that would look like a refusal, although the node
+		// still leads.
 		f := n.raft.Apply(data, 0)
 		if err := hraft.Wait(f, stop); err != nil {
 			answers <- answer{err: err}
@@ -98,9 +97,9 @@ func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 	}) {
 		return nil, raft.ErrNotLeader
 	}
-	bound := time.NewTicker(n.cfg.ApplyBound / boundTicks)
-	defer bound.Stop()
-	closing, left := n.closing, boundTicks
+	ticker := time.NewTicker(n.cfg.ApplyTimeout / timeoutTicks)
+	defer ticker.Stop()
+	closing, left := n.closing, timeoutTicks
 	for {
 		select {
 		case a := <-answers:
@@ -113,8 +112,8 @@ func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 			}
 		case <-closing:
 			closing, left = nil, 1
-			bound.Reset(n.cfg.HeartbeatTimeout)
-		case <-bound.C:
+			ticker.Reset(n.cfg.HeartbeatTimeout)
+		case <-ticker.C:
 			if left--; left == 0 {
 				return nil, errTooSlow
 			}

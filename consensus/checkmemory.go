@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// doubtTimeouts is how long a server in doubt leaves an election to others that have more
-// of the log, as a number of election time-outs.
-const doubtTimeouts = 10
+// unverifiedTimeouts is how long a server that has not verified its log leaves an election to servers
+// with a newer log, as a number of election timeouts.
+const unverifiedTimeouts = 10
 
-// CheckMemory says whether this server's vote counts for a candidate whose log ends at
-// the given entry. If this server doubts its memory, it asks all other voters where their
-// logs end. Its vote counts on two conditions: the voters that answer are a majority
-// together with this server, and none of them has more of the log than the candidate.
-// Then the candidate's log also has every entry that only this server has forgotten.
-// (Voters that hear from a leader refuse a candidate anyway.)
+// CheckMemory says whether this server's vote counts for a candidate whose log ends at the given
+// entry. If this server has not verified its log, it asks all other voters where their logs end.
+// Its vote counts on two conditions: the voters that answer are a majority together with this
+// server, and none of them has a newer log than the candidate. Then the candidate's log also has
+// every entry that only this server has forgotten. (Voters that hear from a leader refuse a
+// candidate anyway.)
 //
-// Either condition could block elections for ever: a server may have more of the log but
-// be unable to win an election, or the network may let only few servers reach each other.
-// So this server insists on each condition only for a limited time (doubtTimeouts).
+// Either condition could block elections for ever: a server may have a newer log but be unable to
+// win an election, or the network may let only few servers reach each other. So this server insists
+// on each condition only for a limited time (unverifiedTimeouts).
 func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
 	switch {
-	case n.trustsMemory():
+	case n.LogVerified():
 		return MemoryWhole
 	case !n.started.Load():
 		return MemoryDoubted // raft is starting
@@ -31,8 +31,8 @@ func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
 	if err != nil {
 		return MemoryDoubted // it is stopping
 	}
-	most := doubtTimeouts * n.cfg.ElectionTimeout
-	answers := n.askVoters(ctx, servers, n.memory.fewVoters.isOver(most))
+	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
+	answers := n.askVoters(ctx, servers, n.memory.fewVoters.isOver(limit))
 	voters, inReach, longerLog := 0, 0, false
 	for _, s := range servers {
 		if !s.Voter {
@@ -49,14 +49,13 @@ func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
 			inReach++
 		}
 	}
-	if longerLog && n.memory.longerLog.mustWait(most) || inReach <= voters/2 && n.memory.fewVoters.mustWait(most) {
+	if longerLog && n.memory.longerLog.mustWait(limit) || inReach <= voters/2 && n.memory.fewVoters.mustWait(limit) {
 		return MemoryDoubted
 	}
 	return MemoryBestKnown
 }
 
-// reasonToWait measures for how long this server has left elections to others, for one
-// reason.
+// reasonToWait measures how long one reason has kept this server's vote from counting.
 type reasonToWait struct {
 	mu sync.Mutex // guards the rest
 	// since is when the reason was first seen, and last is when it was last seen.
@@ -67,30 +66,29 @@ type reasonToWait struct {
 // still leave the election to others: it does so for at most the given time. If the
 // reason was not seen for longer than that, the time starts again from zero, because this
 // server may have been running for long but cut off from the others.
-func (r *reasonToWait) mustWait(most time.Duration) bool {
+func (r *reasonToWait) mustWait(limit time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	if now.Sub(r.last) > most {
+	if now.Sub(r.last) > limit {
 		r.since = now
 	}
 	r.last = now
-	return now.Sub(r.since) < most
+	return now.Sub(r.since) < limit
 }
 
-// isOver reports whether the time for the reason has run out, and the reason was still
-// seen lately.
-func (r *reasonToWait) isOver(most time.Duration) bool {
+// isOver reports whether the time for the reason has run out, and the reason was seen recently.
+func (r *reasonToWait) isOver(limit time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	return now.Sub(r.last) <= most && now.Sub(r.since) >= most
+	return now.Sub(r.last) <= limit && now.Sub(r.since) >= limit
 }
 
-// askVoters asks all other voters at once. It waits a quarter of an election time-out for
-// all of them. After that it returns as soon as a majority has answered: distant hosts
-// need longer, and a dead host never answers. If hurry is true, it does not wait for a
-// majority. It never waits longer than one election time-out.
+// askVoters asks all other voters at once. It waits a quarter of an election timeout for all of
+// them. After that it returns as soon as a majority has answered: distant hosts need longer, and a
+// dead host never answers. If hurry is true, it does not wait for a majority. It never waits longer
+// than one election timeout.
 func (n *Node) askVoters(ctx context.Context, servers []Server, hurry bool) map[ServerID]Voter {
 	type answer struct {
 		ServerID

@@ -123,7 +123,7 @@ func TestCloseIsBounded(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		start := time.Now()
 		err := m.node.Close()
-		if !errors.Is(err, ErrCloseBound) || time.Since(start) > m.node.cfg.CloseBound {
+		if !errors.Is(err, ErrCloseTimeout) || time.Since(start) > closeTimeout {
 			t.Errorf("close: %v after %v", err, time.Since(start))
 		}
 		if a := <-got; !errors.Is(a.err, ErrUnknown) {
@@ -144,7 +144,7 @@ func TestCloseIsBounded(t *testing.T) {
 		if _, err := l.Configuration(context.Background()); !errors.Is(err, ErrNotLeading) {
 			t.Errorf("change after close: %v", err)
 		}
-		if err := m.node.Close(); !errors.Is(err, ErrCloseBound) {
+		if err := m.node.Close(); !errors.Is(err, ErrCloseTimeout) {
 			t.Errorf("second close: %v", err)
 		}
 		close(hold)

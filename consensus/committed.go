@@ -10,10 +10,10 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// If the majority of the voters is lost for good, a new cluster can begin with the state
-// of a server that is left (package agent/recovery). Without a leader, such a server does
-// not know which of its last entries were committed. After a restart it has even applied
-// nothing after its last snapshot. This file finds the state that surely was committed.
+// If the majority of the voters is lost for good, a new cluster can begin with the state of a
+// server that is left (package agent/recovery). Without a leader, such a server does not know which
+// of its last entries were committed. After a restart it has even applied nothing after its last
+// snapshot. This file finds the state that is known to be committed.
 
 // Committed returns the last entry that this server knows to be committed. Of two servers
 // of one cluster, the one with the higher index has everything that the other one has.
@@ -21,9 +21,9 @@ func (n *Node) Committed() LogEnd {
 	noted := n.notedApplied()
 	index := max(n.raft.AppliedIndex(), noted)
 	if noted == 0 {
-		// An older version of the program ran here last, and has noted nothing. The whole
-		// log may contain entries that were never committed, but an old snapshot alone
-		// lacks more.
+		// An older version of the program ran here last, and has not recorded its applied index.
+		// The whole log may contain entries that were never committed, but using only an old
+		// snapshot would lose more.
 		index = n.raft.LastIndex()
 	}
 	return LogEnd{Term: n.raft.TermOf(index), Index: index}
@@ -60,7 +60,7 @@ func (n *Node) CommittedState() (*fsm.State, error) {
 	return state, nil
 }
 
-// stateOf returns a state of its own with the content of a view.
+// stateOf returns an independent copy of a view's state.
 func stateOf(view *fsm.View) (*fsm.State, error) {
 	from, to := io.Pipe()
 	written := make(chan error, 1)

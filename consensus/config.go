@@ -16,11 +16,10 @@ import (
 // for the old voter.
 type ServerID = raft.ServerID
 
-// Config is the configuration of a Node. Start from DefaultConfig and set every field
-// that it leaves empty. Only Metrics, Observe and Confirmed are optional.
+// Config is the configuration of a Node. Start from DefaultConfig and set every field that it
+// leaves empty. Only Metrics, Changes, Observe and Confirmed are optional.
 type Config struct {
-	// Config configures the server of the Raft library: its id, transport, stores and
-	// time-outs.
+	// Config configures the server of the Raft library: its id, transport, stores and timeouts.
 	hraft.Config
 
 	// Address is the address by which the other servers know this one.
@@ -29,16 +28,15 @@ type Config struct {
 	// state belongs to another cluster, the node stops with ErrWrongCluster when it
 	// begins to lead.
 	ClusterID string
-	// Added: a leader has made this server a member of a cluster that existed already. So
-	// even if its stores are empty, it may have forgotten something: the disk may have been
-	// restored from a time before the server had its first vote.
+	// Added is true if a leader added this server to an existing cluster. So even if its stores are
+	// empty, it may have forgotten something: the disk may have been restored from a time before
+	// the server had its first vote.
 	Added bool
-	// Led: a leader of the cluster has just told the agent to start this server.
+	// Led is true if a leader of the cluster has just told the agent to start this server.
 	Led bool
-	// Outgrown is called before the server starts, if its disk says that it is the only
-	// voter, and no leader has made it start. It reports whether another server of the
-	// cluster votes and has more of the log than up to end. known are the other members on
-	// this disk. See ErrOutgrown.
+	// Outgrown is called before the server starts, if its disk says that it is the only voter, and
+	// no leader has made it start. It reports whether another server of the cluster votes and has a
+	// newer log than end. known are the other members on this disk. See ErrOutgrown.
 	Outgrown func(known []Server, end LogEnd) bool
 
 	// The node may call Asker and Lead before Open returns.
@@ -48,9 +46,9 @@ type Config struct {
 	// is lost before its Establish was applied, Lead is not called. See Leader.
 	Lead func(l *Leadership, s *fsm.State) Leader
 
-	// LeaderApplied returns the index up to which a leader had applied the log. Only a
-	// leader counts that proved its leadership and told this agent the index since the
-	// node was opened. 0 means that no leader has done so yet.
+	// LeaderApplied returns the index up to which a leader had applied the log. The index must come
+	// from a leader that proved its leadership after the node was opened. It is 0 until there is
+	// one.
 	LeaderApplied func() uint64
 
 	// Wall is the wall clock. Its time is stamped on entries, where only people read it.
@@ -64,14 +62,12 @@ type Config struct {
 	// QueueBytesMax is the maximum size of all waiting proposals together, in bytes;
 	// default 64 MiB. Vital proposals are counted separately, with the same maximum.
 	QueueBytesMax int
-	// ApplyBound is the longest time that one round may take; default 5 s. A round can
+	// ApplyTimeout is the longest time that one round may take; default 5 s. A round can
 	// take longer if the leader's disk hangs while its heartbeats go on. The leader then
 	// gives up its leadership. If it is the only voter, the node stops with ErrStalled.
-	ApplyBound time.Duration
+	ApplyTimeout time.Duration
 	// ConfirmTimeout is the longest time that a confirm round may take; default 1 s.
 	ConfirmTimeout time.Duration
-	// CloseBound is the longest time that Close waits; default 15 s.
-	CloseBound time.Duration
 
 	// Fatal is called at most once, when the node must not go on: for example because a
 	// store write failed, or because leadership is stuck. The agent must then stop.
@@ -107,9 +103,8 @@ func DefaultConfig() Config {
 		Config:         hraft.DefaultConfig(),
 		QueueMax:       4096,
 		QueueBytesMax:  64 << 20,
-		ApplyBound:     5 * time.Second,
+		ApplyTimeout:   5 * time.Second,
 		ConfirmTimeout: time.Second,
-		CloseBound:     15 * time.Second,
 	}
 }
 
@@ -132,19 +127,18 @@ func (c Config) Validate() error {
 	need(c.Logs != nil, "log store is missing")
 	need(c.Stable != nil, "stable store is missing")
 	need(c.Snapshots != nil, "snapshot store is missing")
-	need(c.Asker != nil, "asker is missing")
-	need(c.Lead != nil, "leader's side is missing")
-	need(c.LeaderApplied != nil, "what the leader applied is missing")
-	need(c.Outgrown != nil, "question for other voters is missing")
+	need(c.Asker != nil, "Asker is missing")
+	need(c.Lead != nil, "Lead is missing")
+	need(c.LeaderApplied != nil, "LeaderApplied is missing")
+	need(c.Outgrown != nil, "Outgrown is missing")
 	need(c.Wall != nil, "wall clock is missing")
 	need(c.Log != nil, "log is missing")
-	need(c.Fatal != nil, "fatal is missing")
-	need(c.QueueMax > 0, "queue bound %d is not positive", c.QueueMax)
-	need(c.QueueBytesMax >= entryBytesMax, "queue bound of %d bytes is below one entry's %d", c.QueueBytesMax, entryBytesMax)
-	need(c.ApplyBound > c.HeartbeatTimeout+c.ElectionTimeout,
-		"apply bound %v is within one election (%v)", c.ApplyBound, c.HeartbeatTimeout+c.ElectionTimeout)
-	need(c.ConfirmTimeout > 0, "confirm timeout %v is not positive", c.ConfirmTimeout)
-	need(c.CloseBound > 0, "close bound %v is not positive", c.CloseBound)
+	need(c.Fatal != nil, "Fatal is missing")
+	need(c.QueueMax > 0, "QueueMax must be positive, got %d", c.QueueMax)
+	need(c.QueueBytesMax >= entryBytesMax, "QueueBytesMax must be at least %d (one entry), got %d", entryBytesMax, c.QueueBytesMax)
+	need(c.ApplyTimeout > c.HeartbeatTimeout+c.ElectionTimeout,
+		"ApplyTimeout must be longer than one election (%v), got %v", c.HeartbeatTimeout+c.ElectionTimeout, c.ApplyTimeout)
+	need(c.ConfirmTimeout > 0, "ConfirmTimeout must be positive, got %v", c.ConfirmTimeout)
 	if c.ServerID != "" {
 		if err := c.Check(); err != nil {
 			errs = append(errs, err)

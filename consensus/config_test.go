@@ -17,7 +17,7 @@ func TestValidateNamesEverything(t *testing.T) {
 	}
 	for _, want := range []string{
 		"server id", "address", "cluster id", "transport", "log store", "stable store", "snapshot store",
-		"asker", "leader's side", "wall clock", "log is missing", "fatal",
+		"Asker", "Lead is", "wall clock", "log is missing", "Fatal",
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not named in:\n%v", want, err)
@@ -35,12 +35,11 @@ func TestValidate(t *testing.T) {
 	}{
 		{"defaults", func(*Config) {}, ""},
 		{"no pre-vote", func(c *Config) { c.Transport = struct{ raft.Transport }{c.Transport} }, "pre-vote"},
-		{"bound within an election", func(c *Config) { c.ApplyBound = time.Second }, "apply bound"},
-		{"no queue", func(c *Config) { c.QueueMax = 0 }, "queue bound"},
-		{"queue below an entry", func(c *Config) { c.QueueBytesMax = 100 }, "below one entry"},
+		{"timeout within an election", func(c *Config) { c.ApplyTimeout = time.Second }, "ApplyTimeout"},
+		{"no queue", func(c *Config) { c.QueueMax = 0 }, "QueueMax"},
+		{"queue below an entry", func(c *Config) { c.QueueBytesMax = 100 }, "QueueBytesMax"},
 		{"lease above heartbeat", func(c *Config) { c.LeaderLease = time.Hour }, "LeaderLeaseTimeout"},
-		{"no confirm", func(c *Config) { c.ConfirmTimeout = 0 }, "confirm timeout"},
-		{"no close", func(c *Config) { c.CloseBound = 0 }, "close bound"},
+		{"no confirm", func(c *Config) { c.ConfirmTimeout = 0 }, "ConfirmTimeout"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // The library has a call of its own for this, raft.VerifyLeader. It proves too little, for
 // two reasons (no upstream issues):
 //
-//   - It counts the answers of servers that are no voters (TestConfirmCountsVotersOnly).
+//   - It counts the answers of non-voters (TestConfirmCountsVotersOnly).
 //   - It counts answers to messages that were sent before the call. A successor may have
 //     committed entries since then (TestConfirmCountsNewAnswersOnly).
 //
@@ -166,9 +166,9 @@ func (l *Leadership) prove() error {
 // server is counted if it is a voter. ask does not check whether this server may be
 // counted: prove does that afterwards.
 //
-// A question costs both servers processor time, so ask does not ask every voter at once. It
-// begins with those whose answers completed the last round. They suffice unless one of them has
-// failed since then.
+// A question costs both servers CPU time, so ask does not ask every voter at once. It begins with
+// those whose answers completed the last round. They suffice unless one of them has failed since
+// then.
 func (l *Leadership) ask(ctx context.Context, servers []Server) error {
 	need, others := l.votersToAsk(servers)
 	// When ask returns, this ends the questions that have no answer yet.

@@ -244,10 +244,10 @@ func TestConfirmAsksFew(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			return l.Term(), nil
 		})
-		confirm := func(most time.Duration) {
+		confirm := func(limit time.Duration) {
 			t.Helper()
 			start := time.Now()
-			if err := l.Confirm(t.Context()); err != nil || time.Since(start) > most {
+			if err := l.Confirm(t.Context()); err != nil || time.Since(start) > limit {
 				t.Errorf("confirm: %v after %v", err, time.Since(start))
 			}
 		}

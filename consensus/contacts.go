@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// contacts remembers what the other servers answered to this one as the leader of its
-// newest term. The library knows this too, but does not show it. There is one entry for
-// each server that the cluster has had, so the map stays small.
+// contacts tracks the followers' answers in the last term in which this server led. The library
+// knows them too, but does not export them. There is one entry for each server that the cluster has
+// had, so the map stays small.
 type contacts struct {
 	mu   sync.Mutex // guards the rest
 	term uint64
@@ -36,8 +36,8 @@ func (c *contacts) sends(term uint64) {
 	}
 }
 
-// joined makes the silence of a server count from now on, because it has become a member or
-// has a new address.
+// joined resets the time since a server's last answer, because it has become a member or has a new
+// address.
 func (c *contacts) joined(id raft.ServerID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,12 +76,12 @@ func (c *contacts) silence(id raft.ServerID) time.Duration { return time.Since(c
 
 // Contact is what a leader knows of another member.
 type Contact struct {
-	// Silence is for how long the server has not answered. 0: it is in contact, that is, it
-	// has answered within HeartbeatTimeout. It is never longer than this leadership, or than
-	// the server has been a member.
+	// Silence is the time since the server's last answer, or 0 if it has answered within
+	// HeartbeatTimeout. It is never longer than this leadership, or than the server has been a
+	// member.
 	Silence time.Duration
-	// Has is the index up to which the server has the leader's log. 0: it has not said so in
-	// this leadership.
+	// Has is the index up to which the server has the leader's log. It is 0 until the server has
+	// acknowledged entries in this leadership.
 	Has uint64
 }
 

@@ -8,28 +8,26 @@ import (
 )
 
 // Normally voters notice only after a heartbeat timeout that their leader is gone. But when a
-// process dies, its kernel closes its connections at once, and refuses new ones. So an agent
-// whose link to the leader breaks asks it whether it still leads. If the connection is
-// refused, or the answer is no, the agent's voter need not wait. A firewall refuses connections
-// too, maybe only those of one host. So a majority of the voters has to find the same.
+// process dies, its kernel closes its connections at once, and refuses new ones. So an agent whose
+// link to the leader breaks asks it whether it still leads. If the connection is refused, or the
+// answer is no, the agent's voter need not wait. A firewall refuses connections too, maybe only
+// those of one host. So a majority of the voters must get the same result.
 //
-// Raft has only one message that starts an election at once: the last one of a leadership
-// transfer. The others then vote although they still know a leader. All other rules for votes
-// are the same as in every election. So if the majority is wrong, the cluster has an election
-// too many, and nothing worse happens.
+// Raft has only one message that starts an election at once: the last one of a leadership transfer.
+// The others then vote although they still know a leader. All other rules for votes are the same as
+// in every election. So if the majority is wrong, the only cost is one needless election.
 //
-// Such an election has no pre-vote. So nothing finds an unused term if a server decides it
-// that doubts its memory (newterm.go). That is why only the votes of servers count that
-// trust their memory (RequestVote).
+// Such an election has no pre-vote, which is the step that moves to an unused term if a deciding
+// voter has not verified its log (newterm.go). So only the votes of servers with a verified log
+// count (RequestVote).
 
-// If two voters stood at the same time, the votes could split. So each waits for those that
-// should stand before it: ElectionTimeout, divided by turnsPerTimeout, for each of them.
+// If two voters started an election at the same time, the votes could split. So each voter waits
+// ElectionTimeout/turnsPerTimeout for every voter that should go before it.
 //
-// But the order is not certain. The dead leader's last entry may still be on its way to a
-// disk while the voters ask each other how long their logs are, and then two of them think that
-// they come first. So each also waits for its place in the list of members:
-// ElectionTimeout, divided by placesPerTimeout, for each voter before it. In that time, a vote
-// is written to a disk and heard of.
+// But the order is not certain. The dead leader's last entry may still be on its way to a disk
+// while the voters ask each other how long their logs are, and then two of them think that they
+// come first. So each voter also waits ElectionTimeout/placesPerTimeout for every voter before it
+// in the list of members. That is long enough to store a vote and send it.
 const (
 	turnsPerTimeout  = 5
 	placesPerTimeout = 50
@@ -53,15 +51,16 @@ func (n *Node) LeaderLost(leader ServerID, hasEnded func(ctx context.Context, te
 	})
 }
 
-// finding says that this server found the leader of a term gone, and when. It counts for one
+// finding records when this server found that the leader of a term was gone. It is valid for one
 // ElectionTimeout, so that short faults of different hosts do not add up to a majority.
 type finding struct {
 	term uint64
 	at   time.Time
 }
 
-// majorityMisses reports whether a majority of the voters, with this one, misses the leader of the term
-// before ctx ends. The others find out at about the same time, so it asks them again after a short pause.
+// majorityMisses reports whether a majority of the voters, including this one, reports before ctx
+// ends that the leader of the term is gone. The others find out at about the same time, so it asks
+// them again after a short pause.
 func (n *Node) majorityMisses(ctx context.Context, leader ServerID, term uint64) bool {
 	servers, err := n.Servers()
 	if err != nil {
@@ -102,41 +101,41 @@ func (n *Node) majorityMisses(ctx context.Context, leader ServerID, term uint64)
 	return true
 }
 
-// mayReplace returns this server's term, and whether it may stand at once if the given server is gone:
-// that one leads in this term as far as this server knows, and this server can rely on its memory, and
-// does not leave the election to others.
+// mayReplace returns this server's term, and whether it may start an election at once if the given
+// server is gone. That requires that the given server is the leader as far as this server knows,
+// that this server has verified its log, and that it has not just given up a leadership.
 func (n *Node) mayReplace(leader ServerID) (term uint64, ok bool) {
 	term = n.raft.CurrentTerm()
 	_, id := n.raft.LeaderWithID()
-	return term, id == leader && id != "" && id != n.cfg.ServerID && !n.yields.Load() && n.trustsMemory()
+	return term, id == leader && id != "" && id != n.cfg.ServerID && !n.yields.Load() && n.LogVerified()
 }
 
 // replace makes this server a candidate when it is its turn, unless another voter is faster. If
 // silent is true, the only proof is that the leader is silent.
 func (n *Node) replace(ctx context.Context, leader ServerID, term uint64, silent bool) {
-	wait, stands := n.turn(ctx, leader, term, silent)
-	if !stands || !n.pause(wait) {
+	wait, starts := n.turn(ctx, leader, term, silent)
+	if !starts || !n.pause(wait) {
 		return
 	}
 	if now, ok := n.mayReplace(leader); !ok || now != term || silent && !n.leaderIsSilent() {
 		return
 	}
-	n.log.Info("the leader is gone: no need to wait for its heartbeats", "term", term)
+	n.log.Info("a majority of the voters has lost the leader; starting an election early", "term", term)
 	n.leaderDied.Store(term)
-	if err := n.raft.StandNow(); err != nil {
+	if err := n.raft.StartElection(); err != nil {
 		n.log.Warn("cannot start an election at once", "error", err)
 	}
 }
 
-// turn returns how long this server should wait before it stands in an election. First come
-// the voters that have more of the log, and of those that have the same, the ones that come
-// first in the list of members. Those that do not follow the leader any more have no turn: they
-// may be candidates already, and Raft lets no candidate begin anew.
+// turn returns how long this server should wait before it starts an election. Voters with a newer
+// log go first; among equal logs, the order of the list of members decides. Voters that no longer
+// follow the leader are skipped: they may be candidates already, and Raft cannot restart a
+// candidate's election.
 //
-// It returns false if this server should not stand at all, because it has no vote, or because too
-// few of the others answer. If silent is true, only those answers count that also call the leader
-// of this term silent.
-func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bool) (wait time.Duration, stands bool) {
+// It returns false if this server should not start an election, because it is not a voter, or
+// because too few of the others answer. If silent is true, an answer counts only if that voter has
+// not heard from this term's leader either.
+func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bool) (wait time.Duration, starts bool) {
 	servers, err := n.Servers()
 	if err != nil {
 		return 0, false // it is stopping
@@ -163,6 +162,6 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 			turn++
 		}
 	}
-	most := n.cfg.ElectionTimeout
-	return time.Duration(turn)*most/turnsPerTimeout + time.Duration(place)*most/placesPerTimeout, true
+	limit := n.cfg.ElectionTimeout
+	return time.Duration(turn)*limit/turnsPerTimeout + time.Duration(place)*limit/placesPerTimeout, true
 }

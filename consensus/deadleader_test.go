@@ -24,7 +24,7 @@ func (c *cluster) dies(m *member) {
 // caughtUp waits until every voter trusts its memory, as all do soon after a start.
 func (c *cluster) caughtUp() {
 	for _, m := range c.members {
-		until(c.t, "trusts its memory", m.node.CaughtUp)
+		until(c.t, "has verified its log", m.node.LogVerified)
 	}
 }
 
@@ -68,7 +68,7 @@ func (b behind) AskVoter(ctx context.Context, to ServerID, addr string, candidat
 }
 
 // The dead leader's last entry reaches the disks only after the voters have asked each other. So
-// each of them thinks that it has the longest log. Still they do not all stand at once.
+// each of them thinks that it has the longest log. Still they do not all start an election at once.
 func TestDeadLeaderIsReplacedByOneOfManyWhoThinkTheyAreFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5, 0, func(cfg *Config) { cfg.Asker = behind{cfg.Asker} })
@@ -77,8 +77,8 @@ func TestDeadLeaderIsReplacedByOneOfManyWhoThinkTheyAreFirst(t *testing.T) {
 	})
 }
 
-// The voter that should stand first does not notice that the leader is dead, or runs an older
-// release. The next one takes its turn.
+// The voter that should start the election first does not notice that the leader is dead, or runs
+// an older release. The next one takes its turn.
 func TestDeadLeaderIsReplacedByTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5, 0, nil)
@@ -124,8 +124,8 @@ func TestBrokenLinkIsNoProof(t *testing.T) {
 	})
 }
 
-// Votes of servers that doubt their memory do not count in an election that begins at once.
-// Otherwise two leaders could have the same term.
+// Votes of servers that have not verified their logs do not count in an election that begins at
+// once. Otherwise two leaders could have the same term.
 func TestDoubtedVotesReplaceNobodyAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, nil)
@@ -149,7 +149,7 @@ func TestDoubtedVotesReplaceNobodyAtOnce(t *testing.T) {
 		c.dies(m)
 		_, next := c.leader(m)
 		if next.Term() <= l.Term()+2 {
-			t.Errorf("term %d follows term %d, with the vote of a server that doubts its memory", next.Term(), l.Term())
+			t.Errorf("term %d follows term %d, with the vote of a server that has not verified its log", next.Term(), l.Term())
 		}
 	})
 }
@@ -215,8 +215,8 @@ func TestLoserOfAFastElectionFollows(t *testing.T) {
 			}
 			c.net.Cut(m.addr, c.addrs(m)...)
 			var both sync.WaitGroup
-			both.Go(func() { _ = loser.node.raft.StandNow() })
-			both.Go(func() { _ = winner.node.raft.StandNow() })
+			both.Go(func() { _ = loser.node.raft.StartElection() })
+			both.Go(func() { _ = winner.node.raft.StartElection() })
 			both.Wait()
 			_, next := c.leader(m)
 			time.Sleep(300 * time.Millisecond)

@@ -28,12 +28,12 @@
 //     log (apply.go).
 //   - Leadership.Confirm asks the voters whether this node still leads (confirm.go).
 //   - A leader that cannot commit gives up (giveup.go).
-//   - If the leader's process dies, another voter stands at once (deadleader.go).
-//     If only silence tells that it is gone, a majority has to agree (silentleader.go).
+//   - If the leader's process dies, another voter starts an election at once (deadleader.go). If
+//     the leader only stops answering, a majority has to agree (silentleader.go).
 //   - A leadership changes the list of members (members.go), and knows which of them answer
 //     and follow (contacts.go).
-//   - A voter doubts its memory after each start, because its disk may have been restored
-//     from a backup (memory.go, which names the other files about this).
+//   - A voter must verify its log after each start, because its disk may have been restored from a
+//     backup (memory.go, which names the other files about this).
 //
 // Goroutines: Node owns them all. Close ends them and waits for them, except for drain,
 // which ends by itself right after raft. Four run as long as the node:
@@ -43,12 +43,11 @@
 //   - lead runs one leadership after another, and is the only goroutine that calls
 //     Leader.
 //   - noteApplied records once a second how far the log was applied.
-//   - replaceSilent watches for how long nothing was heard from the leader.
+//   - replaceSilent starts an election if the leader has been silent for too long.
 //
-// Others run for a short time: one that waits for a raft future, one that runs confirm
-// rounds while a caller waits for one, one for each voter that is being asked, and those
-// that run a blocking call which needs a time limit. All remaining goroutines belong to
-// the library.
+// Others run for a short time: one that waits for a raft future, one that runs confirm rounds while
+// a caller waits for one, one for each voter that is being asked, and those that run a blocking
+// call which needs a timeout. All remaining goroutines belong to the library.
 //
 // Only one round of proposals is in flight at a time. Proposals that arrive meanwhile
 // share the next round. It begins at once, unless all of them only join the queue of a

@@ -9,14 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft counts every vote that a candidate is given. Here a vote counts only if the voter
-// can rely on its memory (see Memory). The candidate asks the voter about that on the
-// goroutine that waits for the vote anyway, so nothing else is delayed.
+// Raft counts every vote that a candidate is given. Here a vote counts only if the voter's log can
+// be relied on (see Memory). The candidate asks the voter about that on the goroutine that waits
+// for the vote anyway, so nothing else is delayed.
 
-// RequestPreVote asks a voter whether this server could win an election. Here a server
-// also finds out whether its own memory is good enough to be a candidate. It sends no
-// question while it leaves the election to the others (see giveup.go): the empty answer
-// counts as a no.
+// RequestPreVote asks a voter whether this server could win an election. Here a server also finds
+// out whether its own log is good enough to be a candidate. It sends no question while it leaves
+// the election to the others (see giveup.go): the empty answer counts as a no.
 func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
 	end := LogEnd{q.LastLogTerm, q.LastLogIndex}
 	own := make(chan Memory, 1)
@@ -36,8 +35,8 @@ func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *ra
 		a.Granted = false
 		return err
 	}
-	doubted := ours == MemoryBestKnown || theirs == MemoryBestKnown
-	if t.node.memory.preVotes.winInDoubt(id, q.Term, doubted, t.node.majority(), t.node.cfg.ElectionTimeout) {
+	unverified := ours == MemoryBestKnown || theirs == MemoryBestKnown
+	if t.node.memory.preVotes.winsUnverified(id, q.Term, unverified, t.node.majority(), t.node.cfg.ElectionTimeout) {
 		if unused := t.node.unusedTerm(q.Term); unused != q.Term {
 			a.Term, a.Granted = unused, false // raft adopts the later term and starts a new election
 		}
@@ -49,8 +48,8 @@ func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *ra
 // transfers its leadership has told this server that it has the whole log, or after the
 // leader has died (deadleader.go).
 func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	if !t.node.trustsMemory() {
-		t.node.memory.doubtedTerm.Store(q.Term)
+	if !t.node.LogVerified() {
+		t.node.memory.unverifiedTerm.Store(q.Term)
 	}
 	err := t.preVoting.RequestVote(id, to, q, a)
 	if err != nil || !a.Granted {
@@ -64,7 +63,7 @@ func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.
 			a.Granted = false // no leader transfers: see deadleader.go
 			return nil
 		}
-		t.node.memory.doubtedTerm.Store(q.Term) // this must be stored before raft counts the vote
+		t.node.memory.unverifiedTerm.Store(q.Term) // this must be stored before raft counts the vote
 	}
 	return nil
 }
@@ -104,27 +103,27 @@ type preVotes struct {
 }
 
 type preVote struct {
-	at      time.Time
-	doubted bool
+	at         time.Time
+	unverified bool
 }
 
-// winInDoubt records a pre-vote. It returns true if two things hold: the pre-votes of the
-// last moments, together with this server's own, are a majority, and at least one server
-// among them doubts its memory.
-func (p *preVotes) winInDoubt(by raft.ServerID, term uint64, doubted bool, majority int, moments time.Duration) bool {
+// winsUnverified records a pre-vote. It returns true if two things hold: the pre-votes that are not
+// older than maxAge, together with this server's own, are a majority, and at least one server among
+// them has not verified its log.
+func (p *preVotes) winsUnverified(by raft.ServerID, term uint64, unverified bool, majority int, maxAge time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.term != term {
 		p.term, p.given = term, make(map[raft.ServerID]preVote)
 	}
 	now := time.Now()
-	p.given[by] = preVote{now, doubted}
+	p.given[by] = preVote{now, unverified}
 	votes := 1
 	for _, v := range p.given {
-		if now.Sub(v.at) <= moments {
+		if now.Sub(v.at) <= maxAge {
 			votes++
-			doubted = doubted || v.doubted
+			unverified = unverified || v.unverified
 		}
 	}
-	return doubted && votes >= majority
+	return unverified && votes >= majority
 }

@@ -13,7 +13,7 @@ import (
 // electing another leader, for ever (hashicorp/raft#503). TestStalledDiskOfTheLibrary
 // shows it.
 //
-// So a round may take ApplyBound at most. After that the leader gives up: it sends
+// So a round may take ApplyTimeout at most. After that the leader gives up: it sends
 // nothing any more as the leader of this term. The others then elect a new leader, and
 // its own lease runs out. For a while it also does not become a candidate, if the others
 // can elect without it: its log could make it win every election, and it would again fail
@@ -22,18 +22,18 @@ import (
 // This is a fault of the library, but the repair is not in package hraft, because it
 // consists of rules about rounds, leaderships and candidates.
 
-// leadershipEnded handles the reason for which a leadership ended. It returns true if
-// this node must not lead in the term again.
+// leadershipEnded reacts to the error that ended a leadership. It returns true if this node must
+// not lead in the term again.
 func (n *Node) leadershipEnded(term uint64, why error) (gaveUp bool) {
 	if !errors.Is(why, errTooSlow) {
 		return errors.Is(why, ErrWrongCluster) || errors.Is(why, hraft.ErrTransferStuck)
 	}
 	select {
-	case <-n.closing: // a round gets less time then, so it was no failure
+	case <-n.closing: // rounds get less time during Close, so this is not a failure
 		return true
 	default:
 	}
-	n.log.Warn("leader could not commit in time", "term", term, "bound", n.cfg.ApplyBound)
+	n.log.Warn("leader could not commit in time", "term", term, "bound", n.cfg.ApplyTimeout)
 	n.giveUp(term)
 	if n.isOnlyVoter() {
 		n.fatal(ErrStalled)
@@ -56,7 +56,7 @@ func (n *Node) giveUp(term uint64) {
 	n.givenUp.Store(term)
 	if n.othersCanElect() {
 		n.yields.Store(true)
-		time.AfterFunc(n.cfg.ApplyBound, func() { n.yields.Store(false) })
+		time.AfterFunc(n.cfg.ApplyTimeout, func() { n.yields.Store(false) })
 	}
 }
 
@@ -82,7 +82,6 @@ func (n *Node) isOnlyVoter() bool {
 	return err == nil && !slices.ContainsFunc(servers, func(s Server) bool { return s.Voter && s.ID != n.cfg.ServerID })
 }
 
-// mustBeSilent reports whether this node must send nothing as the leader of the given
-// term. That is so if it gave up the term, or if it must stop, which may take until
-// CloseBound.
+// mustBeSilent reports whether this node must send nothing as the leader of the given term. That is
+// so if it gave up the term, or if it must stop, which may take up to closeTimeout.
 func (n *Node) mustBeSilent(term uint64) bool { return n.stopping.Load() || term <= n.givenUp.Load() }

@@ -34,7 +34,7 @@ func TestStalledDisk(t *testing.T) {
 		if b := <-queued; !errors.Is(b.err, ErrNotLeading) {
 			t.Errorf("behind it: %v", b.err)
 		}
-		if took := time.Since(start); took > m.node.cfg.ApplyBound+time.Second {
+		if took := time.Since(start); took > m.node.cfg.ApplyTimeout+time.Second {
 			t.Errorf("answered after %v", took)
 		}
 		silent := time.Now()
@@ -106,10 +106,9 @@ func (c *cluster) onlyBeatsOf(m *member) {
 	})
 }
 
-// TestLogThatDoesNotArrive: only the heartbeats of a leader reach the others. So it gives
-// up its leadership, but its node does not stop. Another server must then lead, although
-// the first one has shorter time-outs and would start an election earlier. It would win,
-// and still could not commit.
+// TestLogThatDoesNotArrive: only the heartbeats of a leader reach the others. So it gives up its
+// leadership, but its node does not stop. Another server must then lead, although the first one has
+// shorter timeouts and would start an election earlier. It would win, and still could not commit.
 func TestLogThatDoesNotArrive(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, func(cfg *Config) {

@@ -270,7 +270,7 @@ func (c *cluster) leaderApplied(m *member) uint64 {
 	return 0
 }
 
-// hasMore reports whether another voter in m's reach has more of the log than up to end.
+// hasMore reports whether another voter in m's reach has a newer log than up to end.
 func (c *cluster) hasMore(m *member, end LogEnd) bool {
 	for _, other := range c.all() {
 		if other == m || other.node == nil || other.node.State() == raft.Shutdown || !c.net.Passes(m.addr, other.addr, nil) {

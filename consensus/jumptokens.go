@@ -8,19 +8,17 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// tokensAhead limits how far jumps may carry the token counter beyond the clock's value.
-// It leaves room for 2048 jumps, and every six days the clock makes up for one of them.
-// Without this limit, a cluster that restarts every few seconds would use up all tokens
-// within a day.
+// tokensAhead limits how far jumps may carry the token counter beyond the clock's value. It leaves
+// room for 2048 jumps, and the clock catches up by one jump every six days. Without this limit, a
+// cluster that restarts every few seconds would use up all tokens within a day.
 const tokensAhead = 1 << 51
 
-// jumpTokens makes the tokens of a new leadership jump if this server, or a server that
-// gave it its vote, doubted its memory in the election. That includes a server that is
-// the only voter and could ask no other. In these cases grants may have been forgotten,
-// and no token may be given out twice. The jump is the first command of a leadership
-// after its Establish.
+// jumpTokens makes the tokens of a new leadership jump if this server, or a server that gave it its
+// vote, had not verified its log during the election. That includes a server that is the only voter
+// and could ask no other. In these cases grants may have been forgotten, and no token may be given
+// out twice. The jump is the first command of a leadership after its Establish.
 func (n *Node) jumpTokens(l *Leadership) error {
-	if n.memory.doubtedTerm.Load() != l.term && n.trustsMemory() {
+	if n.memory.unverifiedTerm.Load() != l.term && n.LogVerified() {
 		return nil
 	}
 	seconds := uint64(max(n.cfg.Wall().Unix(), 0))
@@ -36,10 +34,10 @@ func (n *Node) jumpTokens(l *Leadership) error {
 		return err
 	}
 	if r := out.Results[0]; r.GetCode() != command.Code_CODE_OK {
-		n.log.Warn("tokens do not leap", "reason", r.GetDetail(), key.Token, token)
+		n.log.Warn("cannot advance the fencing token counter after a restart of most voters", "reason", r.GetDetail(), key.Token, token)
 		return nil
 	}
-	n.log.Info("a majority of the voters was started anew, so tokens leap: none can repeat, even if a disk was restored from a backup", key.Term, l.term)
-	n.memory.trusted.Store(true)
+	n.log.Info("advanced the fencing token counter after a restart of most voters, so that no token repeats even if a disk was restored from a backup", key.Term, l.term)
+	n.memory.verified.Store(true)
 	return nil
 }

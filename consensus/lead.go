@@ -67,7 +67,7 @@ func (n *Node) leadTerm(term uint64) (gaveUp bool) {
 		l.end()
 		return n.leadershipEnded(term, err)
 	}
-	n.log.Info("leadership begins", "term", term)
+	n.log.Info("became leader", "term", term)
 	n.machine.inspect(func(s *fsm.State) { l.leader = n.cfg.Lead(l, s) })
 	n.current.Store(l)
 
@@ -78,7 +78,7 @@ func (n *Node) leadTerm(term uint64) (gaveUp bool) {
 		q.Done(nil, ErrNotLeading)
 	}
 	l.leader.Deposed()
-	n.log.Info("leadership ends", "term", term, "reason", err)
+	n.log.Info("no longer leader", "term", term, "reason", err)
 	return n.leadershipEnded(term, err)
 }
 

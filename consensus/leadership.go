@@ -16,9 +16,9 @@ import (
 // counted separately.
 const vitalFactor = 10
 
-// Leadership is one leadership of this node, whose Establish was applied. Its name is its
-// term. All methods are safe for concurrent use. After the leadership has ended, Propose
-// and Confirm return ErrNotLeading.
+// Leadership is one term in which this node leads. It starts when its Establish command has been
+// applied. All methods are safe for concurrent use. After the leadership has ended, Propose and
+// Confirm return ErrNotLeading.
 type Leadership struct {
 	node   *Node
 	term   uint64
@@ -68,7 +68,7 @@ func newLeadership(n *Node, term uint64) *Leadership {
 	return l
 }
 
-// Term returns the term of the leadership, which is its name.
+// Term returns the Raft term of the leadership.
 func (l *Leadership) Term() uint64 { return l.term }
 
 // Node returns the node that leads.
@@ -84,7 +84,7 @@ func (l *Leadership) Done() <-chan struct{} { return l.ctx.Done() }
 func (l *Leadership) Propose(p Proposal) error {
 	q := queued{Proposal: p, bytes: commandBytes(p.Command)}
 	if q.isTraced() || l.node.cfg.Metrics != nil {
-		q.at = time.Now() // the clock that the timestamps of spans have, too
+		q.at = time.Now() // spans use the same clock
 	}
 	if q.bytes > entryBytesMax {
 		return ErrTooLarge

@@ -15,21 +15,20 @@ import (
 // entries (for example a lock that was granted) are undone.
 var ErrEntriesLost = errors.New("the cluster has lost entries that were committed: look for a voter's disk that was restored or copied")
 
-// Every noteEvery, this server writes down under storedApplied how far it has applied the
-// log, so that it still knows this after a restart. Older versions of the program ignore
-// the key.
+// Every noteEvery, this server stores its applied index under the key storedApplied, so that it
+// still knows this after a restart. Older versions of the program ignore the key.
 const (
 	storedApplied = "RaftLockApplied"
 	noteEvery     = time.Second
 )
 
-// noteApplied writes down how far the log was applied, whenever that has changed. It also
-// checks whether this server can trust its memory by now (trustsMemory). That must happen
-// while there is a leader: when the leader is gone, it is too late to ask.
+// noteApplied stores the applied index whenever it has changed. It also checks whether this server
+// has verified its log by now (LogVerified). That must happen while there is a leader: when the
+// leader is gone, it is too late to ask.
 func (n *Node) noteApplied() {
 	noted := n.notedApplied()
 	for n.pause(noteEvery) {
-		n.trustsMemory()
+		n.LogVerified()
 		applied := n.raft.AppliedIndex()
 		if applied <= noted {
 			continue
@@ -51,11 +50,11 @@ func (n *Node) notedApplied() uint64 {
 	return noted
 }
 
-// refuseCut returns an error if the log must not be cut from the given index on, because
-// this server has applied the entry there. If it obeyed, its state would keep the effect
-// of entries that no other server has. So the server stops, and cuts the log after its
-// next start, when its memory has none of their effect any more. Only a snapshot may
-// still contain that effect. Then people have to decide (docs/operate.md).
+// refuseCut returns an error if the log must not be cut from the given index on, because this
+// server has applied the entry there. If it obeyed, its state would keep the effect of entries that
+// no other server has. So the server stops, and cuts the log after its next start, when its
+// in-memory state no longer contains their effect. Only a snapshot may still contain that effect.
+// Then an operator has to decide (docs/operate.md).
 func (n *Node) refuseCut(from uint64) error {
 	if !n.started.Load() {
 		return nil // raft is still starting; only a follower is told to cut its log
@@ -64,9 +63,9 @@ func (n *Node) refuseCut(from uint64) error {
 	if from > applied {
 		return nil
 	}
-	n.log.Error("committed entries are to be dropped", key.Index, from, "applied", applied)
+	n.log.Error("the leader asks this server to delete committed log entries", key.Index, from, "applied", applied)
 	if err := n.cfg.Stable.SetUint64([]byte(storedApplied), from-1); err != nil {
-		return fmt.Errorf("%w (and it cannot be noted: %w)", ErrEntriesLost, err)
+		return fmt.Errorf("%w (storing the applied index failed too: %w)", ErrEntriesLost, err)
 	}
 	return fmt.Errorf("%w; entries %d to %d are dropped at the next start", ErrEntriesLost, from, applied)
 }

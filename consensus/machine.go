@@ -18,8 +18,8 @@ type machine struct {
 
 	mu    sync.Mutex // guards the rest; held while an entry is applied
 	state *fsm.State
-	// refused is the error for which a snapshot was refused. It is kept here because raft
-	// only logs it.
+	// refused is the error of the last Restore that failed. It is kept here because raft only logs
+	// it.
 	refused error
 }
 

@@ -59,7 +59,7 @@ type Configuration struct {
 	Servers []Server
 
 	leadership *Leadership
-	index      uint64 // of the list's entry in the log
+	index      uint64 // the index of the log entry that has the list
 }
 
 // Configuration returns the list of members for the next change. If this leadership does
@@ -68,7 +68,7 @@ type Configuration struct {
 // decided in an earlier leadership names an older entry, and is refused.
 //
 // Configuration and the changes wait until they are done, until ctx ends or until
-// ApplyBound has passed. After ErrUnknown the change may still happen.
+// ApplyTimeout has passed. After ErrUnknown the change may still happen.
 func (l *Leadership) Configuration(ctx context.Context) (*Configuration, error) {
 	// The index must be read before the list. If the list changes in between, the next
 	// change names an index that is too low, and is refused.
@@ -97,8 +97,8 @@ func (l *Leadership) Configuration(ctx context.Context) (*Configuration, error) 
 // AddNonvoter adds a standby, or changes the address of a member. It does not turn a
 // voter into a standby.
 func (c *Configuration) AddNonvoter(ctx context.Context, id ServerID, addr string) error {
-	err := c.change(ctx, "add non-voter", id, func(r *hraft.Raft, most time.Duration) raft.IndexFuture {
-		return r.AddNonvoter(id, raft.ServerAddress(addr), c.index, most)
+	err := c.change(ctx, "add non-voter", id, func(r *hraft.Raft, limit time.Duration) raft.IndexFuture {
+		return r.AddNonvoter(id, raft.ServerAddress(addr), c.index, limit)
 	})
 	if err == nil {
 		c.leadership.node.contacts.joined(id)
@@ -109,23 +109,23 @@ func (c *Configuration) AddNonvoter(ctx context.Context, id ServerID, addr strin
 // AddVoter makes a standby a voter at once. raft does not check whether the server exists,
 // or whether it has caught up with the log. The caller must check both before.
 func (c *Configuration) AddVoter(ctx context.Context, id ServerID, addr string) error {
-	return c.change(ctx, "add voter", id, func(r *hraft.Raft, most time.Duration) raft.IndexFuture {
-		return r.AddVoter(id, raft.ServerAddress(addr), c.index, most)
+	return c.change(ctx, "add voter", id, func(r *hraft.Raft, limit time.Duration) raft.IndexFuture {
+		return r.AddVoter(id, raft.ServerAddress(addr), c.index, limit)
 	})
 }
 
-// Remove removes a server. If the leader removes itself, it stops leading as soon as that
-// is committed, and the others have to elect a leader. Transfer avoids that pause.
+// Remove removes a server. If the leader removes itself, it stops leading as soon as that is
+// committed, and the others have to elect a leader. Transfer avoids that failover.
 func (c *Configuration) Remove(ctx context.Context, id ServerID) error {
-	return c.change(ctx, "remove", id, func(r *hraft.Raft, most time.Duration) raft.IndexFuture {
-		return r.RemoveServer(id, c.index, most)
+	return c.change(ctx, "remove", id, func(r *hraft.Raft, limit time.Duration) raft.IndexFuture {
+		return r.RemoveServer(id, c.index, limit)
 	})
 }
 
-// change has raft make one change. raft takes none while an earlier one is not committed.
-// It gets less time to take it than an election needs, so that the change does not wait
-// there for the next leadership of this server.
-func (c *Configuration) change(ctx context.Context, what string, id ServerID, do func(r *hraft.Raft, most time.Duration) raft.IndexFuture) error {
+// change makes one configuration change. raft accepts none while an earlier one is uncommitted. The
+// timeout for accepting it is shorter than an election, so the change cannot stay queued until this
+// server's next leadership.
+func (c *Configuration) change(ctx context.Context, what string, id ServerID, do func(r *hraft.Raft, limit time.Duration) raft.IndexFuture) error {
 	l, n := c.leadership, c.leadership.node
 	if !n.leads(l.term) {
 		return fmt.Errorf("%s %s: %w", what, id, ErrNotLeading)
@@ -136,7 +136,7 @@ func (c *Configuration) change(ctx context.Context, what string, id ServerID, do
 		return f
 	})
 	if err != nil {
-		l.configured.Store(0) // nobody knows whether the list is still the same
+		l.configured.Store(0) // the list may or may not have changed
 		return err
 	}
 	l.configured.Store(f.Index())
@@ -162,7 +162,7 @@ func (n *Node) Transfer(ctx context.Context, id ServerID, addr string) error {
 }
 
 // await runs a library call that returns a future, and waits for the future's answer.
-// That answer may never come, so await also ends with ctx, after ApplyBound, or when the
+// That answer may never come, so await also ends with ctx, after ApplyTimeout, or when the
 // node closes. The error names what was to be done, and to which server.
 func (n *Node) await(ctx context.Context, what string, id ServerID, do func() raft.Future) error {
 	err := n.awaitAnswer(ctx, do)
@@ -178,7 +178,7 @@ func (n *Node) await(ctx context.Context, what string, id ServerID, do func() ra
 }
 
 func (n *Node) awaitAnswer(ctx context.Context, do func() raft.Future) error {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.ApplyBound)
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.ApplyTimeout)
 	defer cancel()
 	answer := make(chan error, 1)
 	stop := make(chan struct{})

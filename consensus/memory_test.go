@@ -42,7 +42,7 @@ func (m *member) image(t *testing.T) *rafttest.Disk {
 // themselves.
 func (c *cluster) stop(m *member) {
 	c.t.Helper()
-	if err := m.node.Close(); err != nil && !errors.Is(err, ErrCloseBound) {
+	if err := m.node.Close(); err != nil && !errors.Is(err, ErrCloseTimeout) {
 		c.t.Fatal(err)
 	}
 }
@@ -255,11 +255,11 @@ func TestFrozenLeaderDoesNotCutWhatItApplied(t *testing.T) {
 	})
 }
 
-// If the servers are restarted one after another, a majority always goes on, and the
-// tokens do not leap. If all are restarted at once, the tokens must leap, since this
-// cannot be told from a restore.
+// If the servers are restarted one after another, a majority always goes on, and the tokens do not
+// jump. If all are restarted at once, the tokens must jump, since this cannot be told from a
+// restore.
 func TestTokensLeapWhenAllWereStartedAnew(t *testing.T) {
-	const leapt = 1 << 40
+	const jumped = 1 << 40
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, nil)
 		defer c.close()
@@ -286,7 +286,7 @@ func TestTokensLeapWhenAllWereStartedAnew(t *testing.T) {
 		}
 		_, l = c.leader()
 		first := mustPropose(t, l, "c")
-		if seconds := uint64(time.Now().Unix()); first < leapt || first > (seconds+1)<<21+leapt {
+		if seconds := uint64(time.Now().Unix()); first < jumped || first > (seconds+1)<<21+jumped {
 			t.Errorf("after a restart of all the next token is %d", first)
 		}
 		if token := mustPropose(t, l, "d"); token != first+1 {
@@ -295,8 +295,8 @@ func TestTokensLeapWhenAllWereStartedAnew(t *testing.T) {
 	})
 }
 
-// An agent that is the only voter can ask no other, and its disk can be restored from a
-// backup too. So its tokens must leap at each restart.
+// An agent that is the only voter can ask no other, and its disk can be restored from a backup too.
+// So its tokens must jump at each restart.
 func TestTokensOfOneAgentLeapAtItsRestart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0, nil)

@@ -12,15 +12,18 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
+// closeTimeout is the longest time that Close waits.
+const closeTimeout = 15 * time.Second
+
 var (
 	// ErrClosed means that the node is closed. Nothing was done.
 	ErrClosed = errors.New("consensus is closed")
-	// ErrCloseBound means that Close stopped waiting after CloseBound. Goroutines may
-	// still run, and may still write to the stores.
-	ErrCloseBound = errors.New("consensus did not end in time")
-	// ErrStalled is passed to Fatal if a round took longer than ApplyBound and no other
+	// ErrCloseTimeout means that Close stopped waiting after closeTimeout. Goroutines may still
+	// run, and may still write to the stores.
+	ErrCloseTimeout = errors.New("the Raft server did not stop within " + closeTimeout.String())
+	// ErrStalled is passed to Fatal if a round took longer than ApplyTimeout and no other
 	// voter exists that could lead.
-	ErrStalled = errors.New("the only voter cannot commit")
+	ErrStalled = errors.New("the only voter cannot commit in time: check its disk")
 	// ErrWrongCluster is passed to Fatal if the log belongs to another cluster.
 	ErrWrongCluster = errors.New("log belongs to another cluster")
 )
@@ -31,18 +34,19 @@ type Node struct {
 	log     *slog.Logger
 	machine *machine
 	raft    *hraft.Raft
-	started atomic.Bool // raft is set; code that raft may call while it starts must check this
+	started atomic.Bool // true once the field raft is set; code that raft may call while it starts must check this
 
 	contacts contacts
 	memory   memory
-	// leaderDied is the last term whose leader had died, or was silent, when this node stood.
+	// leaderDied is the last term whose leader had died, or was silent, when this node started an
+	// election.
 	leaderDied atomic.Uint64
 	foundEnded atomic.Pointer[finding] // the last time that LeaderLost found a leader gone
 
 	fatalOnce sync.Once
 	stopping  atomic.Bool                // Fatal was called, and not for hraft.ErrTransferStuck
 	givenUp   atomic.Uint64              // the last term that this node gave up as the leader
-	yields    atomic.Bool                // it gave up a moment ago, so it leaves the election to the others
+	yields    atomic.Bool                // this node has just given up leading, so it does not become a candidate
 	current   atomic.Pointer[Leadership] // established and not deposed; nil: this node does not lead
 	traced    atomic.Pointer[roundTrace] // the times of the current round; nil if nobody records them
 
@@ -91,7 +95,7 @@ func Open(cfg Config) (*Node, error) {
 		<-drained
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	n.memory.trusted.Store(!cfg.Added && !n.HasState()) // a first member has nothing that it could have forgotten
+	n.memory.verified.Store(!cfg.Added && !n.HasState()) // a first member has nothing that it could have forgotten
 	n.started.Store(true)
 	n.spawn(n.noteApplied)
 	n.spawn(n.replaceSilent)
@@ -145,7 +149,7 @@ func (n *Node) drain() {
 
 // Close ends this node's leadership, if it has one, and then the replica. It does not
 // hand the leadership over: a caller that wants that must call Transfer first. Close
-// waits for at most CloseBound. It is safe to repeat.
+// waits for at most closeTimeout. It is safe to repeat.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() { n.closeErr = n.close() })
 	return n.closeErr
@@ -168,8 +172,8 @@ func (n *Node) close() error {
 	select {
 	case <-ended:
 		return nil
-	case <-time.After(n.cfg.CloseBound):
-		return ErrCloseBound
+	case <-time.After(closeTimeout):
+		return ErrCloseTimeout
 	}
 }
 

@@ -7,12 +7,12 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// If several processes want one lock, each asks for it again as soon as it has released it. Such a request
-// is patient: it only joins the queue of the lock, so nobody notices when it does. It begins no round by itself,
-// but becomes part of the next one that something else needs, like the release by the next holder. So each time
-// that the lock changes hands takes one round and not two (decision 0011).
+// If several processes want one lock, each asks for it again as soon as it has released it. Such a
+// request is patient: it only joins the lock's queue, so a short delay does not matter. It does not
+// start a round, but joins the next round that another command starts, such as the current holder's
+// release. So each hand-off of the lock takes one round instead of two (decision 0011).
 
-// patientMax is how long patient commands wait for something else that needs a round.
+// patientMax is how long patient commands wait for another command to start a round.
 const patientMax = 5 * time.Millisecond
 
 // waitForUrgent waits while all queued commands are patient, but for patientMax at most. It returns

@@ -74,7 +74,7 @@ func (n *Node) runProbe(ctx context.Context, ask func() error) error {
 }
 
 // probeProposer waits for the next turn of the proposer's loop. That takes at most one
-// round, and a round takes at most ApplyBound.
+// round, and a round takes at most ApplyTimeout.
 func (n *Node) probeProposer(ctx context.Context) error {
 	select {
 	case n.probes <- struct{}{}:

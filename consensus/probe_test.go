@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// patientProbe calls Probe with a time limit of 5 s, in virtual time.
+// patientProbe calls Probe with a timeout of 5 s, in virtual time.
 func patientProbe(n *Node) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -68,8 +68,8 @@ func TestProbeOfAHangingDisk(t *testing.T) {
 	})
 }
 
-// While a goroutine waits for a mutex, virtual time stands still. So this test does not
-// wait for a time-out, but uses a context that has already ended.
+// While a goroutine waits for a mutex, virtual time stands still. So this test does not wait for a
+// timeout, but uses a context that has already ended.
 func TestProbeOfAHangingApply(t *testing.T) {
 	n := &Node{machine: &machine{state: fsm.New()}}
 	began, goOn, applied := make(chan struct{}), make(chan struct{}), make(chan struct{})

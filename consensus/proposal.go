@@ -39,7 +39,7 @@ type Proposal struct {
 	// load from other proposals. They have a limit of their own, which is ten times as
 	// high.
 	Vital bool
-	// NeverDeferred proposals pass those that wait because of Leadership.DeferNewer.
+	// NeverDeferred proposals overtake the proposals that wait because of Leadership.DeferNewer.
 	NeverDeferred bool
 	// Span, if it is not nil, gets a child span for each step of the proposal: queue,
 	// append, replicate, apply. The caller owns Span and ends it in Done.

@@ -99,8 +99,8 @@ func (l *Leadership) answerWithoutEntry(c *command.Command, s *fsm.State, touche
 	return l.leader.Admit(c, s, touched[sessionOf(c)])
 }
 
-// sessionOf returns a name for the session that a command is about. All commands without
-// a session share one name.
+// sessionOf returns a map key for the session that a command is about. All commands without a
+// session share one key.
 func sessionOf(c *command.Command) string {
 	owner, lock := plainNames(c)
 	if owner == "" && lock == "" {

@@ -11,17 +11,16 @@ import (
 // gone. Raft's followers notice it at random times, one to two heartbeat timeouts apart, and nobody
 // can win an election until a majority has noticed it.
 //
-// So each voter also looks as soon as it has heard nothing for silentAfter, and asks the others. If a
-// majority says the same, one of them stands in an election at once, as when the leader's process has
-// died (deadleader.go).
+// So a voter that has heard nothing from the leader for silentAfter asks the other voters. If a
+// majority has heard nothing either, one of them starts an election at once, as when the leader's
+// process has died (deadleader.go).
 //
-// Nearly all of these elections would come anyway, however busy the hosts are. A leader that gets no
-// answer from a majority for its LeaderLease stops leading by itself. If it was paused, it does so when
-// it goes on, unless answers come before it looks. LeaderLease is a heartbeat timeout at most, and
-// silentAfter is longer: by the time between two heartbeats, which is up to a fifth of that, and some
-// time for their way.
+// Nearly all of these elections would happen anyway, however busy the hosts are. A leader steps
+// down if no majority answers within its LeaderLease. If it was paused, it steps down when it
+// continues, unless answers arrive before it checks. LeaderLease is at most one heartbeat timeout.
+// silentAfter adds the heartbeat interval (up to a fifth of that timeout) and some network latency.
 
-// silentAfter returns for how long a voter must have heard nothing before it calls the leader silent.
+// silentAfter returns how long a voter must hear nothing before it considers the leader silent.
 func (n *Node) silentAfter() time.Duration { return n.cfg.HeartbeatTimeout * 5 / 4 }
 
 // SilentIn returns the leader's term if this server has heard nothing from the leader for silentAfter, or has

@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// The leader's host loses its power, so the others notice only that it is silent. They elect another
-// leader as soon as they call it silent, and in one election. Once in a thousand times, a voter whose own
-// timeout ends stands at the same moment, and the votes split. So one of the six times may differ.
+// The leader's host loses its power, so the others notice only that it is silent. They elect
+// another leader as soon as they call it silent, and in one election. Once in a thousand times, a
+// voter whose own timeout ends starts an election at the same moment, and the votes split. So one
+// of the six times may differ.
 func TestSilentLeaderIsReplacedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5, 2, nil)

@@ -29,8 +29,8 @@ func (n *Node) LeaderAddr() (ServerID, string) {
 // State is leader may have been deposed without knowing it.
 func (n *Node) State() raft.RaftState { return n.raft.State() }
 
-// Silent reports whether this replica leads and the given server has not answered it for
-// longer than HeartbeatTimeout. This is information for people: it proves nothing.
+// Silent reports whether this replica leads and the given server has not answered it for longer
+// than HeartbeatTimeout. Use it only for status output: it proves nothing.
 func (n *Node) Silent(id ServerID) bool {
 	return id != n.cfg.ServerID && n.State() == raft.Leader && n.contacts.silence(id) > n.cfg.HeartbeatTimeout
 }
@@ -39,7 +39,7 @@ func (n *Node) Silent(id ServerID) bool {
 // its Establish yet.
 func (n *Node) Leadership() *Leadership { return n.current.Load() }
 
-// Elections returns in how many elections this server was a candidate since it was
+// Elections returns the number of elections in which this server was a candidate since it was
 // opened.
 func (n *Node) Elections() uint64 { return n.raft.Elections() }
 

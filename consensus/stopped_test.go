@@ -16,7 +16,7 @@ import (
 func TestStoppedInARound(t *testing.T) {
 	c := newCluster(t, 1, 0, func(cfg *Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = 100*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond
-		cfg.ApplyBound = 2 * time.Second
+		cfg.ApplyTimeout = 2 * time.Second
 	})
 	defer c.close()
 	m, l := c.leader()

@@ -54,8 +54,8 @@ func (n *Node) endTrace(s *roundTrace, batch []queued, term, index uint64) {
 	}
 }
 
-// makeSpans makes the spans of one command. If a step has no end, the round failed in
-// that step, and its span says "not seen to end".
+// makeSpans makes the spans of one command. If a step has no end, the round failed in that step,
+// and its span says "did not finish".
 func (s *roundTrace) makeSpans(q queued, term, index uint64, commands int) {
 	q.Span.SetAttributes(tracing.Term.Int64(int64(term)), tracing.Commands.Int(commands))
 	if index != 0 {
@@ -77,7 +77,7 @@ func (s *roundTrace) makeSpans(q queued, term, index uint64, commands int) {
 		}
 		_, span := tracer.Start(ctx, step.name, trace.WithTimestamp(step.begin))
 		if step.end.IsZero() {
-			span.SetStatus(codes.Error, "not seen to end")
+			span.SetStatus(codes.Error, "did not finish")
 			span.End()
 			return
 		}

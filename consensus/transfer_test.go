@@ -54,8 +54,8 @@ func TestTransferKeepsProposals(t *testing.T) {
 	}
 }
 
-// TestTransferToAHungServer: raft refuses entries until its TimeoutNow message to the
-// target has returned. That must not take as long as the network's time-out.
+// TestTransferToAHungServer: raft refuses entries until its TimeoutNow message to the target has
+// returned. That must not take as long as the network's timeout.
 func TestTransferToAHungServer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, nil)

@@ -8,9 +8,9 @@ type preVoting interface {
 	raft.WithPreVote
 }
 
-// transport applies our rules to what this server sends, before package hraft gets the
-// transport. A leader that gave up sends nothing (giveup.go). A vote counts only if its
-// voter can rely on its memory (election.go).
+// transport applies our rules to what this server sends, before package hraft gets the transport. A
+// leader that gave up sends nothing (giveup.go). A vote counts only if the voter's log can be
+// relied on (election.go).
 type transport struct {
 	preVoting
 	node *Node

@@ -52,11 +52,11 @@ func TestVotesTermsAndMembersAreTold(t *testing.T) {
 			if m.node.Elections() == 0 {
 				t.Errorf("%s leads, and was a candidate in no election", m.id)
 			}
-			candidate := fmt.Sprintf("msg=\"stands in an election\" component=consensus term=%d\n", l.Term())
+			candidate := fmt.Sprintf("msg=\"started an election\" component=consensus term=%d\n", l.Term())
 			if !of(m.id).has(candidate) {
 				t.Errorf("%s does not log that it is a candidate in term %d", m.id, l.Term())
 			}
-			voted := fmt.Sprintf("msg=voted component=consensus term=%d address=%s", l.Term(), m.addr)
+			voted := fmt.Sprintf("msg=\"voted in an election\" component=consensus term=%d address=%s", l.Term(), m.addr)
 			if round > 0 {
 				voted += fmt.Sprintf(" candidate=%s\n", m.id)
 			}
@@ -71,17 +71,17 @@ func TestVotesTermsAndMembersAreTold(t *testing.T) {
 			})
 			for _, x := range c.members {
 				until(t, "all tell the members", func() bool {
-					return of(x.id).has("msg=members component=consensus") && of(x.id).has(`voters="[s0 s1 s2]" standbys=[s3]`)
+					return of(x.id).has("msg=\"Raft members changed\" component=consensus") && of(x.id).has(`voters="[s0 s1 s2]" standbys=[s3]`)
 				})
 				role := "voter"
 				if x.id == "s3" {
 					role = "standby"
 				}
-				if !of(x.id).has("msg=role component=consensus role=" + role) {
+				if !of(x.id).has("msg=\"role changed\" component=consensus role=" + role) {
 					t.Errorf("%s does not log that it is a %s", x.id, role)
 				}
 				until(t, "all tell the term", func() bool {
-					return of(x.id).has(fmt.Sprintf("msg=term component=consensus term=%d\n", l.Term()))
+					return of(x.id).has(fmt.Sprintf("msg=\"Raft term changed\" component=consensus term=%d\n", l.Term()))
 				})
 			}
 			// Check everything once more with the next leader.

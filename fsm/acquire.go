@@ -5,14 +5,14 @@ import (
 )
 
 // acquire takes the lock, or joins its queue. Two acquires of one session compete like
-// those of two different sessions. sp is nil for an ordinary exclusive lock.
+// those of two different sessions. ex is nil for an ordinary exclusive lock.
 //
 // If the session has too many holds and waits, the queue is full or tokens run short,
 // acquire records the request as gone and changes nothing else. It has to record it:
 // otherwise a late copy of the same request could take the lock when nobody waits for
 // the answer any more. If the session has too many unacknowledged answers, the request
 // is not recorded, since that would add one more.
-func (s *State) acquire(sess *session, seq uint64, a *command.Acquire, sp *special) *command.Result {
+func (s *State) acquire(sess *session, seq uint64, a *command.Acquire, ex *extras) *command.Result {
 	if again := s.answerRepeated(sess, seq, kindAcquire); again != nil {
 		return again
 	}
@@ -21,7 +21,7 @@ func (s *State) acquire(sess *session, seq uint64, a *command.Acquire, sp *speci
 	}
 	req := &request{
 		session: sess.id, seq: seq, lock: a.Lock, priority: a.Priority,
-		details: newDetails(pairsOf(a.Metadata), nil), sp: sp,
+		details: newDetails(pairsOf(a.Metadata), nil), ex: ex,
 	}
 	l := s.lock(a.Lock)
 	p, ok := s.placeForNew(l, req)
@@ -39,8 +39,8 @@ func (s *State) acquire(sess *session, seq uint64, a *command.Acquire, sp *speci
 	return standingResult(s.standing(req))
 }
 
-// placeForNew returns the place for a new acquire in a lock, if it can have the lock at
-// once: it fits, and nobody waits who comes before it.
+// placeForNew returns the place of a new acquire if it can be granted at once: it is compatible
+// with the current holds, and no waiter is ahead of it.
 func (s *State) placeForNew(l lock, req *request) (p place, ok bool) {
 	p, ok = s.place(l, req)
 	return p, ok && (l.waiters == 0 || s.nextWaiter(l.name).priority < req.priority)
@@ -58,7 +58,7 @@ func (s *State) JoinsQueue(c *command.Command) bool {
 // refused.
 func (s *State) tokensShort() bool { return s.token >= command.TokenLimit-command.TokenReserve }
 
-// release gives a hold up.
+// release ends a hold.
 //
 // If the command has a sequence, its answer is cached. If it has none, an agent or the
 // leader made it. It is then safe to repeat, because it names both the hold and the
@@ -107,7 +107,7 @@ func (s *State) cancel(sess *session, target uint64) *command.Result {
 	case req != nil && req.waitsOrHolds():
 		s.endRequest(sess, req, why, command.EndReason_END_REASON_CLOSED)
 	case req != nil && req.state == stateAnswered:
-		return refuse(command.Code_CODE_USED_UP, "the sequence was no acquire")
+		return refuse(command.Code_CODE_USED_UP, "cannot cancel: the request with this sequence is not an acquire")
 	case req != nil || target <= sess.ackMark:
 	case sess.answers >= command.AnswersHardMax:
 		return refuseLimit(command.Limit_LIMIT_ANSWERS)

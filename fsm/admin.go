@@ -28,7 +28,7 @@ func (s *State) jumpTokens(j *command.JumpTokens) *command.Result {
 		next = max(next, j.UnixSeconds<<21)
 	}
 	if j.UnixSeconds >= secondsMax || next > command.TokenLimit-2*command.TokenReserve {
-		return refuse(command.Code_CODE_INVALID, "unix_seconds: tokens must stay below 2^53")
+		return refuse(command.Code_CODE_INVALID, "unix_seconds: the jump would raise the token counter too close to its limit of 2^53")
 	}
 	s.token = next
 	s.attachments = max(s.attachments+command.TokenJump, j.UnixSeconds<<21)
@@ -50,7 +50,8 @@ func (s *State) setVoters(v *command.SetVoters) *command.Result {
 	return ok()
 }
 
-// revoke is the released form of reclaim. It names no session, and gives no reason.
+// revoke is the older form of reclaim, from cluster version 1. It names no session, and gives no
+// reason.
 func (s *State) revoke(r *command.Revoke) *command.Result {
 	how := command.Reclaim_HOW_REVOKE
 	if r.Now {
@@ -59,9 +60,9 @@ func (s *State) revoke(r *command.Revoke) *command.Result {
 	return s.reclaim(&command.Reclaim{Lock: r.Lock, Token: r.Token, How: how})
 }
 
-// reclaim asks the holders of a lock to give it up, marks their holds as revoked, or takes
-// the lock away from them at once. If it names a session or a token, it concerns only the
-// holds that have them, and with until only those that are not newer than that token.
+// reclaim asks the holders of a lock to give it up, marks their holds as revoked, or takes the lock
+// away from them at once. Holder and Token, if set, select only the holds with that session and
+// token. Until selects only holds whose token is not higher.
 func (s *State) reclaim(r *command.Reclaim) *command.Result {
 	if s.lock(r.Lock).free() {
 		return refuse(command.Code_CODE_NOT_FOUND, "nobody holds the lock")
@@ -104,8 +105,8 @@ func (s *State) reclaimOne(hold *request, r *command.Reclaim) *request {
 		return hold
 	}
 	kind, change, revoke := EventAsked, ChangeAsked, r.How == command.Reclaim_HOW_REVOKE
-	asked := hold.withSpecial(func(sp *special) {
-		sp.asked, sp.by, sp.reason = sp.asked || !revoke, r.By, r.Reason
+	asked := hold.withExtras(func(ex *extras) {
+		ex.asked, ex.by, ex.reason = ex.asked || !revoke, r.By, r.Reason
 	})
 	if revoke {
 		kind, change, asked.revoked = EventRevoked, ChangeRevoked, true

@@ -168,8 +168,8 @@ func holding(t testing.TB, n, each int, wanted bool) *State {
 	return s
 }
 
-// BenchmarkEnd ends a session that holds many locks. Each lock goes to another session, which
-// waits for it. longest is the most processor time of one command, during which no other is applied.
+// BenchmarkEnd ends a session that holds many locks. Each lock goes to another session, which waits
+// for it. longest is the most CPU time of one command, during which no other is applied.
 func BenchmarkEnd(b *testing.B) {
 	for _, n := range []int{1000, 10_000, 100_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -199,7 +199,7 @@ func BenchmarkEnd(b *testing.B) {
 	}
 }
 
-// threadTime returns how much processor time this thread has used.
+// threadTime returns how much CPU time this thread has used.
 func threadTime(b *testing.B) time.Duration {
 	const thisThread = 1 // RUSAGE_THREAD, which package syscall does not have
 	var u syscall.Rusage
@@ -387,9 +387,9 @@ func TestMemory(t *testing.T) {
 		return s
 	}
 	for _, c := range []struct {
-		name string
-		make func() *State
-		most int
+		name  string
+		make  func() *State
+		limit int
 	}{
 		{"held lock, 1000 a session", func() *State { return hold(1000) }, 1024},
 		{"held lock, 10 a session", func() *State { return hold(10) }, 1024},
@@ -400,8 +400,8 @@ func TestMemory(t *testing.T) {
 		s := c.make()
 		each := (heap() - before) / n
 		t.Logf("%s: %d bytes", c.name, each)
-		if each > c.most {
-			t.Errorf("%s: %d bytes, want at most %d", c.name, each, c.most)
+		if each > c.limit {
+			t.Errorf("%s: %d bytes, want at most %d", c.name, each, c.limit)
 		}
 		runtime.KeepAlive(s)
 	}

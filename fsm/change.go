@@ -89,10 +89,10 @@ func (s *State) deleteRequest(req *request) {
 // count adds a request to the hash and to the counts (sign 1), or takes it out (-1).
 func (s *State) count(req *request, sign int) {
 	s.sum += uint64(sign) * req.hash
-	if req.sp != nil {
-		s.specials += sign
+	if req.ex != nil {
+		s.extrasCount += sign
 	}
-	if req.state != stateWaiting && req.special().least > 0 {
+	if req.state != stateWaiting && req.extras().minTime > 0 {
 		s.timed += sign
 	}
 }
@@ -127,10 +127,10 @@ func (s *State) grant(sess *session, req *request, p place) *request {
 		hold.token = s.token
 	}
 	if p.number != 0 {
-		hold = *hold.withSpecial(func(sp *special) { sp.number = p.number })
+		hold = *hold.withExtras(func(ex *extras) { ex.number = p.number })
 	}
-	if hold.special().least > 0 {
-		hold = *hold.withSpecial(func(sp *special) { sp.passedAt = s.ticks })
+	if hold.extras().minTime > 0 {
+		hold = *hold.withExtras(func(ex *extras) { ex.passedAt = s.ticks })
 	}
 	sess.holds++
 	s.putRequest(&hold)
@@ -140,15 +140,15 @@ func (s *State) grant(sess *session, req *request, p place) *request {
 
 // emitTimed tells the leader to measure the minimum time of a new hold, if it has one.
 func (s *State) emitTimed(sess *session, hold *request) {
-	if least := hold.special().least; least > 0 {
+	if minTime := hold.extras().minTime; minTime > 0 {
 		e := sess.eventAbout(EventTimed, hold)
-		e.LeastNanos = least
+		e.LeastNanos = minTime
 		s.emit(e)
 	}
 }
 
-// endRequest ends a wait or a hold, and does what must follow: see end. The next waiters
-// get the lock, if it has place for them now.
+// endRequest ends a wait or a hold, and does what must follow: see end. The next waiters get the
+// lock, if it can be granted to them now.
 func (s *State) endRequest(sess *session, req *request, why command.Gone, reason command.EndReason) {
 	s.end(sess, req, why, reason)
 	s.passOn(req.lock)
@@ -169,8 +169,8 @@ func (s *State) end(sess *session, req *request, why command.Gone, reason comman
 	}
 }
 
-// endHold takes a hold from its lock. If keep is true, the lock is kept for nobody instead.
-// The caller says in the change why the hold has ended.
+// endHold takes a hold from its lock. If keep is true, the lock stays taken for its minimum time.
+// The caller sets the reason in the returned Change.
 func (s *State) endHold(sess *session, hold *request, keep bool) *Change {
 	sess.holds--
 	if hold.revoked {
@@ -207,9 +207,9 @@ func (s *State) recordGone(sess *session, seq uint64, lock string, why command.G
 	return req
 }
 
-// passOn grants a lock to the next waiters, as long as the first one of them has a place. So
-// a wait for an exclusive lock is never overtaken by those behind it who could share it. If
-// nobody holds the lock and nobody waits, it is forgotten.
+// passOn grants a lock to the next waiters, in queue order, and stops at the first one that
+// conflicts with the current holds. So shared waits never overtake an exclusive wait. If nobody
+// holds the lock and nobody waits, it is forgotten.
 func (s *State) passOn(name string) {
 	for {
 		l := s.lock(name)
@@ -297,8 +297,8 @@ func (s *State) endSession(sess *session, reason command.EndReason) *command.Res
 	return ok()
 }
 
-// passOnAll calls passOn for the locks of waits and holds that have ended. It begins with
-// the holds, because released versions do it in this order, and each grant draws a token.
+// passOnAll calls passOn for the locks of waits and holds that have ended. It begins with the
+// holds, because released versions do it in this order, and each grant takes the next token.
 func (s *State) passOnAll(ended []*request) {
 	for _, state := range []requestState{stateHolding, stateWaiting} {
 		for _, req := range ended {

@@ -24,8 +24,8 @@ const (
 	ChangeDescribed
 )
 
-// Change is something that happened to a hold of a lock, for those who watch the lock. If
-// somebody applies all changes in their order, they always know who holds which lock.
+// Change is something that happened to a hold of a lock, for watchers. A watcher that applies all
+// changes in order always knows who holds which lock.
 type Change struct {
 	Kind ChangeKind
 	Lock string
@@ -41,8 +41,8 @@ type Change struct {
 
 // changed records a change of a hold. The session is nil if the holder is gone.
 func (s *State) changed(kind ChangeKind, sess *session, hold *request) *Change {
-	sp := hold.special()
-	c := Change{Kind: kind, Lock: hold.lock, Token: hold.token, Mode: command.Mode(sp.mode), Permit: sp.number, Owner: sp.owner, Agent: sp.agent}
+	ex := hold.extras()
+	c := Change{Kind: kind, Lock: hold.lock, Token: hold.token, Mode: command.Mode(ex.mode), Permit: ex.number, Owner: ex.owner, Agent: ex.agent}
 	if sess != nil {
 		c.Session, c.Owner, c.Agent = sess.id, sess.owner(), sess.agent
 	}

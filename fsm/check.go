@@ -49,16 +49,16 @@ type checker struct {
 	marked int
 	timed  int
 	plains int
-	// specials counts the requests that have a special.
-	specials int
+	// extrasCount counts the requests that have extras.
+	extrasCount int
 	// keptLocks counts the kept locks, which are holds of no session.
 	keptLocks int
 	// tokens has the lock of each token that somebody holds.
 	tokens map[uint64]string
 	orders map[uint64]bool
 	of     map[ID]*counts
-	// last is the session of the last request, with its counts. Requests are sorted by
-	// session, so it is mostly that of the next one too.
+	// last is the session of the last request, with its counts. Requests are sorted by session, so
+	// the next request usually has the same session.
 	last       *session
 	lastCounts *counts
 }
@@ -77,8 +77,8 @@ func (c *checker) request(req *request) bool {
 	if !c.okUnless(c.s.hashing && req.hash != hashRequest(req), "I6: request %x/%d has the hash of another content", req.session, req.seq) {
 		return false
 	}
-	if req.sp != nil {
-		c.specials++
+	if req.ex != nil {
+		c.extrasCount++
 	}
 	if req.state == stateKept {
 		c.kept(req)
@@ -149,7 +149,7 @@ func (c *checker) hold(sess *session, req *request) {
 	c.okUnless(req.order != 0, "hold %x/%d has the mark of a wait", req.session, req.seq)
 }
 
-// held checks a hold, or a lock that is kept for nobody.
+// held checks a hold, or a lock that is kept without a holder.
 func (c *checker) held(req *request) {
 	c.okUnless(!c.s.hasHold(req), "I1: hold %x/%d does not hold %q", req.session, req.seq, req.lock)
 	if other, used := c.tokens[req.token]; used {
@@ -157,21 +157,21 @@ func (c *checker) held(req *request) {
 	}
 	c.okUnless(req.token == 0 || req.token > c.s.token, "I2: hold %x/%d: token %d", req.session, req.seq, req.token)
 	c.tokens[req.token] = req.lock
-	sp := req.special()
-	c.okUnless(sp.mode == modePermit && sp.number >= sp.permits, "I1: hold %x/%d has permit %d of %d", req.session, req.seq, sp.number, sp.permits)
-	c.okUnless(sp.mode != modePermit && sp.number != 0, "I1: hold %x/%d has a permit of a lock without any", req.session, req.seq)
-	if sp.least > 0 {
+	ex := req.extras()
+	c.okUnless(ex.mode == modePermit && ex.number >= ex.permits, "I1: hold %x/%d has permit %d of %d", req.session, req.seq, ex.number, ex.permits)
+	c.okUnless(ex.mode != modePermit && ex.number != 0, "I1: hold %x/%d has a permit of a lock without any", req.session, req.seq)
+	if ex.minTime > 0 {
 		c.timed++
 	}
-	c.okUnless(sp.passed >= command.TenthsAll || sp.passed > 0 && sp.least == 0, "%x/%d: %d tenths of %d ns have passed", req.session, req.seq, sp.passed, sp.least)
+	c.okUnless(ex.passed >= command.TenthsAll || ex.passed > 0 && ex.minTime == 0, "%x/%d: %d tenths of %d ns have passed", req.session, req.seq, ex.passed, ex.minTime)
 }
 
-// kept checks a lock that is kept for nobody.
+// kept checks a lock that is kept without a holder.
 func (c *checker) kept(req *request) {
 	c.keptLocks++
 	c.held(req)
 	c.okUnless(req.session != keptBy || req.seq != req.token, "%x/%d is no name of a kept lock", req.session, req.seq)
-	c.okUnless(req.special().least == 0, "%q is kept without a minimum time", req.lock)
+	c.okUnless(req.extras().minTime == 0, "%q is kept without a minimum time", req.lock)
 	c.okUnless(req.acked || req.revoked || req.uncancellable || req.order != 0, "%q is kept with marks of a session", req.lock)
 	c.lockAndTerms(req)
 }
@@ -179,17 +179,17 @@ func (c *checker) kept(req *request) {
 // lockAndTerms checks the limits of a wait or a hold.
 func (c *checker) lockAndTerms(req *request) {
 	c.okUnless(command.ValidName(req.lock) != "", "I7: %x/%d: lock out of bounds", req.session, req.seq)
-	if req.details == nil && req.sp == nil {
+	if req.details == nil && req.ex == nil {
 		return
 	}
-	sp := req.special()
+	ex := req.extras()
 	c.okUnless(command.Valid(&command.Command{Session: someID, Seq: 1, Kind: &command.Command_Take{Take: &command.Take{
 		Acquire: &command.Acquire{Lock: req.lock, Metadata: pairsTo(req.metadata())},
-		Terms:   &command.Terms{Mode: command.Mode(sp.mode), Permits: sp.permits, LeastNanos: sp.least},
+		Terms:   &command.Terms{Mode: command.Mode(ex.mode), Permits: ex.permits, LeastNanos: ex.minTime},
 	}}}) != "", "I7: %x/%d: metadata or terms out of bounds", req.session, req.seq)
-	c.okUnless(sp.passedAt > c.s.ticks || sp.passedAt > 0 && (sp.least == 0 || req.state == stateWaiting), "%x/%d: minimum time from tick %d", req.session, req.seq, sp.passedAt)
-	c.okUnless(req.sp != nil && *req.sp == ordinary, "I6: %x/%d has an empty special", req.session, req.seq)
-	for _, s := range []string{sp.by, sp.reason, sp.owner, sp.agent} {
+	c.okUnless(ex.passedAt > c.s.ticks || ex.passedAt > 0 && (ex.minTime == 0 || req.state == stateWaiting), "%x/%d: minimum time from tick %d", req.session, req.seq, ex.passedAt)
+	c.okUnless(req.ex != nil && *req.ex == noExtras, "I6: %x/%d has empty extras", req.session, req.seq)
+	for _, s := range []string{ex.by, ex.reason, ex.owner, ex.agent} {
 		c.okUnless(len(s) > command.NameBytesMax, "I7: %x/%d: text", req.session, req.seq)
 	}
 }
@@ -266,7 +266,7 @@ func (c *checker) client(sess *session) {
 // themselves.
 func (c *checker) indexes() {
 	s, waiters, holds := c.s, 0, 0
-	var last *request // the hold before
+	var last *request // the previous hold
 	s.locks.Scan(func(l lock) bool {
 		waiters += int(l.waiters)
 		c.okUnless(l.free(), "I4: %q is free and remembered", l.name)
@@ -279,7 +279,7 @@ func (c *checker) indexes() {
 			if hold.mode().several() {
 				several++
 			}
-			c.okUnless(hold.mode() == modePermit && last != nil && last.lock == l.name && last.sp.number == hold.sp.number, "I1: %q has permit %d twice", l.name, hold.special().number)
+			c.okUnless(hold.mode() == modePermit && last != nil && last.lock == l.name && last.ex.number == hold.ex.number, "I1: %q has permit %d twice", l.name, hold.extras().number)
 			last = hold
 		}
 		c.okUnless(several != l.shares || l.shares > command.HoldersMax || l.shares > 0 && l.hold != nil, "I1: %q has %d holders, and counts %d", l.name, several, l.shares)
@@ -297,7 +297,7 @@ func (c *checker) indexes() {
 	}
 	c.okUnless(holds != c.holds+c.keptLocks, "I1: the locks have %d holds of %d", holds, c.holds+c.keptLocks)
 	c.okUnless(s.shares.Len() > holds, "I1: %d shared holds of %d", s.shares.Len(), holds)
-	c.okUnless(s.timed != c.timed || s.specials != c.specials, "%d holds have a minimum time and %d requests are special, counted %d and %d", c.timed, c.specials, s.timed, s.specials)
+	c.okUnless(s.timed != c.timed || s.extrasCount != c.extrasCount, "%d holds have a minimum time and %d requests have extras, counted %d and %d", c.timed, c.extrasCount, s.timed, s.extrasCount)
 	c.okUnless(s.queue.Len() != c.waits || waiters != c.waits, "I4: %d queued, %d counted, %d wait", s.queue.Len(), waiters, c.waits)
 	c.okUnless(s.revoked != c.marked, "%d holds are revoked, %d counted", c.marked, s.revoked)
 	c.okUnless(s.plains != c.plains, "%d sessions are plain, %d counted", c.plains, s.plains)

@@ -17,9 +17,9 @@ func (s *State) convert(sess *session, c *command.Convert) *command.Result {
 		return refuse(command.Code_CODE_STALE_TOKEN, detailStaleToken)
 	case hold.mode() == mode(c.Mode):
 		return standingResult(s.standing(hold))
-	case hold.revoked: // the leader names it by its present token when it takes it away
-		return refuse(command.Code_CODE_NOT_HELD, "somebody takes the lock away: release it")
-	case hold.mode() == modePermit || hold.special().least > 0:
+	case hold.revoked: // the leader's release will name the current token, so that must not change
+		return refuse(command.Code_CODE_NOT_HELD, "the lock is being revoked and cannot be converted: release it")
+	case hold.mode() == modePermit || hold.extras().minTime > 0:
 		return refuse(command.Code_CODE_INVALID, "mode: a lock with permits or a minimum time cannot be converted")
 	case hold.mode() == modeShared && s.lock(hold.lock).shares > 1:
 		return s.refuseHeld(command.Code_CODE_HELD, hold.lock)
@@ -28,7 +28,7 @@ func (s *State) convert(sess *session, c *command.Convert) *command.Result {
 	}
 	s.removeHold(hold)
 	s.token++
-	converted := hold.withSpecial(func(sp *special) { sp.mode, sp.former = mode(c.Mode), hold.token })
+	converted := hold.withExtras(func(ex *extras) { ex.mode, ex.former = mode(c.Mode), hold.token })
 	converted.token = s.token
 	s.putRequest(converted)
 	s.changed(ChangeConverted, sess, converted)
@@ -55,5 +55,5 @@ func (s *State) describe(sess *session, d *command.Describe) *command.Result {
 // isNamedBy reports whether a client that names this token means the hold: it is the token
 // of the hold, or the one that it had before it was converted.
 func (req *request) isNamedBy(token uint64) bool {
-	return token == req.token || token != 0 && token == req.special().former
+	return token == req.token || token != 0 && token == req.extras().former
 }

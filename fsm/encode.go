@@ -70,15 +70,15 @@ func appendSession(b []byte, sess *session) []byte {
 	return b
 }
 
-// markSpecial is added to the state of a request that has a special, which then follows at
-// the end. Without it, the encoding is that of the first format.
-const markSpecial = 0x10
+// markExtras is added to the state of a request that has extras, which then follow at the end.
+// Without it, the encoding is that of the first format.
+const markExtras = 0x10
 
 func appendRequest(b []byte, req *request) []byte {
 	b = append(b, req.session[:]...)
 	b = appendUvarints(b, req.seq)
-	if req.sp != nil {
-		return appendSpecial(appendWaitOrHold(append(b, byte(req.state)|markSpecial), req), req.sp)
+	if req.ex != nil {
+		return appendExtras(appendWaitOrHold(append(b, byte(req.state)|markExtras), req), req.ex)
 	}
 	b = append(b, byte(req.state))
 	switch req.state {
@@ -109,13 +109,13 @@ func appendWaitOrHold(b []byte, req *request) []byte {
 	return b
 }
 
-func appendSpecial(b []byte, sp *special) []byte {
-	b = appendUvarints(b, uint64(sp.mode), uint64(sp.permits), uint64(sp.number), sp.least, uint64(sp.passed), sp.former)
-	b = appendBool(b, sp.asked)
-	for _, s := range []string{sp.by, sp.reason, sp.owner, sp.agent} {
+func appendExtras(b []byte, ex *extras) []byte {
+	b = appendUvarints(b, uint64(ex.mode), uint64(ex.permits), uint64(ex.number), ex.minTime, uint64(ex.passed), ex.former)
+	b = appendBool(b, ex.asked)
+	for _, s := range []string{ex.by, ex.reason, ex.owner, ex.agent} {
 		b = appendString(b, s)
 	}
-	return appendTick(b, sp.passedAt)
+	return appendTick(b, ex.passedAt)
 }
 
 // decoder reads the encoding. After the first error, bad is set and every further value
@@ -179,10 +179,10 @@ func (d *decoder) string() string {
 	return string(b)
 }
 
-// count reads the length of a list. A length above most is an error.
-func (d *decoder) count(most uint64) int {
+// count reads the length of a list. A length above limit is an error.
+func (d *decoder) count(limit uint64) int {
 	n := d.uvarint()
-	if n > most {
+	if n > limit {
 		d.fail()
 		return 0
 	}
@@ -196,7 +196,7 @@ func (d *decoder) header(format int) header {
 	switch {
 	case format == formatTicks:
 		h.voters, h.ticks, h.allRenewedAt = uint32(d.uvarint()), d.uvarint(), d.uvarint()
-	case format == formatVoters, format == formatSpecials && len(d.b) > 0:
+	case format == formatVoters, format == formatExtras && len(d.b) > 0:
 		h.voters = uint32(d.uvarint())
 	}
 	return h
@@ -222,8 +222,8 @@ func (d *decoder) session() *session {
 func (d *decoder) request() *request {
 	req := &request{session: d.array16(), seq: d.uvarint()}
 	state := d.byte()
-	if req.state = requestState(state &^ markSpecial); state&markSpecial != 0 {
-		d.specialRequest(req)
+	if req.state = requestState(state &^ markExtras); state&markExtras != 0 {
+		d.requestWithExtras(req)
 		return req
 	}
 	switch req.state {
@@ -242,18 +242,18 @@ func (d *decoder) request() *request {
 	return req
 }
 
-// specialRequest reads a wait, a hold or a kept lock that has a special.
-func (d *decoder) specialRequest(req *request) {
+// requestWithExtras reads a wait, a hold or a kept lock that has extras.
+func (d *decoder) requestWithExtras(req *request) {
 	if !req.waitsOrHolds() && req.state != stateKept {
 		d.fail() // what follows is read as zeros
 	}
 	d.waitOrHold(req)
-	sp := &special{mode: mode(d.uvarint()), permits: uint32(d.uvarint()), number: uint32(d.uvarint())}
-	sp.least, sp.passed, sp.former = d.uvarint(), uint8(d.uvarint()), d.uvarint()
-	sp.asked = d.bool()
-	sp.by, sp.reason, sp.owner, sp.agent = d.string(), d.string(), d.string(), d.string()
-	sp.passedAt = d.tick()
-	req.sp = sp
+	ex := &extras{mode: mode(d.uvarint()), permits: uint32(d.uvarint()), number: uint32(d.uvarint())}
+	ex.minTime, ex.passed, ex.former = d.uvarint(), uint8(d.uvarint()), d.uvarint()
+	ex.asked = d.bool()
+	ex.by, ex.reason, ex.owner, ex.agent = d.string(), d.string(), d.string(), d.string()
+	ex.passedAt = d.tick()
+	req.ex = ex
 }
 
 func (d *decoder) waitOrHold(req *request) {

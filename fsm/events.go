@@ -65,7 +65,7 @@ type Event struct {
 	// Mode and Permit are those of a hold.
 	Mode   command.Mode
 	Permit uint32
-	// By and Text are who wants a lock, and why. A revocation can have them too.
+	// By and Text say who wants the lock, and why. A revocation can have them too.
 	By, Text string
 }
 
@@ -73,9 +73,9 @@ type Event struct {
 // command, in the order of the commands: Events[i] are the events of command i.
 type Outcome struct {
 	Index uint64
-	// Void: the entry was made under another term, has an unknown format, is out of
-	// bounds, cannot be decoded, or was applied already. It changed nothing, except
-	// that Index rises if the entry is new.
+	// Void: the entry was made under another term, has an unknown format, is out of range, cannot
+	// be decoded, or was applied already. It changed nothing, except that Index rises if the entry
+	// is new.
 	Void    bool
 	Results []*command.Result
 	Events  [][]Event

@@ -11,8 +11,8 @@ type header struct {
 	token       uint64
 	order       uint64
 	attachments uint64
-	// voters is how many voters the cluster is to have. 0 means that nobody has said it
-	// yet. That is always so at cluster version 1.
+	// voters is the target number of voters. It is 0 until a SetVoters is applied, so always at
+	// cluster version 1.
 	voters uint32
 	// ticks counts the Tick commands. It is 0 below cluster version 3. allRenewedAt is its value
 	// at the last renewAll.
@@ -36,6 +36,6 @@ func (h *header) Version() uint32 { return h.version }
 // Token returns the token counter, which is the last token that was given out.
 func (h *header) Token() uint64 { return h.token }
 
-// Voters returns how many voters the cluster is to have: 1, 3, 5 or 7. It returns 0 as
-// long as no SetVoters was applied.
+// Voters returns the target number of voters: 1, 3, 5 or 7. It returns 0 as long as no SetVoters
+// was applied.
 func (h *header) Voters() uint32 { return h.voters }

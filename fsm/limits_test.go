@@ -88,12 +88,12 @@ func checked(t *testing.T, s *State) {
 // TestLimitClaims verifies the bound on the waits and holds of a session. It depends on the
 // cluster's version, because older releases apply the same log at version 1.
 func TestLimitClaims(t *testing.T) {
-	for version, most := range map[uint32]uint64{1: 4096, 2: 131072} {
+	for version, limit := range map[uint32]uint64{1: 4096, 2: 131072} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			s := New()
 			apply1(t, s, &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: version}}})
 			id := opened(t, s, "a")
-			for from := uint64(0); from < most; from += 256 {
+			for from := uint64(0); from < limit; from += 256 {
 				var cs []*command.Command
 				for i := from; i < from+256; i++ {
 					cs = append(cs, acquireCommand(s, id, 2+i, fmt.Sprint(i/2)))
@@ -102,11 +102,11 @@ func TestLimitClaims(t *testing.T) {
 					wantCode(t, r, command.Code_CODE_OK)
 				}
 			}
-			if n := s.session(id).waitsAndHolds(); uint64(n) != most {
-				t.Fatalf("%d waits and holds, want %d", n, most)
+			if n := s.session(id).waitsAndHolds(); uint64(n) != limit {
+				t.Fatalf("%d waits and holds, want %d", n, limit)
 			}
 			hash := s.session(id).waitsAndHolds()
-			over := acquireCommand(s, id, most+900, "free")
+			over := acquireCommand(s, id, limit+900, "free")
 			r := apply1(t, s, over)
 			wantLimit(t, r, command.Limit_LIMIT_HOLDS_AND_WAITS)
 			if r.Standings[0].Gone != command.Gone_GONE_LIMIT || s.session(id).waitsAndHolds() != hash {
@@ -114,7 +114,7 @@ func TestLimitClaims(t *testing.T) {
 			}
 			// A late copy of a refused acquire must not get the lock, even if there is room
 			// now.
-			wantCode(t, apply1(t, s, releaseCommand(s, id, most+901, 2, 1)), command.Code_CODE_OK)
+			wantCode(t, apply1(t, s, releaseCommand(s, id, limit+901, 2, 1)), command.Code_CODE_OK)
 			r = apply1(t, s, over)
 			wantLimit(t, r, command.Limit_LIMIT_HOLDS_AND_WAITS)
 			checked(t, s)

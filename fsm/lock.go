@@ -34,8 +34,8 @@ func shareLess(a, b *request) bool {
 	if c := strings.Compare(a.lock, b.lock); c != 0 {
 		return c < 0
 	}
-	if a.sp.number != b.sp.number {
-		return a.sp.number < b.sp.number
+	if a.ex.number != b.ex.number {
+		return a.ex.number < b.ex.number
 	}
 	return requestLess(a, b)
 }
@@ -55,7 +55,7 @@ func (t *tables) holds(l lock) func(yield func(*request) bool) {
 }
 
 // sharesStart returns a key that sorts before every shared hold of the lock.
-func sharesStart(name string) *request { return &request{lock: name, sp: &special{}} }
+func sharesStart(name string) *request { return &request{lock: name, ex: &extras{}} }
 
 // firstHold returns one of the holds of a lock, or nil if the lock is free.
 func (t *tables) firstHold(l lock) *request {
@@ -113,26 +113,26 @@ func (t *tables) removeHold(hold *request) {
 	t.setLock(l)
 }
 
-// freePermit returns the lowest number that no permit of a lock has. The numbers of the
-// permits rise, so the lowest free one is where they begin to differ from their places.
+// freePermit returns the lowest number that no permit of a lock has. The numbers of the permits
+// rise, so the lowest free one is the first position in the tree whose permit has a higher number.
 func (t *tables) freePermit(l lock) uint32 {
 	start := rankIn(t.shares, sharesStart(l.name), shareLess)
 	return uint32(sort.Search(int(l.shares), func(i int) bool {
 		hold, _ := t.shares.GetAt(start + i)
-		return hold.sp.number > uint32(i)
+		return hold.ex.number > uint32(i)
 	}))
 }
 
 // place says how a new hold fits in beside the present holds of a lock.
 type place struct {
-	// token is the token that those who share the lock have. 0: the hold gets a new one.
+	// token is the token of the current shared holds, or 0 if the hold gets a new one.
 	token uint64
 	// number is the number of the permit.
 	number uint32
 }
 
-// place returns the place for an acquire in a lock, if the lock has one now. It does not
-// look at who else waits.
+// place reports whether an acquire is compatible with the current holds of a lock, and returns its
+// place. It ignores the queue.
 func (s *State) place(l lock, req *request) (p place, ok bool) {
 	if l.free() {
 		return place{}, true
@@ -147,7 +147,7 @@ func (s *State) place(l lock, req *request) (p place, ok bool) {
 		return place{}, false
 	case mode == modePermit:
 		number := s.freePermit(l)
-		return place{number: number}, number < req.sp.permits
+		return place{number: number}, number < req.ex.permits
 	}
 	// After a jump of the tokens, some holders may be forgotten (I2). A new caller does not join
 	// the old holders: with their token, a forgotten holder could still write.
@@ -160,8 +160,8 @@ func (s *State) Shares(lock string, token uint64) bool {
 	return hold != nil && hold.mode() == modeShared && hold.token == token
 }
 
-// allRevoked reports whether all holders have to give the lock up. Then nobody joins them. A
-// force-release may be sent again, and names them by their token: it would hit the new one too.
+// allRevoked reports whether all holders have to give the lock up. Then no new holder may join
+// them: a repeated force-release names them by their token, and would hit the new holder too.
 func (s *State) allRevoked(l lock) bool {
 	if s.revoked == 0 {
 		return false

@@ -55,7 +55,7 @@ func (s *State) open(c *command.Command, o *command.Open) *command.Result {
 // notices. Any other open is refused.
 func (s *State) openAgain(sess *session, c *command.Command, o *command.Open) *command.Result {
 	if sess.plain != nil {
-		return refuse(command.Code_CODE_EXISTS, "plain requests use this id: draw another")
+		return refuse(command.Code_CODE_EXISTS, "a plain lock uses this session id: generate another one")
 	}
 	if !sess.hasSecret(o.SecretHash) {
 		return refuse(command.Code_CODE_WRONG_SECRET, "the session exists and has another secret")
@@ -100,8 +100,8 @@ func (s *State) resume(c *command.Command, r *command.Resume) *command.Result {
 	return sess.withProcesses(s.cacheAnswer(sess, c.Seq, attachedAnswer(kindResume, sess)))
 }
 
-// setTTL changes the TTL of a session. Its caller has made sess editable, and has taken in
-// the command's acknowledgements.
+// setTTL changes the TTL of a session. Its caller has made sess editable, and has recorded the
+// command's acknowledgements.
 func (s *State) setTTL(sess *session, seq uint64, t *command.SetTTL) *command.Result {
 	if again := s.answerRepeated(sess, seq, kindSetTTL); again != nil {
 		return again

@@ -6,8 +6,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// Plain requests (design section 6) come from callers that keep no sequences. So their
-// rules are about a pair of owner and lock, for which there is one plain session:
+// Plain requests (design section 6) come from callers that keep no sequences. There is one plain
+// session for each combination of owner and lock:
 //
 //   - A plain session has either one hold, or one or more waits, but never both. Each
 //     wait is named by a request id. When one of the waits is granted, its hold
@@ -26,21 +26,21 @@ import (
 // PlainID returns the id of the session that plain requests of owner for lock use.
 func PlainID(owner, lock string) ID { return command.PlainID(owner, lock) }
 
-// plainAcquire takes the lock for an owner, or joins its queue. sp is nil for an
+// plainAcquire takes the lock for an owner, or joins its queue. ex is nil for an
 // ordinary exclusive lock.
-func (s *State) plainAcquire(p *command.PlainAcquire, sp *special) *command.Result {
+func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras) *command.Result {
 	sess := s.session(PlainID(p.Owner, p.Lock))
 	if sess != nil && sess.plain == nil {
 		return refuse(command.Code_CODE_EXISTS, "a client's session uses the id of this owner and lock")
 	}
-	if sess != nil && !s.plainAny(sess).allows(sp) {
+	if sess != nil && !s.plainAny(sess).allows(ex) {
 		return refuse(command.Code_CODE_INVALID, "this owner has the lock, or waits for it, with another mode, number of permits or minimum time: release it first, or use another owner")
 	}
 	if sess != nil && sess.holds > 0 {
-		return s.plainAcquireHeld(s.editable(sess), p, sp)
+		return s.plainAcquireHeld(s.editable(sess), p, ex)
 	}
 	l := s.lock(p.Lock)
-	fits, now := s.placeForNew(l, &request{lock: p.Lock, priority: p.Priority, sp: sp})
+	fits, now := s.placeForNew(l, &request{lock: p.Lock, priority: p.Priority, ex: ex})
 	// A session that waits already gets the lock for all its requests together.
 	now = now && (sess == nil || sess.waits == 0)
 	if !now && p.RequestId == "" {
@@ -62,14 +62,14 @@ func (s *State) plainAcquire(p *command.PlainAcquire, sp *special) *command.Resu
 		s.plainRenewLease(sess, p.TtlNanos)
 	}
 	req := newPlainRequest(sess, p)
-	req.sp = sp
+	req.ex = ex
 	if now {
 		req.uncancellable = p.RequestId == ""
 		req = s.grant(sess, req, fits)
 		s.emitTimed(sess, req)
 	} else {
 		s.enqueue(sess, req)
-		s.passOn(p.Lock) // with a higher priority, the session may have a place beside others
+		s.passOn(p.Lock) // with a higher priority, the new wait may be granted beside the current holders
 		if sess.holds > 0 {
 			req = s.plainHold(sess)
 		}
@@ -118,28 +118,28 @@ func newPlainRequest(sess *session, p *command.PlainAcquire) *request {
 
 // plainAcquireHeld answers an acquire by the owner that holds the lock already. The
 // answer has the same token, and the lease is renewed, unless the hold is revoked.
-func (s *State) plainAcquireHeld(sess *session, p *command.PlainAcquire, sp *special) *command.Result {
+func (s *State) plainAcquireHeld(sess *session, p *command.PlainAcquire, ex *extras) *command.Result {
 	hold := s.plainHold(sess)
 	// grantedToIt: the hold was granted to this very request, which is now repeated.
 	grantedToIt := !hold.uncancellable && slices.Contains(hold.requestIDs(), p.RequestId)
 	hold = s.plainAddRequestID(hold, p.RequestId)
 	if !hold.revoked {
 		s.plainRenewLease(sess, p.TtlNanos)
-		hold = s.plainAddLeast(sess, hold, sp)
+		hold = s.plainAddMinTime(sess, hold, ex)
 	}
 	r := s.plainResult(sess.id, hold)
 	r.Renewed = !grantedToIt
 	return r
 }
 
-// plainAddLeast gives a hold the minimum time that a new acquire names, if none runs. An agent that
-// serves a wait names the minimum time only when the lock was granted. Otherwise, if the agent died,
-// the lock would stay taken although nobody had heard of the grant.
-func (s *State) plainAddLeast(sess *session, hold *request, named *special) *request {
-	if named == nil || named.least == 0 || hold.special().least > 0 {
+// plainAddMinTime gives a hold the minimum time that a new acquire names, unless it already has one.
+// An agent that serves a wait names the minimum time only when the lock was granted. Otherwise, if
+// the agent died, the lock would stay taken although no caller had received the grant.
+func (s *State) plainAddMinTime(sess *session, hold *request, named *extras) *request {
+	if named == nil || named.minTime == 0 || hold.extras().minTime > 0 {
 		return hold
 	}
-	hold = hold.withSpecial(func(sp *special) { sp.least, sp.passedAt = named.least, s.ticks })
+	hold = hold.withExtras(func(ex *extras) { ex.minTime, ex.passedAt = named.minTime, s.ticks })
 	s.putRequest(hold)
 	s.emitTimed(sess, hold)
 	return hold
@@ -295,5 +295,5 @@ func (s *State) plainCancel(p *command.PlainCancel) *command.Result {
 }
 
 func refuseNotWaiting() *command.Result {
-	return refuse(command.Code_CODE_NOT_WAITING, "no such request waits")
+	return refuse(command.Code_CODE_NOT_WAITING, "no request with this id is waiting")
 }

@@ -156,15 +156,15 @@ func granted(t *testing.T, s *State) uint64 {
 // TestFarAbove verifies that a clock that is wrong neither lowers the tokens nor uses them
 // up, and that they rise above what others know.
 func TestFarAbove(t *testing.T) {
-	const most = command.TokenLimit - 2*command.TokenReserve
+	const limit = command.TokenLimit - 2*command.TokenReserve
 	for name, c := range map[string]struct{ counter, now, known, atLeast, atMost uint64 }{
 		"1970":                 {monday << 21, 60, 0, monday<<21 + 1<<40, monday<<21 + 1<<41},
 		"2200":                 {monday << 21, 7_258_000_000, 0, monday<<21 + 1<<40, monday<<21 + 1<<41},
 		"the last value":       {monday << 21, 1<<64 - 1, 0, monday<<21 + 1<<40, monday<<21 + 1<<41},
-		"few are left":         {most - 5, monday, 0, most, most},
+		"few are left":         {limit - 5, monday, 0, limit, limit},
 		"none is left":         {command.TokenLimit - 1, monday, 0, command.TokenLimit - 1, command.TokenLimit - 1},
 		"others know more":     {monday << 21, monday, monday<<21 + 1<<50, monday<<21 + 1<<50 + 1<<42, monday<<21 + 1<<50 + 1<<42},
-		"known to be used up":  {monday << 21, monday, most + 5, most + 5, most + 5},
+		"known to be used up":  {monday << 21, monday, limit + 5, limit + 5, limit + 5},
 		"an impossible number": {monday << 21, monday, 1<<64 - 1, command.TokenLimit - 1, command.TokenLimit - 1},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// reconcile compares the state with the waits and holds that the sender believes to
-// have (design section 7). Holds and waits that the sender does not know are removed,
-// and the answer says what became of each sequence that it named.
+// reconcile compares the state with the waits and holds that the sender thinks it has (design
+// section 7). Holds and waits that the sender does not know are removed, and the answer says what
+// became of each sequence that it named.
 //
 // The comparison is made when the command is applied, which may be long after the
 // sender made its list. An acquire that was sent after the list was made is safe: its
@@ -18,10 +18,9 @@ func (s *State) reconcile(sess *session, r *command.ReconcilePage) *command.Resu
 	return s.answerNamed(sess, r)
 }
 
-// unnamed returns the waits and holds of the page that the sender does not believe in.
-// Either it did not name them, or it named them with another token. The second case
-// happens only after a recovery from an old backup. Keeping such a hold would keep the
-// lock for nobody.
+// unnamed returns the waits and holds of the page that the sender does not know. Either it did not
+// name them, or it named them with another token. The second case happens only after a recovery
+// from an old backup. Keeping such a hold would keep the lock for nobody.
 func (s *State) unnamed(sess *session, r *command.ReconcilePage) []*request {
 	var unnamed []*request
 	named := r.Named

@@ -4,7 +4,7 @@ import "github.com/raftlock/raftlock/fsm/command"
 
 func ok() *command.Result { return &command.Result{Code: command.Code_CODE_OK} }
 
-// refuse returns the result of a command that is not carried out. detail is for people;
+// refuse returns the result of a command that is not carried out. detail is human-readable;
 // programs read the code.
 func refuse(code command.Code, detail string) *command.Result {
 	return &command.Result{Code: code, Detail: detail}
@@ -27,7 +27,7 @@ func (s *State) refuseHeld(code command.Code, lock string) *command.Result {
 }
 
 func refuseSuperseded() *command.Result {
-	return refuse(command.Code_CODE_SUPERSEDED, "the session is attached elsewhere now")
+	return refuse(command.Code_CODE_SUPERSEDED, "the session has been resumed on another connection")
 }
 
 var limitDetails = map[command.Limit]string{
@@ -42,7 +42,7 @@ var limitDetails = map[command.Limit]string{
 
 const (
 	detailHeld       = "somebody else holds the lock"
-	detailKept       = "nobody uses the lock any more, but it stays taken for its minimum time"
-	detailNotHeld    = "the named hold is not held"
-	detailStaleToken = "the hold has another token"
+	detailKept       = "the holder is gone, but the lock stays taken for its minimum time"
+	detailNotHeld    = "the session does not hold this lock"
+	detailStaleToken = "the lock is held with a different token"
 )

@@ -46,7 +46,7 @@ type request struct {
 	order    uint64
 	hash     uint64
 	details  *details
-	sp       *special
+	ex       *extras
 	priority int32
 	state    requestState
 	// gone is the reason why an acquire is gone: a command.Gone.
@@ -72,13 +72,12 @@ type details struct {
 
 type pair struct{ key, value string }
 
-// answer is a cached result. It does not contain the text for people, which follows
-// from the code.
+// answer is a cached result. It does not contain the human-readable text, which follows from the
+// code.
 //
-// It does not contain the TTL either. A repeated answer must report the TTL that is in
-// force now, because the receiver computes the holder's deadline from it. With a longer
-// TTL from before, that deadline would be later than D, the leader's deadline for the
-// session.
+// It does not contain the TTL either. A repeated answer must report the TTL that is in force now,
+// because the receiver computes the holder deadline from it. With a longer TTL from before, that
+// deadline would be later than the leader deadline.
 type answer struct {
 	kind        requestKind
 	code        command.Code
@@ -86,8 +85,8 @@ type answer struct {
 	incarnation uint64
 }
 
-// requestKind is the kind of a request that has a sequence. An acquire has no cached
-// answer: it is answered with its standing.
+// requestKind is the kind of a request that has a sequence. An acquire has no cached answer: it is
+// answered with its current status (command.Standing).
 type requestKind uint8
 
 const (

@@ -92,7 +92,7 @@ func (s *State) answerRepeated(sess *session, seq uint64, kind requestKind) *com
 		return standingResult(s.standing(req))
 	}
 	if seq <= sess.ackMark || req != nil && (req.acked || req.state == stateAcked) {
-		return refuse(command.Code_CODE_STALE_SEQUENCE, "the sequence was acknowledged before: its answer was received")
+		return refuse(command.Code_CODE_STALE_SEQUENCE, "the client has already acknowledged this sequence: use a new one")
 	}
 	if req == nil {
 		return nil
@@ -133,9 +133,9 @@ func (s *State) cacheAnswer(sess *session, seq uint64, a answer) *command.Result
 	return answerResult(sess, a)
 }
 
-// answerResult returns the answer of a sequence. The TTL in it is the one that is in
-// force now, even if the request is repeated after a change of TTL: the holder computes
-// its deadline V from this TTL.
+// answerResult returns the answer of a sequence. The TTL in it is the one that is in force now,
+// even if the request is repeated after a change of TTL: the holder computes the holder deadline
+// from this TTL.
 func answerResult(sess *session, a answer) *command.Result {
 	r := &command.Result{Code: a.code, Attachment: a.attachment, Incarnation: a.incarnation}
 	if a.kind != kindRelease {
@@ -152,8 +152,8 @@ func answerResult(sess *session, a answer) *command.Result {
 
 // refuseIfFull refuses a request with a new sequence if the session has too many
 // unacknowledged answers.
-func refuseIfFull(sess *session, most uint32) *command.Result {
-	if sess.answers < most {
+func refuseIfFull(sess *session, limit uint32) *command.Result {
+	if sess.answers < limit {
 		return nil
 	}
 	return refuseLimit(command.Limit_LIMIT_ANSWERS)

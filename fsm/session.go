@@ -69,7 +69,7 @@ func (sess *session) event(kind EventKind) Event {
 func (sess *session) eventAbout(kind EventKind, hold *request) Event {
 	e := sess.event(kind)
 	e.Seq, e.Token, e.Lock = hold.seq, hold.token, hold.lock
-	e.Mode, e.Permit = command.Mode(hold.mode()), hold.special().number
+	e.Mode, e.Permit = command.Mode(hold.mode()), hold.extras().number
 	return e
 }
 

@@ -35,11 +35,11 @@ const (
 	// 0 there. As only cluster version 2 has SetVoters, snapshots of version 1 have the
 	// first format.
 	formatVoters = 2
-	// formatSpecials has waits and holds with a special. The header has the number of voters
-	// if it is not 0.
-	formatSpecials = 3
+	// formatExtras has waits and holds with extras. The header has the number of voters if it is
+	// not 0.
+	formatExtras = 3
 	// formatTicks has the number of voters and the two tick counters at the end of the header.
-	// Sessions and specials can have a stored tick counter.
+	// Sessions and extras can have a stored tick counter.
 	formatTicks = 4
 
 	recordBytesMax = 128 << 10
@@ -49,8 +49,8 @@ func (v *View) format() int {
 	switch {
 	case v.ticks > 0:
 		return formatTicks
-	case v.specials > 0:
-		return formatSpecials
+	case v.extrasCount > 0:
+		return formatExtras
 	case v.voters != 0:
 		return formatVoters
 	}
@@ -205,7 +205,7 @@ func (s *State) restoreRecords(in *checksumReader, format int) error {
 func (s *State) restoreEnd(d *decoder) error {
 	sessions, requests := d.uvarint(), d.uvarint()
 	if d.bad || len(d.b) > 0 || sessions != uint64(s.sessions.Len()) || requests != uint64(s.requests.Len()) {
-		return fmt.Errorf("%w: counts do not match", ErrSnapshot)
+		return fmt.Errorf("%w: the numbers of sessions and requests do not match the end record", ErrSnapshot)
 	}
 	return nil
 }
@@ -223,14 +223,14 @@ func (s *State) restoreSession(sess *session) {
 func (s *State) restoreRequest(sess *session, req *request) error {
 	taken := (req.state == stateHolding || req.state == stateKept) && !s.restorePlace(req)
 	if taken {
-		return fmt.Errorf("%w: a lock with two holders", ErrSnapshot)
+		return fmt.Errorf("%w: lock %q has conflicting holders", ErrSnapshot, req.lock)
 	}
 	if req.state == stateKept {
 		s.putRequest(req)
 		return nil
 	}
 	if sess == nil {
-		return fmt.Errorf("%w: a request of no session", ErrSnapshot)
+		return fmt.Errorf("%w: a request belongs to session %x, which is missing", ErrSnapshot, req.session)
 	}
 	if req.acked || req.state == stateAcked {
 		sess.ackedAbove++
@@ -257,7 +257,7 @@ func (s *State) restoreRequest(sess *session, req *request) error {
 	return nil
 }
 
-// restorePlace reports whether a hold can be there beside those that were restored before.
+// restorePlace reports whether a hold is compatible with the holds that were restored before it.
 func (s *State) restorePlace(hold *request) bool {
 	l := s.lock(hold.lock)
 	return l.free() || l.hold == nil && s.firstHold(l).mode() == hold.mode()
@@ -314,7 +314,7 @@ func (in *checksumReader) record() (kind byte, payload []byte, err error) {
 	}
 	n := binary.BigEndian.Uint32(head)
 	if kind = head[4]; n > recordBytesMax {
-		return 0, nil, fmt.Errorf("%w: record too long", ErrSnapshot)
+		return 0, nil, fmt.Errorf("%w: a record has %d bytes, the limit is %d", ErrSnapshot, n, recordBytesMax)
 	}
 	if payload, err = in.read(int(n)); err != nil {
 		return 0, nil, readFailure("record", err)
@@ -336,7 +336,7 @@ func (in *checksumReader) end() error {
 		return fmt.Errorf("%w: checksum does not match", ErrSnapshot)
 	}
 	if _, err := in.r.ReadByte(); err == nil {
-		return fmt.Errorf("%w: something follows its end", ErrSnapshot)
+		return fmt.Errorf("%w: unexpected data after the checksum", ErrSnapshot)
 	} else if err != io.EOF {
 		return readFailure("end", err)
 	}

@@ -48,10 +48,10 @@ func New() *State {
 // Apply applies one log entry. data is a marshalled command.Entry, which the log holds
 // at index and stored there under term.
 //
-// Indexes must rise. An entry at or below Index is void and changes nothing, so it is
-// safe to apply an entry again. An entry is also void if it cannot be decoded, is out
-// of bounds, has another format or was made under another term; it then changes nothing
-// but Index. No input makes Apply panic.
+// Indexes must rise. An entry at or below Index is void and changes nothing, so it is safe to apply
+// an entry again. An entry is also void if it cannot be decoded, is out of range, has another
+// format or was made under another term; it then changes nothing but Index. No input makes Apply
+// panic.
 func (s *State) Apply(index, term uint64, data []byte) Outcome {
 	out := Outcome{Index: index, Void: true}
 	if index <= s.index {
@@ -94,7 +94,7 @@ func decode(data []byte) *command.Entry {
 // carryOut carries out one command and returns its result.
 func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 	if command.KindVersion(c) > s.version {
-		return refuse(command.Code_CODE_UNKNOWN_KIND, "the cluster's version does not know this kind of command")
+		return refuse(command.Code_CODE_UNKNOWN_KIND, "this command needs a higher cluster version")
 	}
 	if complaint := command.Valid(c); complaint != "" {
 		return refuse(command.Code_CODE_INVALID, complaint)
@@ -120,7 +120,7 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 	case *command.Command_PlainAcquire:
 		return s.plainAcquire(k.PlainAcquire, nil)
 	case *command.Command_PlainTake:
-		return s.plainAcquire(k.PlainTake.Acquire, specialOf(k.PlainTake.Terms))
+		return s.plainAcquire(k.PlainTake.Acquire, extrasOf(k.PlainTake.Terms))
 	case *command.Command_PlainRenew:
 		return s.plainRenew(k.PlainRenew)
 	case *command.Command_PlainRelease:
@@ -152,7 +152,7 @@ func (s *State) carryOutAttached(c *command.Command) *command.Result {
 	case *command.Command_Acquire:
 		return s.acquire(sess, c.Seq, k.Acquire, nil)
 	case *command.Command_Take:
-		return s.acquire(sess, c.Seq, k.Take.Acquire, specialOf(k.Take.Terms))
+		return s.acquire(sess, c.Seq, k.Take.Acquire, extrasOf(k.Take.Terms))
 	case *command.Command_Convert:
 		return s.convert(sess, k.Convert)
 	case *command.Command_Describe:
@@ -192,7 +192,7 @@ func refuseUnlessAttached(sess *session, c *command.Command) *command.Result {
 			return nil
 		}
 	}
-	return refuse(command.Code_CODE_INVALID, "session: belongs to plain requests, which name owner and lock")
+	return refuse(command.Code_CODE_INVALID, "session: this id belongs to a plain lock; use a plain request with its owner and lock name")
 }
 
 // Session describes one session.
@@ -243,12 +243,12 @@ func (s *State) Timed(f func(TimedHold) bool) {
 	}
 	s.locks.Scan(func(l lock) bool {
 		for hold := range s.holds(l) {
-			sp := hold.special()
-			if sp.least == 0 {
+			ex := hold.extras()
+			if ex.minTime == 0 {
 				continue
 			}
 			left--
-			if !f(TimedHold{Lock: l.name, Token: hold.token, LeastNanos: sp.least, Tenths: uint32(sp.passed), MoreNanos: s.ageNanos(sp.passedAt)}) {
+			if !f(TimedHold{Lock: l.name, Token: hold.token, LeastNanos: ex.minTime, Tenths: uint32(ex.passed), MoreNanos: s.ageNanos(ex.passedAt)}) {
 				return false
 			}
 		}

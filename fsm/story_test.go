@@ -221,10 +221,10 @@ func (y *story) ages() {
 func (y *story) holdText(hold *request) string {
 	line := fmt.Sprintf("%s/%d token=%d", y.name(hold.session), hold.seq, hold.token)
 	if hold.state == stateKept {
-		line = fmt.Sprintf("kept of=%s token=%d", hold.sp.owner, hold.token)
+		line = fmt.Sprintf("kept of=%s token=%d", hold.ex.owner, hold.token)
 	}
 	if hold.mode() == modePermit {
-		line += fmt.Sprintf(" permit=%d", hold.sp.number)
+		line += fmt.Sprintf(" permit=%d", hold.ex.number)
 	}
 	if hold.revoked {
 		line += " revoked"

@@ -16,14 +16,14 @@ type tables struct {
 	locks    *btree.BTreeG[lock]
 	shares   *btree.BTreeG[*request]
 	queue    *btree.BTreeG[*request]
-	// specials is the number of requests that have a special.
-	specials int
+	// extrasCount is the number of requests that have extras.
+	extrasCount int
 	// keys is nil in a View, because several goroutines may search there at once.
 	keys *keys
 }
 
-// keys are what a State searches its trees for. They are used again and again, because each
-// command needs several searches.
+// keys holds the search keys of a State. They are reused to avoid allocations, because each command
+// needs several searches.
 type keys struct {
 	session session
 	request request
@@ -47,7 +47,7 @@ func newTables() tables {
 func (t *tables) copy() tables {
 	return tables{
 		sessions: t.sessions.Copy(), requests: t.requests.Copy(), locks: t.locks.Copy(), shares: t.shares.Copy(), queue: t.queue.Copy(),
-		specials: t.specials,
+		extrasCount: t.extrasCount,
 	}
 }
 
@@ -166,15 +166,15 @@ func (t *tables) standing(req *request) *command.Standing {
 		st.State, st.Position = command.Standing_STATE_WAITING, t.position(req)
 	case stateHolding, stateKept:
 		st.State, st.Token, st.Revoked = command.Standing_STATE_HELD, req.token, req.revoked
-		sp := req.special()
-		st.Mode, st.Permit, st.Asked, st.By, st.Reason = command.Mode(sp.mode), sp.number, sp.asked, sp.by, sp.reason
+		ex := req.extras()
+		st.Mode, st.Permit, st.Asked, st.By, st.Reason = command.Mode(ex.mode), ex.number, ex.asked, ex.by, ex.reason
 	default:
 		st.State, st.Gone = command.Standing_STATE_GONE, command.Gone(req.gone)
 	}
 	return st
 }
 
-// holderOf describes the holder of a lock, for clients and for people. It returns nil
+// holderOf describes the holder of a lock. It returns nil
 // if nobody holds the lock.
 func (t *tables) holderOf(name string) *command.Holder {
 	if hold := t.shownHold(t.lock(name)); hold != nil {
@@ -183,12 +183,12 @@ func (t *tables) holderOf(name string) *command.Holder {
 	return nil
 }
 
-// holder describes the holder that has this hold.
+// holder describes the holder of this hold.
 func (t *tables) holder(hold *request) *command.Holder {
-	sp := hold.special()
-	h := &command.Holder{Token: hold.token, Mode: command.Mode(sp.mode), Permit: sp.number}
+	ex := hold.extras()
+	h := &command.Holder{Token: hold.token, Mode: command.Mode(ex.mode), Permit: ex.number}
 	if hold.state == stateKept {
-		h.Owner, h.Agent = sp.owner, sp.agent
+		h.Owner, h.Agent = ex.owner, ex.agent
 		return h
 	}
 	sess := t.session(hold.session)

@@ -4,7 +4,7 @@ import "github.com/raftlock/raftlock/fsm/command"
 
 // Ticks carry time from one leader to the next (design section 5). The leader logs them while a
 // plain session or a minimum time exists. Each plain renewal and each grant with a minimum time
-// stores the tick counter, so a new leader can tell how old they are at least.
+// stores the tick counter, which gives a new leader a lower limit for their age.
 
 // ticksUncounted is how many ticks after a command say nothing about its age. The first may have
 // been proposed before the command was applied, and the second may follow the first at once.
@@ -18,8 +18,8 @@ func (s *State) NeedsTicks() bool {
 	return s.version >= command.VersionTicks && s.plains+s.timed > 0
 }
 
-// LeaseAgeNanos returns how long ago a plain session was last renewed, at least. It returns 0
-// for any other session, because heartbeats are not in the log.
+// LeaseAgeNanos returns a lower limit for the time since a plain session was last renewed. It
+// returns 0 for any other session, because heartbeats are not in the log.
 func (s *State) LeaseAgeNanos(id ID) uint64 {
 	sess := s.session(id)
 	if sess == nil || sess.plain == nil {
@@ -28,7 +28,7 @@ func (s *State) LeaseAgeNanos(id ID) uint64 {
 	return s.ageNanos(max(sess.renewedAt, s.allRenewedAt))
 }
 
-// ageNanos returns how much time has passed at least since a command that stored this counter.
+// ageNanos returns a lower limit for the time since a command that stored this counter.
 func (h *header) ageNanos(stored uint64) uint64 {
 	ticks := h.ticks - stored
 	ticks -= min(ticks, ticksUncounted)

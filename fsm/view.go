@@ -25,11 +25,11 @@ func (s *State) View() *View {
 // is free.
 type LockInfo struct {
 	Lock string
-	// Holder has the session, the agent, the token and the owner of the hold. If several hold
-	// the lock, it is one of them. If its session is empty, nobody uses the lock any more, and it
-	// is kept for the rest of its minimum time.
+	// Holder has the session, the agent, the token and the owner of the hold. If the lock has
+	// several holders, it is one of them. If its session is empty, nobody uses the lock any more,
+	// and it is kept for the rest of its minimum time.
 	Holder *command.Holder
-	// Holders is how many hold the lock. If there are several, HeldBy has them all.
+	// Holders is the number of holders. If there are several, HeldBy has them all.
 	Holders uint64
 	HeldBy  []*command.Holder
 	// Seq names the hold in its session.
@@ -72,7 +72,7 @@ func (v *View) describe(l lock) LockInfo {
 
 // Wait describes a wait in the queue of a lock.
 type Wait struct {
-	// By has no token and no permit.
+	// By is the waiter. Its token and permit are 0.
 	By       *command.Holder
 	Priority int32
 }
@@ -90,8 +90,8 @@ func (v *View) Queue(name string, limit int) (waits []Wait) {
 	return waits
 }
 
-// WaitsFor returns the name of a lock for which a session waits, and its owner. It returns ""
-// if the session waits for none.
+// WaitsFor returns the name of a lock for which a session waits, and the owner that holds it. It
+// returns "" if the session waits for none.
 func (v *View) WaitsFor(id []byte) (lock, owner string) {
 	if len(id) != len(ID{}) {
 		return "", ""
@@ -136,10 +136,9 @@ type SessionFilter struct {
 	Limit int
 }
 
-// Sessions returns the sessions that f selects, sorted by id. If next is not nil, there
-// may be more: set After to next to get the following page. The search for one page is
-// bounded. So a page may have fewer sessions than the limit, or even none, although
-// next is set.
+// Sessions returns the sessions that f selects, sorted by id. If next is not nil, there may be
+// more: set After to next to get the following page. The search for one page is limited. So a page
+// may have fewer sessions than the limit, or even none, although next is set.
 func (v *View) Sessions(f SessionFilter) (page []SessionInfo, next *ID) {
 	limit := f.Limit
 	if limit <= 0 || limit > sessionsPage {
@@ -167,15 +166,15 @@ func (v *View) Sessions(f SessionFilter) (page []SessionInfo, next *ID) {
 	return page, next
 }
 
-// Bounds of List.
+// Limits of List.
 const (
 	listDefault = 100
 	listMax     = 1000
 	// listScan is the highest number of locks that are examined for one page.
 	listScan = 1 << 16
-	// listBytes bounds the size of a page, as computed by pageBytes. A page is sent as
-	// one frame of a link. Agents also keep pages in memory while their callers read
-	// slowly, one page for each such caller.
+	// listBytes limits the size of a page, as computed by pageBytes. A page is sent as one frame of
+	// a link. Agents also keep pages in memory while their callers read slowly, one page for each
+	// such caller.
 	listBytes = 256 << 10
 )
 
@@ -198,10 +197,10 @@ type Filter struct {
 	Limit int
 }
 
-// List returns the locks that f selects, sorted by name. If next is not empty, there
-// may be more: set After to next to get the following page. Both the search for one
-// page and the page's size in bytes are bounded. So a page may have fewer locks than
-// the limit, or even none, although next is set.
+// List returns the locks that f selects, sorted by name. If next is not empty, there may be more:
+// set After to next to get the following page. Both the search for one page and the page's size in
+// bytes are limited. So a page may have fewer locks than the limit, or even none, although next is
+// set.
 func (v *View) List(f Filter) (page []LockInfo, next string) {
 	limit := f.Limit
 	if limit <= 0 {

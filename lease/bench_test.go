@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// sized returns a table of n sessions of ten agents, with TTLs of 10 to 40 s. All
-// sessions are confirmed, and a beat has renewed them.
+// sized returns a table of n sessions of ten agents, with TTLs of 10 to 40 s. All sessions are
+// confirmed, and a heartbeat has renewed them.
 func sized(n int) *Table {
 	t := New()
 	for i := range n {
@@ -50,8 +50,8 @@ func BenchmarkExpired(b *testing.B) {
 	}
 }
 
-// BenchmarkRemove removes a member. To keep the table's size, it then opens and
-// confirms the session again, and a beat makes it a member.
+// BenchmarkRemove removes a member. To keep the table's size, it then opens and confirms the
+// session again, and a heartbeat makes it a member.
 func BenchmarkRemove(b *testing.B) {
 	for _, n := range sizes {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

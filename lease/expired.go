@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// Expired is a session past its deadline D.
+// Expired is a session past its leader deadline.
 type Expired struct {
 	ID          ID
 	Attachment  uint64
 	Incarnation uint64
-	D           time.Duration
+	Deadline    time.Duration
 }
 
-// Expired returns the sessions with D < now: the oldest D first, then by id, and no
-// more than most. It leaves out the sessions that are ending. It changes nothing.
-func (t *Table) Expired(now time.Duration, most int) []Expired {
+// Expired returns the sessions whose deadline is before now: the oldest first, then by id, and at
+// most `limit` of them. It leaves out the sessions that are ending. It changes nothing.
+func (t *Table) Expired(now time.Duration, limit int) []Expired {
 	var found []Expired
 	w := walk{until: t.toStored(now)}
 	w.visitSession(&t.ungrouped, nil, 0)
 	w.visitGroup(&t.groups, 0)
-	for len(found) < most && w.next.len() > 0 {
+	for len(found) < limit && w.next.len() > 0 {
 		c := w.next.remove(0)
 		if c.g != nil && c.s == nil {
 			w.visitSession(&c.g.members, c.g, 0)
@@ -28,7 +28,7 @@ func (t *Table) Expired(now time.Duration, most int) []Expired {
 			w.visitGroup(&t.groups, 2*c.place+2)
 			continue
 		}
-		found = append(found, Expired{ID: c.s.id, Attachment: c.s.attachment, Incarnation: c.s.incarnation, D: t.toClock(c.d)})
+		found = append(found, Expired{ID: c.s.id, Attachment: c.s.attachment, Incarnation: c.s.incarnation, Deadline: t.toClock(c.d)})
 		in := &t.ungrouped
 		if c.g != nil {
 			in = &c.g.members
@@ -39,10 +39,9 @@ func (t *Table) Expired(now time.Duration, most int) []Expired {
 	return found
 }
 
-// ExpiredHolds returns the revoked holds with D < now: the oldest D first, and no
-// more than most. It leaves out the holds that are being released. It changes
-// nothing.
-func (t *Table) ExpiredHolds(now time.Duration, most int) []Hold {
+// ExpiredHolds returns the revoked holds whose deadline is before now: the oldest first, and at
+// most `limit` of them. It leaves out the holds that are being released. It changes nothing.
+func (t *Table) ExpiredHolds(now time.Duration, limit int) []Hold {
 	var found []Hold
 	order := t.holds.order.items
 	var next heap[holdAt]
@@ -52,7 +51,7 @@ func (t *Table) ExpiredHolds(now time.Duration, most int) []Hold {
 		}
 	}
 	visit(0)
-	for len(found) < most && next.len() > 0 {
+	for len(found) < limit && next.len() > 0 {
 		h := next.remove(0)
 		found = append(found, h.hold.Hold)
 		visit(2*h.place + 1)

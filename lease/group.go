@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// group is the set of sessions that the beats of one link renew. After the link has
-// ended, the group still keeps the deadlines of its members, but no beat reaches it
-// any more.
+// group is the set of sessions that the heartbeats of one link renew. After the link has ended, the
+// group still keeps the deadlines of its members, but no heartbeat reaches it any more.
 type group struct {
 	incarnation uint64
 	gone        bool
-	// base is when the last beat arrived.
+	// base is when the last heartbeat arrived.
 	base time.Duration
-	// beats counts the beats, so that a session can note which one excepted it.
-	beats uint64
+	// heartbeats counts the heartbeats, so that a session can record which one left it out.
+	heartbeats uint64
 	// members are the sessions that share base. They are ordered by TTL.
 	members heap[*session]
-	// waiting are the confirmed sessions that still have a deadline of their own.
-	// They were confirmed after the last beat, or that beat excepted them, or their
-	// TTL has changed since, or their own deadline is the later one (see regroup). The
-	// next beat checks each of them.
+	// waiting are the confirmed sessions that still have a deadline of their own. They were
+	// confirmed after the last heartbeat, or that heartbeat left them out, or their TTL has changed
+	// since, or their own deadline is the later one (see regroup). The next heartbeat checks each
+	// of them.
 	waiting []*session
 	place   int
 }
@@ -53,10 +52,10 @@ func (g *group) removeWaiting(s *session) {
 	g.waiting = g.waiting[:last]
 }
 
-// Confirm makes the beats of an agent renew a session, starting with the next beat
-// that arrives. Call it when the session has been answered on that agent's link: in a
-// reconcile page, or with the answer to an open or resume. The session's base does
-// not change until that next beat.
+// Confirm makes the heartbeats of an agent renew a session, starting with the next heartbeat that
+// arrives. Call it when the session has been answered on that agent's link: in a reconcile page, or
+// with the answer to an open or resume. The session's base does not change until that next
+// heartbeat.
 //
 // Confirm returns false if the session is unknown, is ending, or is attached
 // elsewhere. A plain session is never confirmed.
@@ -84,19 +83,19 @@ func (t *Table) Confirm(id ID, attachment, incarnation uint64) bool {
 	return true
 }
 
-// Beat handles a beat that arrives on an agent's link. It sets the base of every
-// session that is confirmed there to now, except the sessions in the list except.
+// Beat handles a heartbeat that arrives on an agent's link. It sets the base of every session that
+// is confirmed there to now, except the sessions in the list except.
 //
-// Each beat brings the complete list. So if a session was in the last list and is not
-// in this one, this beat renews it again. Sessions in the list that are not confirmed
-// on this link are ignored.
+// Each heartbeat brings the complete list. So if a session was in the last list and is not in this
+// one, this heartbeat renews it again. Sessions in the list that are not confirmed on this link are
+// ignored.
 func (t *Table) Beat(incarnation uint64, now time.Duration, except []ID) {
 	now = t.toStored(now)
 	g := t.links[incarnation]
 	if g == nil {
 		return
 	}
-	g.beats++
+	g.heartbeats++
 	t.exceptFromBeat(g, except)
 	if now > g.base {
 		g.base = now
@@ -107,28 +106,27 @@ func (t *Table) Beat(incarnation uint64, now time.Duration, except []ID) {
 	t.regroup(g)
 }
 
-// exceptFromBeat gives the excepted members of g a deadline of their own, computed from
-// the base of the last beat.
+// exceptFromBeat gives the members of g that a heartbeat leaves out a deadline of their own,
+// computed from the base of the last heartbeat.
 func (t *Table) exceptFromBeat(g *group, ids []ID) {
 	for _, id := range ids {
 		s := t.sessions[id]
 		if s == nil || s.group != g {
 			continue
 		}
-		s.excepted = g.beats
+		s.excepted = g.heartbeats
 		t.setOwnDeadline(s, s.deadline())
 	}
 }
 
-// regroup moves the sessions that waited for this beat into the group. A session goes
-// on waiting if its own deadline is later than the one it would have in the group,
-// because D never moves back. This happens when clock readings arrive out of order,
-// when a shift was longer than the pause, or when the session had a longer TTL
-// before.
+// regroup moves the sessions that waited for this heartbeat into the group. A session goes on
+// waiting if its own deadline is later than the one it would have in the group, because a deadline
+// never moves back. This happens when clock readings arrive out of order, when a shift was longer
+// than the pause, or when the session had a longer TTL before.
 func (t *Table) regroup(g *group) {
 	for i := len(g.waiting) - 1; i >= 0; i-- {
 		s := g.waiting[i]
-		if s.excepted == g.beats || s.d > Deadline(g.base, s.ttl) {
+		if s.excepted == g.heartbeats || s.d > Deadline(g.base, s.ttl) {
 			continue
 		}
 		g.removeWaiting(s)
@@ -162,9 +160,9 @@ func (t *Table) joinGroup(s *session) {
 	}
 }
 
-// leaveGroup takes a member out of its group's heap and gives it a deadline of its own,
-// at the same time as before. s.group still points to the group. The caller decides
-// whether the session waits there for the next beat.
+// leaveGroup takes a member out of its group's heap and gives it a deadline of its own, at the same
+// time as before. s.group still points to the group. The caller decides whether the session waits
+// there for the next heartbeat.
 func (t *Table) leaveGroup(s *session) {
 	g, d := s.group, s.deadline()
 	if g.members.len() == 1 {

@@ -42,10 +42,9 @@ type holds struct {
 
 func (hs *holds) find(h Hold) *hold { return hs.ofSession[h.Session][h] }
 
-// Revoke sets the deadline of a revoked hold. Call it when the mark in the log has
-// been applied, and for each marked hold that a new leadership finds. No renewal
-// moves this deadline. A second call for the same hold changes nothing, so revoking
-// again and again does not postpone the deadline.
+// Revoke sets the deadline of a revoked hold. Call it when the revocation has been applied, and for
+// each revoked hold that a new leadership finds. No renewal moves this deadline. A second call for
+// the same hold changes nothing, so revoking again and again does not postpone the deadline.
 func (t *Table) Revoke(h Hold, ttl, now time.Duration) {
 	if t.holds.find(h) != nil {
 		return
@@ -93,7 +92,7 @@ func (t *Table) CancelRelease(h Hold) {
 	}
 }
 
-// forget removes the revoked holds of a session that has ended.
+// removeSession removes the revoked holds of a session that has ended.
 func (hs *holds) removeSession(id ID) {
 	for _, x := range hs.ofSession[id] {
 		if x.place != none {

@@ -21,17 +21,17 @@ func TestDeadlines(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if d := Deadline(c.at, c.ttl); d != c.d {
-				t.Errorf("D is %d, want %d", d, c.d)
+				t.Errorf("leader deadline is %d, want %d", d, c.d)
 			}
 			if v := HolderDeadline(c.at, c.ttl); v != c.v {
-				t.Errorf("V is %d, want %d", v, c.v)
+				t.Errorf("holder deadline is %d, want %d", v, c.v)
 			}
 		})
 	}
 }
 
-// TestRules has one short story for each rule about which sessions a call renews. The
-// TTL is 10 s, so with a base of 100 s, D is 110.1 s.
+// TestRules has one short story for each rule about which sessions a call renews. The TTL is 10 s,
+// so with a base of 100 s, the leader deadline is 110.1 s.
 func TestRules(t *testing.T) {
 	a, b := name(1), name(2)
 	const ttl, start, later = 10 * second, 100 * second, 105 * second
@@ -84,7 +84,7 @@ func TestRules(t *testing.T) {
 			x := opened()
 			c.do(x)
 			if d, _ := x.Deadline(a); d != Deadline(c.since, ttl) {
-				t.Errorf("D is %v, want %v", d, Deadline(c.since, ttl))
+				t.Errorf("leader deadline is %v, want %v", d, Deadline(c.since, ttl))
 			}
 			if err := x.Check(); err != nil {
 				t.Error(err)
@@ -99,16 +99,16 @@ func TestNeverBack(t *testing.T) {
 	x.Open(plain, 1, 0, 30*second, 0)
 	x.Renew(plain, second, 10*second)
 	if d, _ := x.Deadline(plain); d != Deadline(0, 30*second) {
-		t.Errorf("another user of the owner's name shortened D to %v", d)
+		t.Errorf("another user of the owner's name shortened leader deadline to %v", d)
 	}
 	x.Open(a, 1, 7, 30*second, 0)
 	x.Open(a, 2, 8, second, second)
 	if d, _ := x.Deadline(a); d != Deadline(0, 30*second) {
-		t.Errorf("a resume shortened D to %v", d)
+		t.Errorf("a resume shortened leader deadline to %v", d)
 	}
 	x.ChangeTTL(a, 2*second, 40*second)
 	if d, _ := x.Deadline(a); d != Deadline(40*second, 2*second) {
-		t.Errorf("D after a smaller TTL is %v", d)
+		t.Errorf("leader deadline after a smaller TTL is %v", d)
 	}
 }
 
@@ -129,9 +129,9 @@ func TestShortestTTLOfGroup(t *testing.T) {
 	}
 }
 
-// TestEndOvertakenByLog: the end of a session must be withdrawn if the log has
-// renewed the session after the end was proposed. The answer to that renewal has
-// moved V, while D has not moved.
+// TestEndOvertakenByLog: the end of a session must be withdrawn if the log has renewed the session
+// after the end was proposed. The answer to that renewal has moved the holder deadline, while the
+// leader deadline has not moved.
 func TestEndOvertakenByLog(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -154,7 +154,7 @@ func TestEndOvertakenByLog(t *testing.T) {
 				t.Error("its end may be logged after a renewal was")
 			}
 			x.CancelEnd(name(1), 5*second)
-			if got := x.Expired(9*second, 1); len(got) != 1 || got[0].D != Deadline(5*second, second) {
+			if got := x.Expired(9*second, 1); len(got) != 1 || got[0].Deadline != Deadline(5*second, second) {
 				t.Errorf("Expired is %v", got)
 			}
 		})

@@ -13,7 +13,7 @@ import (
 type model struct {
 	sessions map[ID]*modelSession
 	holds    map[Hold]*modelHold
-	// heard is the time of the latest beat on each link.
+	// heard is the time of the latest heartbeat on each link.
 	heard map[uint64]time.Duration
 }
 
@@ -158,11 +158,11 @@ func (m *model) expired(now time.Duration) []Expired {
 	var found []Expired
 	for id, s := range m.sessions {
 		if !s.ending && s.d < now {
-			found = append(found, Expired{ID: id, Attachment: s.attachment, Incarnation: s.incarnation, D: s.d})
+			found = append(found, Expired{ID: id, Attachment: s.attachment, Incarnation: s.incarnation, Deadline: s.d})
 		}
 	}
 	slices.SortFunc(found, func(a, b Expired) int {
-		return cmp.Or(cmp.Compare(a.D, b.D), bytes.Compare(a.ID[:], b.ID[:]))
+		return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), bytes.Compare(a.ID[:], b.ID[:]))
 	})
 	return found
 }
@@ -205,22 +205,22 @@ func (m *model) differs(t *Table, now time.Duration) error {
 	}
 	for id, s := range m.sessions {
 		if d, ok := t.Deadline(id); !ok || d != s.d {
-			return fmt.Errorf("D of %x is %v, want %v", id[:1], d, s.d)
+			return fmt.Errorf("leader deadline of %x is %v, want %v", id[:1], d, s.d)
 		}
 		if may := s.ending && !s.disputed; t.MayEnd(id) != may {
 			return fmt.Errorf("MayEnd of %x is not %v", id[:1], may)
 		}
 	}
 	want := m.expired(now)
-	for _, most := range []int{0, 1, 2, len(want) + 1} {
-		if got := t.Expired(now, most); !slices.Equal(got, want[:min(most, len(want))]) {
-			return fmt.Errorf("Expired(%v, %d) is %v of %v", now, most, got, want)
+	for _, limit := range []int{0, 1, 2, len(want) + 1} {
+		if got := t.Expired(now, limit); !slices.Equal(got, want[:min(limit, len(want))]) {
+			return fmt.Errorf("Expired(%v, %d) is %v of %v", now, limit, got, want)
 		}
 	}
 	wantHolds := m.expiredHolds(now)
-	for _, most := range []int{1, len(wantHolds) + 1} {
-		if got := t.ExpiredHolds(now, most); !slices.Equal(got, wantHolds[:min(most, len(wantHolds))]) {
-			return fmt.Errorf("ExpiredHolds(%v, %d) is %v of %v", now, most, got, wantHolds)
+	for _, limit := range []int{1, len(wantHolds) + 1} {
+		if got := t.ExpiredHolds(now, limit); !slices.Equal(got, wantHolds[:min(limit, len(wantHolds))]) {
+			return fmt.Errorf("ExpiredHolds(%v, %d) is %v of %v", now, limit, got, wantHolds)
 		}
 	}
 	got, gotOK := t.Next()

@@ -9,12 +9,12 @@ type Process uint8
 const (
 	// ProcessUnknown: the session is plain, or unknown.
 	ProcessUnknown Process = iota
-	// ProcessRunning: the beats of the session's agent renew it.
+	// ProcessRunning: the heartbeats of the session's agent renew it.
 	ProcessRunning
-	// ProcessSilent: the agent's last beat excepted the session, because its process does not
+	// ProcessSilent: the agent's last heartbeat left the session out, because its process does not
 	// answer the agent.
 	ProcessSilent
-	// ProcessUnreachable: the agent has no link, or sends no beats.
+	// ProcessUnreachable: the agent has no link, or sends no heartbeats.
 	ProcessUnreachable
 )
 
@@ -26,7 +26,7 @@ func (t *Table) Process(id ID, now time.Duration) Process {
 		return ProcessUnknown
 	case s.ending || s.group != nil && s.group.gone:
 		return ProcessUnreachable
-	case s.group != nil && s.group.beats > 0 && s.excepted == s.group.beats:
+	case s.group != nil && s.group.heartbeats > 0 && s.excepted == s.group.heartbeats:
 		return ProcessSilent
 	case s.deadline()-t.toStored(now) < s.ttl/2:
 		// Agents renew a session much more often than that.

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// world checks the promise of design section 1.3 for sessions: in true time, V always
-// comes before D. This must hold whatever the network does, if the clocks of both
-// hosts run at a rate within 1% of true time. A world has one leader with a table,
-// one agent with its sessions, and a link that delays frames and breaks.
+// world checks the promise of design section 1.3 for sessions: in true time, the holder deadline
+// always comes before the leader deadline. This must hold whatever the network does, if the clocks
+// of both hosts run at a rate within 1% of true time. A world has one leader with a table, one
+// agent with its sessions, and a link that delays frames and breaks.
 type world struct {
 	r *rand.Rand
 	// now is the true time. Each host's clock reads rate x now + offset.
@@ -43,8 +43,8 @@ func (c clock) trueTime(d time.Duration) time.Duration {
 	return time.Duration(float64(d-c.offset) / c.rate)
 }
 
-// held is what the agent knows about a session: its TTL, its V, and since which beat
-// it is confirmed.
+// held is what the agent knows about a session: its TTL, its holder deadline, and since which
+// heartbeat it is confirmed.
 type held struct {
 	id         ID
 	attachment uint64
@@ -116,7 +116,7 @@ func (w *world) run(until time.Duration) error {
 func (w *world) check() error {
 	ending := map[ID]bool{}
 	for _, e := range w.table.Expired(w.leader.read(w.now), 100) {
-		// The leader could end these sessions from now on, so the V of each must have
+		// The leader could end these sessions from now on, so the holder deadline of each must have
 		// passed.
 		ending[e.ID] = true
 	}
@@ -127,10 +127,10 @@ func (w *world) check() error {
 		}
 		v, dTrue := w.holder.trueTime(s.v), w.leader.trueTime(d)
 		if v > dTrue {
-			return fmt.Errorf("V of %x comes %v after D", id[:1], v-dTrue)
+			return fmt.Errorf("holder deadline of %x comes %v after leader deadline", id[:1], v-dTrue)
 		}
 		if ending[id] && v > w.now {
-			return fmt.Errorf("%x expired %v before its V", id[:1], v-w.now)
+			return fmt.Errorf("%x expired %v before its holder deadline", id[:1], v-w.now)
 		}
 	}
 	return nil
@@ -151,7 +151,7 @@ func (w *world) beat() {
 	})
 }
 
-// answered moves V by the rule of design section 5.
+// answered moves the holder deadline by the rule of design section 5.
 func (w *world) answered(number int) {
 	b := w.beats[number]
 	for id, s := range w.sessions {
@@ -194,8 +194,8 @@ func (w *world) confirm(s *held, attachment uint64, and func()) {
 func (w *world) changeTTL(s *held, ttl time.Duration) {
 	was, sent := s.ttl, w.holder.read(w.now)
 	if ttl < was {
-		// The holder lowers V before it sends the request. From here on it computes V
-		// with the smaller TTL.
+		// The holder lowers the holder deadline before it sends the request. From here on it
+		// computes the holder deadline with the smaller TTL.
 		s.v, s.ttl = min(s.v, s.v-(HolderDeadline(0, was)-HolderDeadline(0, ttl))), ttl
 	}
 	w.send(up, func() {
@@ -205,8 +205,8 @@ func (w *world) changeTTL(s *held, ttl time.Duration) {
 		}
 		w.send(down, func() {
 			if ttl > was {
-				// The larger TTL counts only for beats sent after this answer.
-				// Answers to older beats are ignored.
+				// The larger TTL counts only for heartbeats sent after this answer. Answers to
+				// older heartbeats are ignored.
 				s.ttl, s.since = ttl, w.number
 			}
 			s.v = max(s.v, HolderDeadline(sent, ttl))

@@ -11,10 +11,10 @@ type ID = [16]byte
 // Table holds the deadlines of one leadership. Use New to make one; the zero value
 // does not work.
 //
-// Most sessions are members of a group: the group of the link on which they were
-// confirmed. All members share one base, the arrival of the last beat on that link. A
-// session has a deadline of its own, and is in no group, if no beat has renewed it
-// yet, if its TTL has just changed, if the last beat excepted it, or if it is plain.
+// Most sessions are members of a group: the group of the link on which they were confirmed. All
+// members share one base, the arrival of the last heartbeat on that link. A session has a deadline
+// of its own, and is in no group, if no heartbeat has renewed it yet, if its TTL has just changed,
+// if the last heartbeat left it out, or if it is plain.
 type Table struct {
 	sessions map[ID]*session
 	// ungrouped has the sessions with a deadline of their own, ordered by it. Sessions
@@ -48,12 +48,12 @@ type session struct {
 	// confirmation is valid as long as that link exists.
 	group  *group
 	member bool
-	// waiting is the session's place in group.waiting. excepted is the number of the
-	// last beat on that link that excepted it.
+	// waiting is the session's place in group.waiting. excepted is the number of the last heartbeat
+	// on that link that left it out.
 	waiting  int
 	excepted uint64
 	ending   bool
-	// disputed means that the log has renewed the session after its end was proposed.
+	// disputed is true if a command in the log has renewed the session after its end was proposed.
 	disputed bool
 }
 
@@ -66,7 +66,7 @@ func (s *session) before(o *session) bool {
 
 func (s *session) setPlace(place int) { s.place = place }
 
-// deadline returns D, without the table's shift.
+// deadline returns the leader deadline, without the table's shift.
 func (s *session) deadline() time.Duration {
 	if s.member {
 		return addCapped(s.group.base, s.d)
@@ -83,13 +83,13 @@ func (t *Table) toStored(now time.Duration) time.Duration { return now - t.shift
 
 func (t *Table) toClock(d time.Duration) time.Duration { return addCapped(d, t.shift) }
 
-// Open enters a session that was opened or resumed, and each session that a new
-// leadership finds in the state. Its base is now, which may lie in the past for a plain
-// session of a former leadership. An incarnation of 0 means that the session is plain.
+// Open adds a session that was opened or resumed, and each session that a new leadership finds in
+// the state. Its base is now, which may lie in the past for a plain session of a former leadership.
+// An incarnation of 0 means that the session is plain.
 //
-// If the session is known already, it moves to the given attachment. It is then
-// neither confirmed nor ending: an end that was proposed names the former attachment,
-// so the resume has made it void. D does not move back.
+// If the session is known already, it moves to the given attachment. It is then neither confirmed
+// nor ending: an end that was proposed names the former attachment, so the resume has made it void.
+// The leader deadline does not move back.
 func (t *Table) Open(id ID, attachment, incarnation uint64, ttl, now time.Duration) {
 	s, d := t.sessions[id], Deadline(t.toStored(now), ttl)
 	if s == nil {
@@ -103,13 +103,12 @@ func (t *Table) Open(id ID, attachment, incarnation uint64, ttl, now time.Durati
 	s.attachment, s.incarnation, s.ttl = attachment, incarnation, ttl
 }
 
-// Renew renews a plain session, because its holder or waiter has asked again. Its
-// base is now. D never moves back, even if the new TTL is smaller. So if several
-// processes use one owner name, none of them can shorten what another one was
-// promised.
+// Renew renews a plain session, because its holder or waiter has asked again. Its base is now. The
+// leader deadline never moves back, even if the new TTL is smaller. So if several processes use one
+// owner name, none of them can shorten what another one was promised.
 //
-// Renew returns true if the answer to the request may rely on D. It returns false if
-// the session is unknown, is attached to an agent, or is ending (see MayEnd).
+// Renew returns true if the answer to the request may rely on the leader deadline. It returns false
+// if the session is unknown, is attached to an agent, or is ending (see MayEnd).
 func (t *Table) Renew(id ID, ttl, now time.Duration) bool {
 	s := t.sessions[id]
 	if s == nil || s.incarnation != 0 {
@@ -124,13 +123,13 @@ func (t *Table) Renew(id ID, ttl, now time.Duration) bool {
 	return true
 }
 
-// ChangeTTL is for a session whose TTL the log has changed. Its base is now. With a
-// smaller TTL, D may move back. This is safe: before the holder asked for the change,
-// it lowered its own deadline V to the last confirmed sending + 0.98 of the new TTL,
-// and base is not earlier than that sending.
+// ChangeTTL is for a session whose TTL the log has changed. Its base is now. With a smaller TTL,
+// the leader deadline may move back. This is safe: before the holder asked for the change, it
+// lowered the holder deadline to 0.98 of the new TTL after it sent its last confirmed renewal, and
+// base is not earlier than that renewal.
 //
-// ChangeTTL returns true if the answer to the request may rely on D. It returns false
-// if the session is unknown or is ending (see MayEnd).
+// ChangeTTL returns true if the answer to the request may rely on the leader deadline. It returns
+// false if the session is unknown or is ending (see MayEnd).
 func (t *Table) ChangeTTL(id ID, ttl, now time.Duration) bool {
 	s := t.sessions[id]
 	if s == nil {
@@ -155,10 +154,10 @@ func (t *Table) Remove(id ID) {
 	}
 }
 
-// BeginEnd stops all renewals of a session, because its end is about to be proposed.
-// The session keeps its D, but is no longer a member of a group, and Expired does not
-// return it again. The caller must tell the agent on its link, before it answers any
-// later beat. BeginEnd returns false if the session is unknown or is ending already.
+// BeginEnd stops all renewals of a session, because its end is about to be proposed. The session
+// keeps its deadline, but is no longer a member of a group, and Expired does not return it again.
+// The caller must tell the agent on its link, before it answers any later heartbeat. BeginEnd
+// returns false if the session is unknown or is ending already.
 func (t *Table) BeginEnd(id ID) bool {
 	s := t.sessions[id]
 	if s == nil || s.ending {
@@ -172,10 +171,9 @@ func (t *Table) BeginEnd(id ID) bool {
 // MayEnd reports whether the end of an ending session may still be logged. Ask when
 // the turn of the proposed end has come.
 //
-// The reason: after BeginEnd was called, the log may have renewed the session.
-// ChangeTTL or Renew returned false then, and D did not move, but the holder received
-// the answer and moved its own deadline V. In that case the caller must withdraw the
-// end and then call CancelEnd.
+// The reason: after BeginEnd was called, the log may have renewed the session. ChangeTTL or Renew
+// returned false then, and the leader deadline did not move, but the holder received the answer and
+// moved the holder deadline. In that case the caller must withdraw the end and then call CancelEnd.
 func (t *Table) MayEnd(id ID) bool {
 	s := t.sessions[id]
 	return s != nil && s.ending && !s.disputed
@@ -194,8 +192,8 @@ func (t *Table) CancelEnd(id ID, now time.Duration) {
 	t.setOwnDeadline(s, max(s.d, Deadline(t.toStored(now), s.ttl)))
 }
 
-// Deadline returns D of a session, even if the session is ending. It returns false if
-// the session is unknown.
+// Deadline returns the leader deadline of a session, even if the session is ending. It returns
+// false if the session is unknown.
 func (t *Table) Deadline(id ID) (time.Duration, bool) {
 	s := t.sessions[id]
 	if s == nil {
@@ -204,8 +202,8 @@ func (t *Table) Deadline(id ID) (time.Duration, bool) {
 	return t.toClock(s.deadline()), true
 }
 
-// Shift moves every deadline later by gap. It is for a pause of the leader itself,
-// during which it could read no beats. If gap is negative, Shift does nothing.
+// Shift moves every deadline later by gap. It is for a pause of the leader itself, during which it
+// could read no heartbeats. If gap is negative, Shift does nothing.
 func (t *Table) Shift(gap time.Duration) {
 	if gap <= 0 {
 		return
@@ -216,8 +214,8 @@ func (t *Table) Shift(gap time.Duration) {
 // Len returns the number of sessions, including those that are ending.
 func (t *Table) Len() int { return len(t.sessions) }
 
-// setOwnDeadline gives a session a deadline of its own, d. If the session is confirmed,
-// it then waits for the next beat to take it back into the group.
+// setOwnDeadline gives a session a deadline of its own, d. If the session is confirmed, it then
+// waits for the next heartbeat to take it back into the group.
 func (t *Table) setOwnDeadline(s *session, d time.Duration) {
 	if s.member {
 		t.leaveGroup(s)

@@ -251,16 +251,16 @@ func TestConnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	c := NewClient(ClientConfig{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+	c := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
-	}})
+	})
 	defer c.Close()
 	if err := c.Connect(t.Context(), l.Addr().String()); err != nil {
 		t.Errorf("a connection that nobody accepts yet: %v", err)
 	}
-	busy := NewClient(ClientConfig{Dial: func(context.Context, string) (net.Conn, error) {
+	busy := NewClient(func(context.Context, string) (net.Conn, error) {
 		return nil, &net.OpError{Op: "read", Err: context.DeadlineExceeded}
-	}})
+	})
 	defer busy.Close()
 	if err := busy.Connect(t.Context(), l.Addr().String()); err != nil {
 		t.Errorf("a handshake that takes too long: %v", err)

@@ -20,7 +20,7 @@ func split[F proto.Message](frames []F) ([][]F, error) {
 		// UpBatch and DownBatch both have their frames in field 2.
 		size := protowire.SizeTag(2) + protowire.SizeBytes(proto.Size(f))
 		if size > MessageBytesMax {
-			return nil, fmt.Errorf("%w: %d bytes", ErrTooLarge, size)
+			return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, MessageBytesMax)
 		}
 		if i-start == framesMax || bytes+size > MessageBytesMax {
 			batches = append(batches, frames[start:i])
@@ -38,10 +38,10 @@ func split[F proto.Message](frames []F) ([][]F, error) {
 // has a hello or a welcome, which only the first message of a link may have.
 func checkBatch[F any](frames []F, greeting bool, check func(F) error) error {
 	if greeting {
-		return fmt.Errorf("%w: a second greeting", ErrInvalid)
+		return fmt.Errorf("%w: only the first message of a link may have a hello or a welcome", ErrInvalid)
 	}
 	if len(frames) > framesMax {
-		return fmt.Errorf("%w: a batch of %d", ErrInvalid, len(frames))
+		return fmt.Errorf("%w: a batch may have at most %d frames, got %d", ErrInvalid, framesMax, len(frames))
 	}
 	for _, f := range frames {
 		if err := check(f); err != nil {

@@ -18,9 +18,9 @@ func BenchmarkFrames(b *testing.B) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- Serve(ctx, listener, &handler{link: answerBeats}) }()
-	c := NewClient(ClientConfig{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+	c := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-	}})
+	})
 	defer func() {
 		c.Close()
 		cancel()

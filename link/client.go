@@ -23,19 +23,12 @@ var ErrClosed = errors.New("link closed")
 // DialFunc connects to an address.
 type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
-// ClientConfig says how a Client connects.
-type ClientConfig struct {
-	// Dial connects to an address, and secures the connection if that is wanted. It is
-	// required.
-	Dial DialFunc
-}
-
 // Client implements Network with gRPC. Each link has its own connection, so that
 // questions never wait behind frames.
 type Client struct {
-	config ClientConfig
-	peers  *peers
-	// life ends with Close, and with it the snapshots that are on their way.
+	dial  DialFunc
+	peers *peers
+	// life is cancelled by Close, which ends the Snapshot calls in flight.
 	life context.Context
 	end  context.CancelFunc
 
@@ -50,9 +43,10 @@ type Client struct {
 
 var _ Network = (*Client)(nil)
 
-// NewClient makes a Client. It does not connect to any address yet.
-func NewClient(config ClientConfig) *Client {
-	c := &Client{config: config, links: map[*upConn]struct{}{}}
+// NewClient makes a Client that connects with dial, which also secures the connections. It does
+// not connect to any address yet.
+func NewClient(dial DialFunc) *Client {
+	c := &Client{dial: dial, links: map[*upConn]struct{}{}}
 	c.life, c.end = context.WithCancel(context.Background())
 	c.peers = newPeers(c.connect)
 	return c
@@ -60,8 +54,8 @@ func NewClient(config ClientConfig) *Client {
 
 func (c *Client) connect(addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+addr,
-		grpc.WithContextDialer(c.config.Dial),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), // Dial secures the connections
+		grpc.WithContextDialer(c.dial),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // dial secures the connections
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: redial.backoff, MinConnectTimeout: redial.attempt}),
 		grpc.WithKeepaliveParams(clientKeepalive),
 		grpc.WithStaticStreamWindowSize(streamWindow),
@@ -114,14 +108,14 @@ func (c *Client) Ask(ctx context.Context, addr string, q *linkpb.Question) (*lin
 
 // Connect implements Network.
 func (c *Client) Connect(ctx context.Context, addr string) error {
-	conn, err := c.config.Dial(ctx, addr)
+	conn, err := c.dial(ctx, addr)
 	if err == nil {
 		_ = conn.Close()
 	}
 	if op := new(net.OpError); errors.As(err, &op) && op.Op == "dial" {
 		return err
 	}
-	return nil // at most the handshake has failed, which needs the other agent
+	return nil // the host accepted the connection; a failed handshake does not matter
 }
 
 // translateError wraps gRPC's error in the error that callers compare with.
@@ -241,11 +235,11 @@ func (u *upConn) open(ctx context.Context, hello *linkpb.Hello) (*linkpb.Welcome
 	w := first.Welcome
 	switch {
 	case w == nil || len(first.Frames) > 0:
-		return nil, fmt.Errorf("%w: no welcome", ErrInvalid)
+		return nil, fmt.Errorf("%w: the leader's first message must be a welcome without frames", ErrInvalid)
 	case w.Refusal != linkpb.Welcome_REFUSAL_UNSPECIFIED:
 		return w, fmt.Errorf("%w: %v", ErrRefused, w.Refusal)
 	case w.Version < hello.VersionMin || w.Version > hello.VersionMax:
-		return nil, fmt.Errorf("%w: welcome to version %d", ErrInvalid, w.Version)
+		return nil, fmt.Errorf("%w: the leader chose protocol version %d, want %d to %d", ErrInvalid, w.Version, hello.VersionMin, hello.VersionMax)
 	}
 	return w, nil
 }
@@ -287,8 +281,8 @@ func (u *upConn) end(why error) {
 		close(u.closed)
 		u.cancel()
 	})
-	// Close can take seconds. So it is not called in once: a second caller would wait for its mutex, and
-	// meanwhile the clock of synctest would stand still.
+	// conn.Close can take seconds, so it is called outside once. A second caller would otherwise
+	// block on once's mutex, which stops the virtual clock of synctest.
 	_ = u.conn.Close()
 	u.client.removeLink(u)
 }

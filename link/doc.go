@@ -10,8 +10,8 @@
 //
 // # What it promises
 //
-//   - Frames of one link and one direction arrive in the order in which they were sent,
-//     each at most once. If that is not possible, the link ends.
+//   - The frames in each direction of a link arrive in the order in which they were sent, each at
+//     most once. If that is not possible, the link ends.
 //   - Everything that Recv returns was checked: no batch is larger than its limits, no
 //     frame is empty, and every session id that is set has 16 bytes. An invalid frame
 //     ends the link, and the Recv that found it returns the reason. If an agent sent the

@@ -26,15 +26,15 @@ func Version(h *linkpb.Hello) (version uint32, ok bool) {
 func checkHello(h *linkpb.Hello) error {
 	switch {
 	case h == nil:
-		return fmt.Errorf("%w: no hello", ErrInvalid)
+		return fmt.Errorf("%w: the first message must be a hello", ErrInvalid)
 	case h.VersionMin == 0 || h.VersionMin > h.VersionMax:
-		return fmt.Errorf("%w: hello with versions %d to %d", ErrInvalid, h.VersionMin, h.VersionMax)
+		return fmt.Errorf("%w: hello has an invalid range of versions: %d to %d", ErrInvalid, h.VersionMin, h.VersionMax)
 	case h.Incarnation == 0:
 		return fmt.Errorf("%w: hello without an incarnation", ErrInvalid)
 	case len(h.Agent) == 0 || len(h.Agent) > nameBytesMax:
-		return fmt.Errorf("%w: hello with an agent's name of %d bytes", ErrInvalid, len(h.Agent))
+		return fmt.Errorf("%w: hello: the agent name must have 1 to %d bytes, got %d", ErrInvalid, nameBytesMax, len(h.Agent))
 	case len(h.ClusterId) > nameBytesMax:
-		return fmt.Errorf("%w: hello with a cluster id of %d bytes", ErrInvalid, len(h.ClusterId))
+		return fmt.Errorf("%w: hello: the cluster id must have at most %d bytes, got %d", ErrInvalid, nameBytesMax, len(h.ClusterId))
 	}
 	return nil
 }
@@ -46,11 +46,11 @@ func CheckUp(f *Up) error {
 	switch f := f.GetFrame().(type) {
 	case *linkpb.Up_Beat:
 		for _, id := range f.Beat.GetExcept() {
-			if err := checkID("beat", id); err != nil {
+			if err := checkID("heartbeat", id); err != nil {
 				return err
 			}
 		}
-		return checkNotNil(f.Beat, "beat")
+		return checkNotNil(f.Beat, "heartbeat")
 	case *linkpb.Up_Propose:
 		if f.Propose.GetCommand() == nil {
 			return fmt.Errorf("%w: proposal without a command", ErrInvalid)
@@ -61,38 +61,38 @@ func CheckUp(f *Up) error {
 		return nil
 	case *linkpb.Up_Query:
 		if f.Query.GetQuery() == nil {
-			return fmt.Errorf("%w: query for nothing", ErrInvalid)
+			return fmt.Errorf("%w: query is empty or of an unknown kind", ErrInvalid)
 		}
 		return nil
 	}
-	return fmt.Errorf("%w: nothing in a frame up", ErrInvalid)
+	return fmt.Errorf("%w: frame to the leader is empty or of an unknown kind", ErrInvalid)
 }
 
 // CheckDown returns an error if a frame must not be sent to an agent.
 func CheckDown(f *Down) error {
 	switch f := f.GetFrame().(type) {
 	case *linkpb.Down_Beat:
-		return checkNotNil(f.Beat, "beat answer")
+		return checkNotNil(f.Beat, "heartbeat answer")
 	case *linkpb.Down_Proposed:
 		if f.Proposed.GetOutcome() == linkpb.Proposed_OUTCOME_APPLIED && f.Proposed.Result == nil {
-			return fmt.Errorf("%w: applied without a result", ErrInvalid)
+			return fmt.Errorf("%w: the answer to an applied proposal has no result", ErrInvalid)
 		}
 		return checkNotNil(f.Proposed, "answer to a proposal")
 	case *linkpb.Down_Notice:
 		if f.Notice.GetNotice() == nil {
-			return fmt.Errorf("%w: notice of nothing", ErrInvalid)
+			return fmt.Errorf("%w: notice is empty or of an unknown kind", ErrInvalid)
 		}
 		return checkID("notice", f.Notice.Session)
 	case *linkpb.Down_Query:
 		return checkNotNil(f.Query, "answer to a query")
 	}
-	return fmt.Errorf("%w: nothing in a frame down", ErrInvalid)
+	return fmt.Errorf("%w: frame from the leader is empty or of an unknown kind", ErrInvalid)
 }
 
 // checkQuestion returns an error if a question is malformed and must not be answered.
 func checkQuestion(q *linkpb.Question) error {
 	if len(q.GetFrom()) > nameBytesMax {
-		return fmt.Errorf("%w: question from a name of %d bytes", ErrInvalid, len(q.From))
+		return fmt.Errorf("%w: question: the sender's name must have at most %d bytes, got %d", ErrInvalid, nameBytesMax, len(q.From))
 	}
 	switch q := q.GetQuestion().(type) {
 	case *linkpb.Question_Term:
@@ -112,12 +112,12 @@ func checkQuestion(q *linkpb.Question) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: nothing in a question", ErrInvalid)
+	return fmt.Errorf("%w: question is empty or of an unknown kind", ErrInvalid)
 }
 
 func checkID(of string, id []byte) error {
 	if len(id) != 16 {
-		return fmt.Errorf("%w: %s with a session id of %d bytes", ErrInvalid, of, len(id))
+		return fmt.Errorf("%w: %s: a session id must have 16 bytes, got %d", ErrInvalid, of, len(id))
 	}
 	return nil
 }

@@ -31,9 +31,9 @@ type Network interface {
 	// the connection, even if the agent there is too busy to answer. If the host refuses it,
 	// the error wraps syscall.ECONNREFUSED.
 	Connect(ctx context.Context, addr string) error
-	// Snapshot asks the agent at addr for a snapshot of the state, and calls each for
-	// every part, in order. If each returns an error, Snapshot returns it.
-	Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRequest, each func(*linkpb.SnapshotPart) error) error
+	// Snapshot asks the agent at addr for a snapshot of the state, and passes its parts to onPart,
+	// in order. If onPart returns an error, Snapshot returns it.
+	Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRequest, onPart func(*linkpb.SnapshotPart) error) error
 }
 
 // UpConn is the agent's end of a link. The frames of one Send arrive in order, and

@@ -27,7 +27,7 @@ const (
 )
 
 // ErrServerID means that a server id does not fit into the beginning of a connection.
-var ErrServerID = errors.New("a server id has 1 to 255 bytes")
+var ErrServerID = errors.New("the server id must have 1 to 255 bytes")
 
 // DialRaft opens a Raft connection to the peer port at addr. The connection is only for
 // the given server. Addresses are reused, and Raft does not check which server it talks
@@ -35,7 +35,7 @@ var ErrServerID = errors.New("a server id has 1 to 255 bytes")
 // that at its first read.
 func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server string) (net.Conn, error) {
 	if len(server) == 0 || len(server) > 255 {
-		return nil, fmt.Errorf("dial raft at %s: %w", addr, ErrServerID)
+		return nil, fmt.Errorf("dial raft at %s: %w, got %d", addr, ErrServerID, len(server))
 	}
 	opening := append(append([]byte(p), byte(len(server))), server...)
 	conn, err := dial(ctx, addr)
@@ -61,12 +61,11 @@ func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server strin
 	return conn, nil
 }
 
-// Mux shares one listener between Raft and gRPC. It first lets the other side prove who it
-// is. Then it looks at the first four bytes of a connection to find out which protocol it
-// is for. If a connection does not send all that in time, it is closed. If too many
-// connections have not got that far, the oldest of them is closed, so that many silent
-// connections cannot keep out a peer that does send. A Raft connection that is meant for
-// another server is closed too.
+// Mux shares one listener between Raft and gRPC. It first authenticates the peer. Then it looks at
+// the first four bytes of a connection to find out which protocol it is for. If a connection does
+// not send all that in time, it is closed. If too many connections have not got that far, the
+// oldest of them is closed, so that many silent connections cannot keep out a peer that does send.
+// A Raft connection that is meant for another server is closed too.
 type Mux struct {
 	listener  net.Listener
 	server    string
@@ -75,17 +74,16 @@ type Mux struct {
 	undecided *undecided.Conns
 
 	mu    sync.Mutex                     // guards the rest
-	raft  map[Protocol]*protocolListener // the newest ones that Raft returned
+	raft  map[Protocol]*protocolListener // the newest listener that the method Raft returned, for each protocol
 	ended bool                           // Run has returned, or is about to
 }
 
 // NewMux makes a Mux for the server with the given id. The Mux takes over the listener,
 // and Run closes it.
 //
-// secure gets each new connection before anything was read from it. It returns the
-// connection to use instead, or an error if the other side did not prove who it is. It has
-// no time limit of its own: its reads and writes fail when the time is over. If secure is
-// nil, everybody may connect.
+// secure gets each new connection before anything was read from it. It returns the connection to
+// use instead, or an error if authentication failed. It has no timeout of its own: its reads and
+// writes fail after helloTimeout. If secure is nil, everybody may connect.
 func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Conn, error)) *Mux {
 	if secure == nil {
 		secure = func(conn net.Conn) (net.Conn, error) { return conn, nil }
@@ -118,7 +116,7 @@ func (m *Mux) Raft(p Protocol) net.Listener {
 	return m.raft[p]
 }
 
-// raftNow returns the newest listener that Raft returned, or nil if p is no protocol of Raft.
+// raftNow returns the newest listener that Raft returned, or nil if p is not a Raft protocol.
 func (m *Mux) raftNow(p Protocol) *protocolListener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,11 +127,10 @@ func (m *Mux) raftNow(p Protocol) *protocolListener {
 // no other one.
 func (m *Mux) Links() net.Listener { return m.links }
 
-// Run accepts connections and sorts them until ctx ends or the listener fails. If ctx
-// ended, it returns nil. It closes the listener, those of Raft and Links, and all
-// connections that were not accepted from them. It returns after all its goroutines have
-// ended. A connection that was accepted belongs to the code that accepted it, and stays
-// open.
+// Run accepts connections and routes them by protocol until ctx ends or the listener fails. If ctx
+// ended, it returns nil. It closes the listener, those of Raft and Links, and all connections that
+// were not accepted from them. It returns after all its goroutines have ended. A connection that
+// was accepted belongs to the code that accepted it, and stays open.
 func (m *Mux) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -226,7 +223,7 @@ func (m *Mux) identify(raw net.Conn) (conn net.Conn, first Protocol, err error) 
 }
 
 // errOtherServer means that a Raft connection is for another server.
-var errOtherServer = errors.New("meant for another server")
+var errOtherServer = errors.New("the connection is for another Raft server")
 
 // checkServer reads for which server a Raft connection is, and returns an error if that
 // is not this server.

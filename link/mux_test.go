@@ -215,7 +215,7 @@ func TestMuxSecures(t *testing.T) {
 			t.Errorf("Raft gets a %T", conn)
 		}
 		_ = conn.Close()
-		links := NewClient(ClientConfig{Dial: dial("!")})
+		links := NewClient(dial("!"))
 		defer links.Close()
 		running.Go(func() {
 			if err := Serve(ctx, m.Links(), &handler{}); err != nil {

@@ -156,7 +156,7 @@ func (n *testNet) serving(t testing.TB, addr string, h *handler) (stop func()) {
 	})
 }
 
-func (n *testNet) client() *Client { return NewClient(ClientConfig{Dial: n.dial}) }
+func (n *testNet) client() *Client { return NewClient(n.dial) }
 
 func hello() *linkpb.Hello {
 	return &linkpb.Hello{VersionMin: 1, VersionMax: 1, ClusterId: "cluster", Agent: "agent", Incarnation: 7, Link: 1}

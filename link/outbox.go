@@ -31,12 +31,20 @@ func NewOutbox[F any](conn sender[F]) *Outbox[F] {
 }
 
 // Send queues a frame. It never blocks. After the link has ended, it drops the frame.
-func (o *Outbox[F]) Send(f F) { o.SendAll([]F{f}) }
+func (o *Outbox[F]) Send(f F) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.addLocked(f)
+}
 
-// SendAll does the same with several frames. They reach the connection together.
+// SendAll is like Send for several frames, which reach the connection together.
 func (o *Outbox[F]) SendAll(frames []F) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.addLocked(frames...)
+}
+
+func (o *Outbox[F]) addLocked(frames ...F) {
 	switch {
 	case o.ended:
 	case len(o.queue) >= outboxMax:

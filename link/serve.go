@@ -140,7 +140,7 @@ func (c *downConn) hello() (*linkpb.Hello, error) {
 		return nil, err
 	}
 	if len(first.Frames) > 0 {
-		return nil, fmt.Errorf("%w: frames before the welcome", ErrInvalid)
+		return nil, fmt.Errorf("%w: the agent sent frames before it was admitted", ErrInvalid)
 	}
 	return first.Hello, checkHello(first.Hello)
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Snapshot asks the agent at addr for a snapshot of the state, and calls each for every
-// part, in order. It returns nil after the last part. The call has a connection of its own,
-// so a caller that is slow holds up no questions.
+// Snapshot asks the agent at addr for a snapshot of the state, and passes its parts to onPart, in
+// order. It returns nil after the last part. The call has a connection of its own, so a caller that
+// is slow holds up no questions.
 //
-// If each returns an error, Snapshot returns it as it is. Other errors are those of Ask.
-func (c *Client) Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRequest, each func(*linkpb.SnapshotPart) error) error {
+// If onPart returns an error, Snapshot returns it as it is. Other errors are those of Ask.
+func (c *Client) Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRequest, onPart func(*linkpb.SnapshotPart) error) error {
 	if !c.startCall() {
 		return fmt.Errorf("snapshot from %s: %w", addr, ErrClosed)
 	}
@@ -39,7 +39,7 @@ func (c *Client) Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRe
 		case err != nil:
 			return fmt.Errorf("snapshot from %s: %w", addr, c.translateError(err))
 		}
-		if err := each(part); err != nil {
+		if err := onPart(part); err != nil {
 			return err
 		}
 	}

@@ -47,7 +47,7 @@ func modeOf(w *World) mode {
 // wait for its locks.
 const (
 	// A leader whose disk is stalled waits for one round as long as
-	// consensus.Config.ApplyBound allows, and then stops sending.
+	// consensus.Config.ApplyTimeout allows, and then stops sending.
 	stalledWithin = 5 * time.Second
 	// A follower checks for its leader once in every heartbeat timeout, which is 1 to 2
 	// s. An election takes as long. Hosts that are still broken can make some elections

@@ -41,8 +41,8 @@ func TestStoryWipedVoterIsReadyWhenItVotes(t *testing.T) {
 			m.Host.Crash()
 			m.startEmpty(false, false)
 			c.waitReady(15*time.Second, m)
-			if voters, _ := c.roles(); len(voters) != 3 || !voters[m.Host.Name] || !m.node().CaughtUp() {
-				c.Fatal("%s is ready, and the voters are %v; it has verified its log: %t", m.Host.Name, voters, m.node() != nil && m.node().CaughtUp())
+			if voters, _ := c.roles(); len(voters) != 3 || !voters[m.Host.Name] || !m.node().LogVerified() {
+				c.Fatal("%s is ready, and the voters are %v; it has verified its log: %t", m.Host.Name, voters, m.node() != nil && m.node().LogVerified())
 			}
 		}
 	})

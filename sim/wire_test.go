@@ -87,7 +87,7 @@ func (w *wires) start(m *Member) *port {
 	id, err := membership.LoadServerID(dataDir{m.Host.Disk.KV()}, randReader{m.c.W.Rand("wire-id/" + m.Host.Name)})
 	m.c.must("server id", err)
 	mux := link.NewMux(listener, id, nil)
-	client := link.NewClient(link.ClientConfig{Dial: w.dial})
+	client := link.NewClient(w.dial)
 	h, c := m.Host, m.c
 	rng := c.W.Rand("wire/" + h.Name)
 	cfg := agent.Config{

@@ -169,7 +169,7 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	d.mux = link.NewMux(d.peer, id, d.trust.Accept)
-	d.client = link.NewClient(link.ClientConfig{Dial: d.dial})
+	d.client = link.NewClient(d.dial)
 	d.undo = append(d.undo, d.client.Close)
 
 	cfg := agent.Config{
@@ -208,7 +208,7 @@ func (d *Daemon) openAgent() error {
 	// leader on a busy host gave up sooner, this would only cost an election.
 	cfg.Consensus.LeaderLease = cfg.Consensus.HeartbeatTimeout
 	cfg.Consensus.SnapshotInterval = d.opt.SnapshotInterval
-	cfg.Consensus.ApplyBound = max(cfg.Consensus.ApplyBound, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
+	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}

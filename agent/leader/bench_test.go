@@ -85,9 +85,9 @@ func linked(b *testing.B, l *Leader, n int) (links []link.UpConn) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- link.Serve(ctx, listener, peers{leader: l}) }()
-	c := link.NewClient(link.ClientConfig{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+	c := link.NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-	}})
+	})
 	b.Cleanup(func() {
 		c.Close()
 		cancel()

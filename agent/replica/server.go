@@ -155,7 +155,7 @@ func (s *Server) start(clusterID string, added bool, record func() error) error 
 // Stop ends the server and closes its stores. For the rest of the agent, the server does not
 // run any more as soon as Stop begins. Stop does not hand leadership over: HandOver does. If
 // the server does not run, Stop does nothing. If Raft does not end in time
-// (consensus.ErrCloseBound), the stores stay open, because Raft may still write to them,
+// (consensus.ErrCloseTimeout), the stores stay open, because Raft may still write to them,
 // and the server cannot be started again.
 func (s *Server) Stop() error {
 	s.changing <- struct{}{}
@@ -166,7 +166,7 @@ func (s *Server) Stop() error {
 	s.set(s.cluster(), nil) // Raft still asks other voters while it ends
 	err := s.opened.Close()
 	s.deposed.Wait()
-	if errors.Is(err, consensus.ErrCloseBound) {
+	if errors.Is(err, consensus.ErrCloseTimeout) {
 		return err
 	}
 	err = errors.Join(err, s.stores.Close())
@@ -226,7 +226,7 @@ func (s *Server) Replica() *consensus.Node {
 	s.mu.Lock()
 	node, joins := s.node, s.joins
 	s.mu.Unlock()
-	if node == nil || joins && !node.CaughtUp() {
+	if node == nil || joins && !node.LogVerified() {
 		return nil
 	}
 	return node

@@ -97,7 +97,7 @@ func TestAudit(t *testing.T) {
 			a.acquire(3, "y")
 			s.applied(s.proposal(), &command.Result{Standings: []*command.Standing{goneStanding(3, command.Gone_GONE_REFUSED)}})
 		}, ""},
-		{"an invalid name", func(_ *side, a *app) { a.acquire(3, "y\n") }, `refused "y\n" 0 INVALID lock: must not hold control characters`},
+		{"an invalid name", func(_ *side, a *app) { a.acquire(3, "y\n") }, `refused "y\n" 0 INVALID lock: must not contain control characters, but has U+000A`},
 		{"a limit of the cluster", func(s *side, a *app) {
 			a.acquire(3, "y")
 			s.applied(s.proposal(), &command.Result{Standings: []*command.Standing{goneStanding(3, command.Gone_GONE_LIMIT)}})

@@ -12,11 +12,11 @@ import (
 )
 
 // On a connection for appends, the server that accepted it first sends appendsGreeting. Then the
-// other one sends a request, waits for its answer, and so on. Each message starts with a
+// other server sends a request, waits for its answer, and so on. Each message starts with a
 // two-byte big-endian length, which does not count these two bytes. A number is a varint. A text is
 // its length, and then its bytes.
 //
-//	request  header, term, leader (text), index and term of the entry before, commit index,
+//	request  header, term, leader (text), index and term of the previous entry, commit index,
 //	         and up to the end of the message the entries (entry_format.go)
 //	answer   header, term, last index, success (0 or 1), no back-off (0 or 1), error (text)
 //	header   protocol version, id (text), address (text)

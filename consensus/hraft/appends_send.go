@@ -14,14 +14,14 @@ import (
 
 // An append is Raft's message AppendEntries: new entries of the log, or a heartbeat. Each commit
 // needs one for each follower. The library encodes it by reflection, and that takes a good part of
-// the processor time of a commit. So appends have connections and a format of their own
+// the CPU time of a commit. So appends have connections and a format of their own
 // (appends_format.go, decision 0022).
 //
 // The library's transport still carries all other messages. It also carries appends that are too
 // large for the format, and those for agents of older versions.
 
-// If a server refuses a connection for appends, we use the library's transport for it, and try
-// again after askAgainAfter.
+// askAgainAfter is how long we use the library's transport for a server that has refused a
+// connection for appends, before we try again.
 const askAgainAfter = 10 * time.Second
 
 // errUseLibrary means that an append was not sent, and that the library's transport has to send it.
@@ -46,7 +46,7 @@ type appendPeer struct {
 type appendConn struct {
 	net.Conn
 	answers *bufio.Reader
-	request []byte // the last one; its memory is used again
+	request []byte // the last request; its buffer is reused
 }
 
 // send sends an append and waits for its answer.

@@ -11,11 +11,11 @@ import (
 // beginTerm is the term of the snapshot with which a cluster begins.
 const beginTerm = 1
 
-// Begin makes the first server of a new cluster. Its stores must be empty. The server is
-// the only voter, and its first snapshot has what state writes. The log goes on after the
-// given index, which must be above 1: the log begins with a mark for the snapshot (see
-// markSnapshot), and a mark at 1 would be sent to other servers in place of the snapshot.
-// After an error the stores are of no use any more.
+// Begin makes the first server of a new cluster. Its stores must be empty. The server is the only
+// voter, and the function state writes its first snapshot. The log continues after the given index,
+// which must be above 1: the log begins with a mark for the snapshot (see markSnapshot), and a mark
+// at 1 would be sent to other servers in place of the snapshot. After an error the stores cannot be
+// used.
 func (s *Stores) Begin(id raft.ServerID, address string, index uint64, state func(io.Writer) error) error {
 	members := raft.Configuration{Servers: []raft.Server{{ID: id, Address: raft.ServerAddress(address)}}}
 	sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, index, beginTerm, members, index, peerEncoder{})
@@ -34,7 +34,7 @@ func (s *Stores) Begin(id raft.ServerID, address string, index uint64, state fun
 	return nil
 }
 
-// peerEncoder is all of a transport that snapshot stores use.
+// peerEncoder implements the only method of a transport that snapshot stores call.
 type peerEncoder struct{ raft.Transport }
 
 func (peerEncoder) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }

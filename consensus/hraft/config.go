@@ -26,9 +26,9 @@ type Config struct {
 
 	Log *slog.Logger
 
-	// HeartbeatTimeout is how long a follower waits for a heartbeat before it starts an
-	// election; default 1 s. A follower answers no heartbeat while it writes to its disk.
-	// So on real disks a time-out below 1 s causes needless elections.
+	// HeartbeatTimeout is how long a follower waits for a heartbeat before it starts an election;
+	// default 1 s. A follower answers no heartbeat while it writes to its disk. So on real disks a
+	// timeout below 1 s causes needless elections.
 	HeartbeatTimeout time.Duration
 	// ElectionTimeout is how long a candidate waits for votes; default 1 s.
 	ElectionTimeout time.Duration
@@ -65,14 +65,12 @@ func DefaultConfig() Config {
 	}
 }
 
-// Check returns the library's own objection to the ServerID and the durations, if it has
-// one.
+// Check lets the library validate the ServerID and the durations.
 func (c Config) Check() error { return raft.ValidateConfig(c.library(nil)) }
 
-// library returns the library's configuration. BatchApplyCh stays off, for two reasons.
-// Package consensus has only one entry in flight, so there is nothing to batch. And an
-// entry in the library's buffer would still be proposed after the time-out for handing it
-// over had passed.
+// library returns the library's configuration. BatchApplyCh stays off, for two reasons. Package
+// consensus has only one entry in flight, so there is nothing to batch. And an entry in the
+// library's buffer would still be proposed after the timeout for handing it over had passed.
 func (c Config) library(notify chan<- bool) *raft.Config {
 	r := raft.DefaultConfig()
 	r.LocalID = c.ServerID

@@ -13,8 +13,8 @@ import (
 // StoreLogs returns at once, and a goroutine writes the entries. This halves the time of a
 // commit where the disks are slower than the network.
 //
-// The library now counts this server among those that have the entries, although its disk
-// may not have them yet. Two rules keep that from doing harm:
+// The library now counts this server among those that have the entries, although its disk may not
+// have them yet. Two rules make that safe:
 //
 //   - The leader learns of a follower's answer only when its own disk has the entries too.
 //     Without an answer there is no majority, so nothing is committed before that.
@@ -22,20 +22,20 @@ import (
 //     must not vote, before its disk has them. It stores the new term before it does
 //     either, so that write waits.
 //
-// A leader that crashes meanwhile has forgotten entries that nobody has counted.
+// If the leader crashes during the write, it loses only entries that were not committed.
 //
 // Tests: TestDisksWriteAtTheSameTime and the ones after it in package consensus, and
 // TestNewTermWaitsForEntries.
 
-// unwritten has the entries that a leader's disk is writing.
+// unwritten holds the entries that the leader is still writing to its disk.
 type unwritten struct {
 	mu      sync.Mutex // guards the rest
 	entries []*raft.Log
 	written chan struct{} // closed when the entries are written, or when that has failed
 }
 
-// writeLater writes entries on a goroutine. It returns false, and does nothing, if they
-// must be written before StoreLogs returns. The entries before them must be written.
+// writeLater writes entries on a goroutine. It returns false, and does nothing, if they must be
+// written before StoreLogs returns. All earlier entries must be on disk already.
 func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bool {
 	if !r.needsOthers(entries) {
 		return false
@@ -59,7 +59,7 @@ func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bo
 	return true
 }
 
-// needsOthers reports whether this server leads, and needs the answer of another one to
+// needsOthers reports whether this server leads, and needs another server's acknowledgement to
 // commit the entries. Entries that change the members can make it the only voter.
 func (r *Raft) needsOthers(entries []*raft.Log) bool {
 	now := r.running.Load()
@@ -105,8 +105,8 @@ func (u *unwritten) get(index uint64, l *raft.Log) bool {
 	return false
 }
 
-// answeredEntries is called when a follower has answered entries. It returns when this
-// server's disk has them too, or with the error of that write.
+// answeredEntries is called when a follower has acknowledged entries. It returns when this server's
+// disk has them too, or with the error of that write.
 func (r *Raft) answeredEntries(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil

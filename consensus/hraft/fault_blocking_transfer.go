@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The fault (no upstream issue): a leadership transfer to a host that hangs stops all
-// commits until the transport's own time-out, which is 10 s.
+// The fault (no upstream issue): a leadership transfer to a host that hangs stops all commits until
+// the transport's own timeout, which is 10 s.
 //
 // When: the last step of a transfer is the message TimeoutNow, which tells the other
 // server to start an election at once. raft refuses every entry until that call has
@@ -33,12 +33,12 @@ func (t transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, q *raft.T
 	}) {
 		return raft.ErrRaftShutdown
 	}
-	most := t.of.cfg.ElectionTimeout
+	limit := t.of.cfg.ElectionTimeout
 	select {
 	case got := <-answers:
 		*a = got.TimeoutNowResponse
 		return got.err
-	case <-time.After(most):
-		return fmt.Errorf("server %s did not take leadership within %v", id, most)
+	case <-time.After(limit):
+		return fmt.Errorf("server %s did not take leadership within %v", id, limit)
 	}
 }

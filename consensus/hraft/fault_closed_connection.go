@@ -13,10 +13,10 @@ import (
 // happens to a candidate, it can lose an election that it should win. For example, a leader
 // stops and hands its leadership over, and then nobody leads for seconds.
 //
-// When: the library keeps up to three connections to each server, and does not notice when
-// one is closed: by a restart of the other server, by the kernel after a long silence, or here,
-// because its key was deleted. So the next message on each of them fails. This can be days later,
-// because appends do not use these connections.
+// When: the library keeps up to three connections to each server, and does not notice when one is
+// closed: by a restart of the other server, by the kernel after a long silence, or by this agent,
+// because the connection's key was deleted. So the next message on each of them fails. This can be
+// days later, because appends do not use these connections.
 //
 // The repair: if the connection was closed, the message is sent again at once. Raft's messages
 // are safe to repeat. appendSender keeps connections in the same way, so it needs the repair

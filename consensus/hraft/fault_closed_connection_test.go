@@ -41,13 +41,6 @@ func (l *keptLayer) closeAll() {
 	}
 }
 
-// plainLayer adapts a listener to the library's transport.
-type plainLayer struct{ tcpLayer }
-
-func (l plainLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return l.tcpLayer.Dial("", string(to), timeout)
-}
-
 // A server restarts. The next message to it must arrive, although all connections from before
 // are closed. If the "library alone" half fails, the library has been fixed, and only appends
 // still need the repair.
@@ -59,7 +52,7 @@ func TestMessagesToAServerThatRestarted(t *testing.T) {
 	}{
 		{"library alone", func(l tcpLayer) raft.Transport {
 			return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-				Stream: plainLayer{l}, MaxPool: connectionsMax, Timeout: time.Minute, Logger: newLogger(testLog()),
+				Stream: libraryStream{l}, MaxPool: connectionsMax, Timeout: time.Minute, Logger: newLogger(testLog()),
 			})
 		}, true},
 		{"ours", func(l tcpLayer) raft.Transport { return NewTransport(libraryOnly(l), nil, testLog()) }, false},

@@ -16,16 +16,15 @@ import (
 // leader's next entry follows an entry that the follower does not have, the follower
 // refuses it, and the leader sends the snapshot again.
 //
-// The repair: when a snapshot is stored, the entries that contradict it are deleted. raft
-// still has them in its memory, so the server must start again (ErrLogConflicts). The
-// same is done at each start, in case the agent crashed in between.
+// The repair: when a snapshot is stored, the entries that contradict it are deleted. raft still has
+// them in its memory, so the server must restart (ErrLogConflicts). The same is done at each start,
+// in case the agent crashed in between.
 //
 // Tests: TestLogThatASnapshotContradicts, TestLogIsRepairedAtTheStart.
 
-// ErrLogConflicts is passed to Fatal if the log contradicted a snapshot that a leader
-// sent. The entries that contradicted it were deleted. The agent must start again. After
-// that it continues without help.
-var ErrLogConflicts = errors.New("the log contradicted an installed snapshot and was cut; start again")
+// ErrLogConflicts is passed to Fatal if the log contradicted a snapshot that a leader sent. The
+// entries that contradicted it were deleted. The agent must restart, and then recovers by itself.
+var ErrLogConflicts = errors.New("deleted log entries that conflict with the leader's snapshot; restart the agent")
 
 // dropConflicting compares the log's entry at a snapshot's last index with the snapshot.
 // If the entry has another term, then a different entry was committed in its place, and

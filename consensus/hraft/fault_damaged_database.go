@@ -56,7 +56,7 @@ func readBolt(path string, size int64) error {
 	defer func() { _ = db.Close() }()
 	return db.View(func(tx *bbolt.Tx) error {
 		if size < tx.Size() {
-			return fmt.Errorf("it has %d bytes of %d", size, tx.Size())
+			return fmt.Errorf("the file is truncated: it has %d bytes, want %d", size, tx.Size())
 		}
 		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
 			var last []byte

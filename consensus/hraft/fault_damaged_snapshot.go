@@ -13,9 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The fault (no upstream issue): a server starts with an old part of its state, as if it
-// had never had the rest. It could then help to elect a leader that lacks committed
-// entries.
+// The fault (no upstream issue): a server starts with an old state, and does not notice that it has
+// lost the newer entries. It could then help to elect a leader that lacks committed entries.
 //
 // When: its newest snapshot cannot be read. The library then takes an older one, and does
 // not check whether the log has all entries in between. (If the log has none at all, this
@@ -23,9 +22,9 @@ import (
 // the unreadable snapshot, if only its state is damaged, and tries to send it to
 // followers.
 //
-// The repair: at each start all snapshots are read, and the log after the newest readable
-// one. Unreadable snapshots are hidden. If the rest is not the whole state, the server
-// does not start (ErrDamaged).
+// The repair: at each start all snapshots are read, and the log after the newest readable one.
+// Unreadable snapshots are hidden. If the readable snapshots and the log do not contain the whole
+// state, the server does not start (ErrDamaged).
 //
 // Tests: TestDamagedStores, TestHalfRemovedSnapshot.
 
@@ -61,7 +60,7 @@ func readSnapshots(dir string, store raft.SnapshotStore, logs raft.LogStore, log
 			// The checksum covers only the state, not meta.json, so compare meta.json
 			// with the name.
 			if meta.Version != 1 || !strings.HasPrefix(e.Name(), fmt.Sprintf("%d-%d-", meta.Term, meta.Index)) {
-				err = errors.New("meta.json is not its own")
+				err = errors.New("meta.json does not match the snapshot's name")
 			}
 		}
 		if err != nil {

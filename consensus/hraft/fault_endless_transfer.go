@@ -22,11 +22,11 @@ import (
 
 // ErrTransferStuck means that raft refuses every entry because of a leadership transfer
 // that ended long ago.
-var ErrTransferStuck = errors.New("leadership transfer never ends")
+var ErrTransferStuck = errors.New("a leadership transfer is stuck and blocks all commits; restart the agent")
 
 const (
-	// transferTimeouts is how long a leadership transfer may block entries before it
-	// counts as stuck, as a number of election time-outs.
+	// transferTimeouts is how long a leadership transfer may block entries before it counts as
+	// stuck, as a number of election timeouts.
 	transferTimeouts = 3
 	// transferPause is the pause before a refused entry is tried again.
 	transferPause = 20 * time.Millisecond

@@ -51,7 +51,7 @@ func (f *failStop) write(what string, do func() error) error {
 		if err = do(); err == nil {
 			return nil
 		}
-		err = fmt.Errorf("store write failed, nothing is written any more (%s): %w", what, err)
+		err = fmt.Errorf("a write to the Raft store failed (%s), so all further writes are refused: %w", what, err)
 	}
 	return f.stop(err)
 }

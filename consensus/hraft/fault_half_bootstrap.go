@@ -8,16 +8,16 @@ import "github.com/hashicorp/raft"
 // When: the agent crashed during an earlier bootstrap. The library writes the first term,
 // and then the first entry, which lists the members. This server has only the term.
 //
-// The repair: the term is taken back at the next start. That is safe: only a bootstrap
-// writes term 1, and the first election already uses term 2. So no server can have term 1
-// and no entry for another reason.
+// The repair: the term is reset to 0 at the next start. That is safe: only a bootstrap writes term
+// 1, and the first election already uses term 2. So no server can have term 1 and no entry for
+// another reason.
 //
 // Test: TestBootstrapThatWasCutShort in package consensus.
 
 func undoHalfBootstrap(logs raft.LogStore, stable raft.StableStore, snapshots raft.SnapshotStore) error {
 	term, err := stable.GetUint64([]byte(StoredTerm))
 	if err != nil || term != 1 {
-		return nil // no term; or raft, which reads it next, returns the error
+		return nil // there is no term, or raft reports the error when it reads the term
 	}
 	last, err := logs.LastIndex()
 	if err != nil || last > 0 {

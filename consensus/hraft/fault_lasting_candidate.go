@@ -12,7 +12,7 @@ import (
 // stop (ErrSnapshotForCandidate). If the winner dies meanwhile, it refuses its pre-vote to all
 // others for ever.
 //
-// When: the election began with TimeoutNow, in a leadership transfer or with StandNow, and another
+// When: the election began with TimeoutNow, in a leadership transfer or with StartElection, and another
 // server wins the same term. The library marks such a candidate, so that a heartbeat of the old
 // leader cannot stop it before it has raised its term. But it keeps the mark after that.
 //

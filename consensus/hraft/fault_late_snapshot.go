@@ -11,10 +11,9 @@ import (
 // again, if the log still has them. Until that is done, a member that was removed may
 // vote and be counted.
 //
-// When: the network holds a snapshot back, and meanwhile the leader sends it, or a newer
-// one, again. This can happen even though the leader closed the connection, because
-// closing does not take back what was written to it. The library installs every snapshot
-// of its own term.
+// When: the network delays a snapshot, and meanwhile the leader sends it, or a newer one, again.
+// This can happen even though the leader closed the connection, because closing does not take back
+// what was written to it. The library installs every snapshot of its own term.
 //
 // The repair: a snapshot is refused if this server already has all that it covers, and
 // more.
@@ -22,7 +21,7 @@ import (
 // Test: TestLateSnapshot, and TestStoryLateSnapshot in package sim.
 
 // errOvertaken is the answer to a snapshot that brings nothing new.
-var errOvertaken = errors.New("snapshot is late: the log here has what it covers, and more")
+var errOvertaken = errors.New("refused an outdated snapshot: this server's log is newer")
 
 // isOvertaken reports whether a leader's snapshot that ends with the given entry came too
 // late. It must be called on raft's main loop. While that loop is busy with the call,

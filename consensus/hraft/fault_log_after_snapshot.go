@@ -2,8 +2,8 @@ package hraft
 
 import "github.com/hashicorp/raft"
 
-// The fault (no upstream issue): a follower refuses all entries of the next leader, and
-// gets snapshots instead, until there is one that is newer than its log.
+// The fault (hashicorp/raft#205, closed, describes the same check): a follower refuses all entries
+// of the next leader, and gets snapshots instead, until there is one that is newer than its log.
 //
 // When: the follower installed a snapshot, and the first entry that it got after that was
 // never committed. The next leader has another entry there, and names the entry before

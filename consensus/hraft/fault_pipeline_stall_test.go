@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// libraryStream adapts a pipeListener to the library's transport.
-type libraryStream struct{ *pipeListener }
+// libraryStream adapts a Stream to the library's transport.
+type libraryStream struct{ Stream }
 
 func (s libraryStream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return s.pipeListener.Dial("", string(to), timeout)
+	return s.Stream.Dial("", string(to), timeout)
 }
 
 // library is the library's transport, and can also end its pipelines from outside.

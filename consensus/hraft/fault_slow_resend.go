@@ -14,9 +14,8 @@ import (
 // When: the leader failed to send the log to the server several times. After each failure
 // raft waits longer until it tries again.
 //
-// The repair: the transport sends the message again by itself, every resendPause, until
-// the server answers or the message is of no use any more. raft does not learn of the
-// failures in between.
+// The repair: the transport sends the message again by itself, every resendPause, until the server
+// answers or the message is obsolete. raft does not learn of the failures in between.
 //
 // Test: TestServersThatWereAwayAreNeeded in package consensus.
 
@@ -35,8 +34,8 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raf
 	return t.of.answeredEntries(q.Entries)
 }
 
-// isHeartbeat distinguishes heartbeats from messages that carry the log. Those have
-// entries, or name the entry before.
+// isHeartbeat distinguishes heartbeats from messages that carry the log. Those have entries, or
+// name the previous entry.
 func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && len(q.Entries) == 0
 }
@@ -50,9 +49,9 @@ func (t transport) sendUntilAnswered(id raft.ServerID, to raft.ServerAddress, q 
 	}
 }
 
-// mustResend waits for resendPause. It then reports whether the log must be sent again to
-// a server that did not answer: that is so if this server still leads in the term, and
-// the other one is still a member with that address.
+// mustResend waits for resendPause. It then reports whether the log must be sent again to a server
+// that did not answer: that is so if this server still leads in the term, and the other server is
+// still a member with that address.
 func (r *Raft) mustResend(id raft.ServerID, at raft.ServerAddress, term uint64) bool {
 	now := r.running.Load()
 	if now == nil {

@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The fault (no upstream issue): a candidate that gets a snapshot accepts its sender as
-// the leader, but stays a candidate. In that state it never gives this leader up, and
-// refuses its pre-vote to all other servers, for ever. If the leader dies and the server
-// is needed for a majority, no server ever leads again.
+// The fault (no upstream issue): a candidate that gets a snapshot accepts its sender as the leader,
+// but stays a candidate. In that state it never forgets this leader, and refuses its pre-vote to
+// all other servers, for ever. If the leader dies and the server is needed for a majority, no
+// server ever leads again.
 //
 // When: a leader sends a snapshot to a server that is a candidate. The first byte is
 // enough, even if the rest never arrives.
@@ -19,16 +19,14 @@ import (
 //
 //   - The leader sends a heartbeat before each snapshot, which makes a candidate a
 //     follower (with the repair in fault_lasting_candidate.go).
-//   - So a snapshot that still finds a candidate is a late one: the network held it back.
-//     The server has then been misled, and nothing can make it give up its belief. It
-//     must start again (ErrSnapshotForCandidate).
+//   - So a snapshot that still finds a candidate is a late one: the network held it back. Nothing
+//     can then make the server forget that leader, so it must restart (ErrSnapshotForCandidate).
 //
 // Tests: TestSnapshotForACandidate, TestLateSnapshotForACandidate.
 
-// ErrSnapshotForCandidate is passed to Fatal if a late snapshot made this candidate
-// accept a former leader as the current one. The agent must start again. After that it
-// continues without help.
-var ErrSnapshotForCandidate = errors.New("a candidate got a late snapshot; start again")
+// ErrSnapshotForCandidate is passed to Fatal if a late snapshot made this candidate accept a former
+// leader as the current one. The agent must restart, and then recovers by itself.
+var ErrSnapshotForCandidate = errors.New("received a delayed snapshot during an election; restart the agent")
 
 // InstallSnapshot sends a heartbeat and then the snapshot.
 func (t transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {

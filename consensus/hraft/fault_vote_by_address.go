@@ -10,9 +10,8 @@ import "bytes"
 // But hosts can get each other's addresses when they restart, as pods do. So the second
 // candidate may be another server.
 //
-// The repair: when the library reads for whom it voted, it gets an address that no candidate
-// has. So it gives no vote twice. Nothing is lost by that: a candidate asks each server only
-// once in a term.
+// The repair: when the library reads its last vote, it gets an address that no candidate has. So it
+// gives no vote twice. Nothing is lost by that: a candidate asks each server only once in a term.
 //
 // Test: TestVoteForAnotherServerAtTheAddress.
 

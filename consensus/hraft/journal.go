@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// journalHalf is the size of each half of an agent's journal, in bytes.
+// journalHalf is the size size of each half, in bytes of an agent's journal, in bytes.
 const journalHalf = 2 << 20
 
 // journalKey is the key under which raft.db keeps what the journal needs at its next
@@ -21,18 +21,18 @@ const journalKey = "Journal"
 // ErrNoJournal is the error of a JournalDisk that has no journal.
 var ErrNoJournal = errors.New("the journal is missing")
 
-// JournalDisk is where a journal has its file.
+// JournalDisk creates and opens the journal's file.
 type JournalDisk interface {
 	// Create makes a file with the given content, in place of an earlier one. When it
 	// returns, the file and its name are durable.
 	Create(content []byte) (JournalFile, error)
-	// Open opens the file, and reads all of it into content, which has its size. The error is
-	// ErrNoJournal if there is no file, or if it is too short.
+	// Open opens the file and reads all of it into content, which must have the file's size. The
+	// error is ErrNoJournal if there is no file, or if it is too short.
 	Open(content []byte) (JournalFile, error)
 }
 
-// JournalFile is the file of a journal. WriteAt returns when the data is durable. It gets
-// whole blocks (see recordBlock), which lie in the buffer that Create or Open got.
+// JournalFile is the file of a journal. WriteAt returns when the data is durable. It is called with
+// whole blocks (see recordBlock), which are slices of the buffer that was passed to Create or Open.
 type JournalFile interface {
 	io.WriterAt
 	io.Closer
@@ -54,13 +54,13 @@ type JournalFile interface {
 type journal struct {
 	db     logsAndStable
 	disk   JournalDisk
-	size   int            // of each half
+	size   int            // size of each half, in bytes
 	moving sync.WaitGroup // counts the goroutine that moves entries
-	moved  uint64         // raft.db has the entries of all records up to this number; belongs to that goroutine
+	moved  uint64         // the last record that was moved into raft.db; only the moving goroutine uses it
 
-	// turn is held by each change of the log, and guards the next five fields. It is a
-	// channel because whoever has it waits for the disk. (While a goroutine waits for a
-	// mutex, the clock of synctest stands still.)
+	// turn is a lock that every change of the log holds. It guards the next five fields. It is a
+	// channel because its holder waits for the disk. (While a goroutine waits for a mutex, the
+	// clock of synctest stands still.)
 	turn     chan struct{}
 	file     JournalFile // nil: the journal is not in use
 	closed   bool
@@ -69,8 +69,8 @@ type journal struct {
 	appended *half  // the half that takes new entries
 
 	mu     sync.RWMutex // guards the rest
-	halves [2]half      // changes of the half that is appended to need the turn too
-	failed error        // of the first write that failed; after it, nothing is written any more
+	halves [2]half      // to change the half that takes new entries, hold turn too
+	failed error        // the first write error; after it, all writes are refused
 }
 
 // logsAndStable is the database behind the journal.
@@ -81,11 +81,11 @@ type logsAndStable struct {
 
 // half is one half of the journal. Its entries are not in raft.db yet.
 type half struct {
-	at      int64          // its place in the file
-	content []byte         // what the file has there
+	at      int64          // its offset in the file
+	content []byte         // a copy of that part of the file
 	used    int            // the length of the part that has records
-	entries map[uint64]int // the place of each entry in content, by index
-	// The indexes of the first and the last entry. Zeros: there is none.
+	entries map[uint64]int // the offset of each entry in content, by index
+	// The indexes of the first and the last entry. Both are 0 if the half is empty.
 	firstIndex, lastIndex uint64
 }
 
@@ -106,7 +106,7 @@ func (j *journal) open() error {
 		return nil
 	}
 	if len(state) != stateSize {
-		return fmt.Errorf("%w: raft.db has %d bytes about the journal", ErrDamaged, len(state))
+		return fmt.Errorf("%w: the journal's state in raft.db has %d bytes, want %d", ErrDamaged, len(state), stateSize)
 	}
 	content := make([]byte, 2*j.size)
 	file, err := j.disk.Open(content)
@@ -132,7 +132,7 @@ func (j *journal) open() error {
 // nothing. If the file cannot be made, everything goes on without a journal.
 func (j *journal) start() error {
 	if j.started() {
-		return nil // without the turn, because a disk that hangs must not stop the caller
+		return nil // without locking turn, because a disk that hangs must not stop the caller
 	}
 	j.turn <- struct{}{}
 	defer func() { <-j.turn }()
@@ -156,8 +156,8 @@ func (j *journal) started() bool {
 	return j.halves[0].content != nil
 }
 
-// begin uses a file whose entries are all in raft.db. It draws a new run, so everything that
-// the file has is void.
+// begin starts using a file whose entries are all in raft.db. It picks a new random run, which
+// invalidates all records in the file.
 func (j *journal) begin(file JournalFile, content []byte) error {
 	var run [8]byte
 	_, _ = rand.Read(run[:]) // it never returns an error
@@ -273,7 +273,7 @@ func (j *journal) move(h *half, last uint64) error {
 	return nil
 }
 
-// moveAll returns when all entries are in raft.db. The caller has the turn.
+// moveAll returns when all entries are in raft.db. The caller holds turn.
 func (j *journal) moveAll() error {
 	if j.file != nil && j.appended.used > 0 {
 		if err := j.swap(); err != nil {
@@ -348,7 +348,7 @@ func (j *journal) get(index uint64, l *raft.Log) bool {
 	return false
 }
 
-// Set and SetUint64 write nothing after a write to the journal, or from it, has failed.
+// Set and SetUint64 write nothing after a write to the journal or a move into raft.db has failed.
 
 func (j *journal) Set(key, value []byte) error {
 	if err := j.failure(); err != nil {

@@ -11,15 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// journalFolder is a folder in which the journal is a real file.
-type journalFolder string
+// journalDir is a JournalDisk that keeps the journal in a directory.
+type journalDir string
 
-func (d journalFolder) path() string { return filepath.Join(string(d), "journal") }
+func (d journalDir) path() string { return filepath.Join(string(d), "journal") }
 
-// Create writes the whole file, although it has only zeros. So later writes change nothing but
-// the content. Otherwise the file system would have to write down a new length, or a new place
-// on the disk, with each of them.
-func (d journalFolder) Create(content []byte) (JournalFile, error) {
+// Create writes the whole file, although it has only zeros. Later writes then change no metadata.
+// Otherwise each of them would also have to store a new file size or allocate blocks.
+func (d journalDir) Create(content []byte) (JournalFile, error) {
 	f, err := os.OpenFile(d.path(), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
@@ -29,16 +28,16 @@ func (d journalFolder) Create(content []byte) (JournalFile, error) {
 		err = synced(string(d))
 	}
 	if err != nil {
-		_ = os.Remove(d.path()) // it would take space for nothing
+		_ = os.Remove(d.path()) // an incomplete file only wastes space
 		return nil, err
 	}
 	return d.Open(content)
 }
 
-// Open opens the file so that a write returns when the disk has it. If the file system
-// allows it, writes also go around the kernel's cache (O_DIRECT), which saves CPU time and,
-// on many disks, the separate flush.
-func (d journalFolder) Open(content []byte) (JournalFile, error) {
+// Open opens the file so that a write returns when the disk has it. If the file system allows it,
+// writes also bypass the page cache (O_DIRECT), which saves CPU time and, on many disks, the
+// separate flush.
+func (d journalDir) Open(content []byte) (JournalFile, error) {
 	f, err := d.open(content, unix.O_DSYNC|unix.O_DIRECT)
 	if errors.Is(err, unix.EINVAL) {
 		f, err = d.open(content, unix.O_DSYNC)
@@ -72,7 +71,7 @@ func (f directFile) WriteAt(data []byte, at int64) (int, error) {
 	return f.File.WriteAt(data, at)
 }
 
-func (d journalFolder) open(content []byte, flags int) (*os.File, error) {
+func (d journalDir) open(content []byte, flags int) (*os.File, error) {
 	f, err := os.OpenFile(d.path(), os.O_RDWR|flags, 0)
 	if err != nil {
 		return nil, err

@@ -18,14 +18,13 @@ import (
 //	sum     4 bytes  CRC-32C of everything else
 //	entries          see putEntry
 //
-// Records of other runs, and those with a number that was moved already, are left over from
-// an earlier use of the file. As the run is random, nobody can have a lock's metadata taken
-// for a record.
+// Records of other runs, and those with a number that was moved already, are left over from an
+// earlier use of the file. The run is random, so a client cannot craft lock metadata that looks
+// like a record.
 const recordHeader = 24
 
-// recordBlock is the size that a file system writes as a whole. Each record begins at a
-// multiple of it, so a write never touches what was confirmed before. Files that are
-// written without the kernel's cache need this too.
+// recordBlock is the size that a file system writes as a whole. Each record begins at a multiple of
+// it, so a write never touches what was confirmed before. O_DIRECT needs this alignment too.
 const recordBlock = 4096
 
 var sums = crc32.MakeTable(crc32.Castagnoli)
@@ -39,8 +38,8 @@ func recordSize(entries []*raft.Log) int {
 	return (size + recordBlock - 1) / recordBlock * recordBlock
 }
 
-// putRecord writes a record to the beginning of to, which must have recordSize bytes. It
-// returns the place of each entry there.
+// putRecord writes a record to the beginning of to, which must have recordSize bytes. It returns
+// the offset of each entry in it.
 func putRecord(to []byte, run, number uint64, entries []*raft.Log) (places []int) {
 	places = make([]int, len(entries))
 	end := recordHeader

@@ -364,7 +364,7 @@ func TestMoveThatFails(t *testing.T) {
 
 // TestJournalIsDurable: nobody can cut the power here, so this looks at how the file is open.
 func TestJournalIsDurable(t *testing.T) {
-	f, err := journalFolder(t.TempDir()).Create(make([]byte, 2*journalHalf))
+	f, err := journalDir(t.TempDir()).Create(make([]byte, 2*journalHalf))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,7 +377,7 @@ func TestJournalIsDurable(t *testing.T) {
 // A disk with sectors of 16 KiB refuses a direct write of 4 KiB. Every disk refuses one of a few
 // bytes in the same way.
 func TestJournalSurvivesLargeSectors(t *testing.T) {
-	dir := journalFolder(t.TempDir())
+	dir := journalDir(t.TempDir())
 	f, err := dir.Create(make([]byte, 2*testHalf))
 	if err != nil {
 		t.Fatal(err)

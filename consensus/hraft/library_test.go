@@ -80,13 +80,13 @@ func (b *bare) close() {
 			b.t.Error(err)
 		}
 	}
-	time.Sleep(time.Minute) // until calls that still hang have reached their time-outs
+	time.Sleep(time.Minute) // until calls that still hang have reached their timeouts
 }
 
 // TestStalledDiskOfTheLibrary shows hashicorp/raft#503: if a leader's disk hangs, the
 // leader still sends heartbeats, for ever, and nothing is committed. If this test fails,
 // the library has been fixed, and we can check whether package consensus still needs its
-// ApplyBound.
+// ApplyTimeout.
 func TestStalledDiskOfTheLibrary(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newBare(t, func(l *pipeListener) raft.Transport {

@@ -169,7 +169,7 @@ func rendered(args []any) []any {
 	out := make([]any, len(args))
 	for i, a := range args {
 		if i%2 == 1 {
-			out[i-1], out[i] = keyFor(args[i-1], out[i-1], a), inWords(a)
+			out[i-1], out[i] = keyFor(args[i-1], out[i-1], a), logValue(a)
 			continue
 		}
 		if k, ok := a.(string); ok {
@@ -198,7 +198,7 @@ func keyFor(theirs, ours, value any) any {
 	return ours
 }
 
-func inWords(value any) any {
+func logValue(value any) any {
 	switch v := value.(type) {
 	case raft.Server:
 		return string(v.ID)

@@ -9,15 +9,15 @@ const (
 	// repeatsEvery is how often the same line about the same peer is logged: a
 	// voter that is down for a day must not fill the disk.
 	repeatsEvery = time.Minute
-	// repeatsMax bounds the table. Lines that find no place in it share one entry.
+	// repeatsMax limits the table. If it is full, further lines share one entry.
 	repeatsMax = 256
 )
 
-// repeating lists the messages that raft logs again and again while a peer cannot be
-// reached, or while a removed peer runs that does not know of its removal. (Release 46062b7
-// never notices it, later ones do.) The problem ends by itself when the peer is back or
-// upgraded. Messages about changes of this server's own state (terms, votes, elections) are
-// not in the list: they are always logged.
+// repeating lists the messages that raft logs again and again while a peer cannot be reached, or
+// while a removed peer runs that does not know of its removal. (0.1.0 never notices that; later
+// versions do.) The problem ends by itself when the peer is back or upgraded. Messages about
+// changes of this server's own state (terms, votes, elections) are not in the list: they are always
+// logged.
 var repeating = map[string]bool{
 	"failed to appendEntries to":     true,
 	"failed to heartbeat to":         true,

@@ -138,7 +138,7 @@ func TestRemovedMemberTellsThatItForwards(t *testing.T) {
 	for _, servers := range [][]raft.Server{{{ID: "s0"}, {ID: "s1"}}, {{ID: "s0"}}} {
 		r.votes.storedEntries([]*raft.Log{{Type: raft.LogConfiguration, Index: 7, Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})}})
 	}
-	if got := log.String(); !strings.Contains(got, "msg=role role=voter") || !strings.Contains(got, "msg=role role=forwarder") {
+	if got := log.String(); !strings.Contains(got, "msg=\"role changed\" role=voter") || !strings.Contains(got, "msg=\"role changed\" role=forwarder") {
 		t.Error("it does not tell what it is")
 	}
 }

@@ -25,7 +25,7 @@ const (
 type votesLog struct {
 	log       *slog.Logger
 	of        *Raft
-	elections atomic.Uint64 // in which this server was a candidate
+	elections atomic.Uint64 // the number of elections in which this server was a candidate
 
 	mu       sync.Mutex // guards the rest
 	term     uint64
@@ -51,7 +51,7 @@ func (w *votesLog) storedNumber(k string, value uint64) {
 		w.term = value
 		w.mu.Unlock()
 		if changed {
-			w.log.Info("term", key.Term, value)
+			w.log.Info("Raft term changed", key.Term, value)
 		}
 	case storedVoteTerm: // raft writes the candidate next
 		w.mu.Lock()
@@ -72,14 +72,14 @@ func (w *votesLog) storedBytes(k string, value []byte) {
 	w.mu.Unlock()
 	if cfg := w.of.cfg; bytes.Equal(value, cfg.Transport.EncodePeer(cfg.ServerID, cfg.Transport.LocalAddr())) {
 		w.elections.Add(1)
-		w.log.Info("stands in an election", key.Term, term)
+		w.log.Info("started an election", key.Term, term)
 		return
 	}
 	line := w.log.With(key.Term, term, key.Address, string(value))
 	if id := w.memberAt(value); id != "" { // a server without a configuration knows only the address
 		line = line.With(key.Candidate, id)
 	}
-	line.Info("voted")
+	line.Info("voted in an election")
 }
 
 // memberAt returns the member at an address. It is empty if no member is known to be
@@ -101,9 +101,9 @@ func (w *votesLog) memberAt(address []byte) raft.ServerID {
 	return ""
 }
 
-// storedEntries is called with the entries that raft has written to its log. A
-// configuration is valid as soon as it is written, whether it is committed or not. If it
-// is taken back, another configuration entry follows.
+// storedEntries is called with the entries that raft has written to its log. A configuration is
+// valid as soon as it is written, whether it is committed or not. If it is rolled back, another
+// configuration entry follows.
 func (w *votesLog) storedEntries(logs []*raft.Log) {
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {
@@ -127,12 +127,12 @@ func (w *votesLog) storedMembers(l *raft.Log) {
 			role = is
 		}
 	}
-	w.log.Info("members", key.Term, l.Term, key.Index, l.Index, "voters", voters, "standbys", standbys)
+	w.log.Info("Raft members changed", key.Term, l.Term, key.Index, l.Index, "voters", voters, "standbys", standbys)
 	w.mu.Lock()
 	changed := role != w.role
 	w.role = role
 	w.mu.Unlock()
 	if changed {
-		w.log.Info("role", key.Role, role, key.Index, l.Index)
+		w.log.Info("role changed", key.Role, role, key.Index, l.Index)
 	}
 }

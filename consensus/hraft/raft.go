@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Hooks connect a server with its user. All fields must be set.
+// Hooks are the callbacks of a server. All fields must be set.
 type Hooks struct {
 	// Log gets the lines about terms, votes and members (see votesLog).
 	Log *slog.Logger
@@ -21,7 +21,7 @@ type Hooks struct {
 	// ErrLogConflicts, ErrSnapshotForCandidate or an error of RefuseCut. Raft's own
 	// goroutines call it, so it must not block.
 	Fatal func(error)
-	// Go runs a function on a goroutine that the user waits for after Shutdown. It
+	// Go runs a function on a goroutine that the caller of Start waits for after Shutdown. It
 	// returns false, and does not run the function, if the server is being closed.
 	Go func(func()) bool
 	// Closing is closed when the server is about to be shut down. After that, no message
@@ -79,13 +79,13 @@ func RepairStores(cfg Config) error {
 		return fmt.Errorf("compare log and snapshot: %w", err)
 	}
 	if err := undoHalfBootstrap(cfg.Logs, cfg.Stable, cfg.Snapshots); err != nil {
-		return fmt.Errorf("take back half a bootstrap: %w", err)
+		return fmt.Errorf("undo an interrupted bootstrap: %w", err)
 	}
 	return nil
 }
 
-// Write runs a write of the user's own, with the rules of failStop. what describes it for
-// the error.
+// Write runs one of the caller's own writes under the rules of failStop. what names the write in
+// errors.
 func (r *Raft) Write(what string, do func() error) error { return r.writes.write(what, do) }
 
 // Failed returns the failure after which nothing is written any more, or nil. When a
@@ -93,7 +93,7 @@ func (r *Raft) Write(what string, do func() error) error { return r.writes.write
 // still say that it leads.
 func (r *Raft) Failed() error { return r.writes.failed() }
 
-// Elections returns in how many elections this server was a candidate since its start.
+// Elections returns the number of elections in which this server was a candidate since it started.
 func (r *Raft) Elections() uint64 { return r.votes.elections.Load() }
 
 // LastEntry returns the term and the index of the last entry in this server's log; zeros

@@ -26,18 +26,19 @@ const (
 	lockTimeout = time.Second
 )
 
-// Stores are what a Raft server keeps. OpenStores makes them in real files.
+// Stores are the persistent state of a Raft server. OpenStores makes them in real files.
 type Stores struct {
 	Logs      raft.LogStore
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
 
-	journal *journal              // nil: they cannot have one
-	bolt    *raftboltdb.BoltStore // nil: they are not in files
+	journal *journal              // nil if these stores do not support a journal
+	bolt    *raftboltdb.BoltStore // nil if the stores are in memory
 }
 
-// WithJournal returns stores that can have a journal on the given disk, each half of it with
-// half bytes. If they had one before, its entries are moved into logs, and it is used again.
+// WithJournal returns stores that can have a journal on the given disk, with the given number of
+// bytes in each half. If they had one before, its entries are moved into logs, and it is used
+// again.
 func (s Stores) WithJournal(disk JournalDisk, half int) (*Stores, error) {
 	s.journal = newJournal(logsAndStable{s.Logs, s.Stable}, disk, half)
 	if err := s.journal.open(); err != nil {
@@ -82,7 +83,7 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := Stores{Logs: bolt, Stable: bolt, bolt: bolt}.WithJournal(journalFolder(dir), journalHalf)
+	s, err := Stores{Logs: bolt, Stable: bolt, bolt: bolt}.WithJournal(journalDir(dir), journalHalf)
 	if err == nil {
 		s.Snapshots, err = raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, newLogger(log.With(key.Component, "raft")))
 	}
@@ -119,7 +120,7 @@ func synced(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Close closes the files, if there are any. Close the node before. Close is safe to repeat.
+// Close closes the files, if there are any. Close the node first. Close is safe to repeat.
 func (s *Stores) Close() error {
 	var errs [2]error
 	if s.journal != nil {

@@ -32,7 +32,8 @@ type Transport struct {
 	address  func(raft.ServerID) (string, bool)
 
 	mu sync.Mutex // guards wrong
-	// wrong has the servers for which the newer address has just failed.
+	// wrong lists the servers whose last call failed at the address that the function address
+	// returned.
 	wrong map[raft.ServerID]bool
 }
 
@@ -126,14 +127,6 @@ func (t *Transport) setWrong(id raft.ServerID, newer bool) {
 }
 
 // The remaining methods are the library's, called with the address that reach chose.
-
-func (t *Transport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (p raft.AppendPipeline, err error) {
-	err = t.reach(id, at, func(to raft.ServerAddress) error {
-		p, err = t.NetworkTransport.AppendEntriesPipeline(id, to)
-		return err
-	})
-	return p, err
-}
 
 func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	return t.exchange(id, at, func(to raft.ServerAddress) error { return t.NetworkTransport.RequestVote(id, to, q, a) })

@@ -50,8 +50,8 @@ func (s logStore) DeleteRange(low, high uint64) error {
 	return s.of.writes.write("delete logs", func() error { return s.LogStore.DeleteRange(low, high) })
 }
 
-// refuseCut checks a deletion at the end of the log: that is what a leader demands. A
-// deletion at the beginning of the log is compaction, and is always allowed.
+// refuseCut checks a deletion at the end of the log: a leader demands those. A deletion at the
+// beginning of the log is compaction, and is always allowed.
 func (s logStore) refuseCut(low, high uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil || low <= first {
@@ -61,13 +61,6 @@ func (s logStore) refuseCut(low, high uint64) error {
 		return err
 	}
 	return s.of.hooks.RefuseCut(low)
-}
-
-// IsMonotonic passes on the answer of the inner store, because raft asks each log store
-// for it.
-func (s logStore) IsMonotonic() bool {
-	m, ok := s.LogStore.(raft.MonotonicLogStore)
-	return ok && m.IsMonotonic()
 }
 
 // stableStore is the stable store that raft gets. It has the term and the vote. Its
@@ -94,8 +87,8 @@ func (s stableStore) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// snapshotStore is the snapshot store that raft gets. Its writes follow the rules of
-// failStop, except for Cancel: nobody was promised a snapshot that is cancelled.
+// snapshotStore is the snapshot store that raft gets. Its writes follow the rules of failStop,
+// except for Cancel: nothing depends on a cancelled snapshot.
 type snapshotStore struct {
 	raft.SnapshotStore
 	of *Raft
@@ -137,8 +130,8 @@ func (s *snapshotSink) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Cancel also stops the server if the snapshot has misled it: it has, as soon as its
-// first byte arrived.
+// Cancel also stops the server if it is a candidate: even an incomplete snapshot triggers the fault
+// in fault_snapshot_for_candidate.go.
 func (s *snapshotSink) Cancel() error {
 	err := s.SnapshotSink.Cancel()
 	if !s.own && s.of.misledBySnapshot() {

@@ -8,10 +8,10 @@
 // results. Snapshots are encoded by fsm itself. There are no services here, so that
 // fsm needs neither gRPC nor net.
 //
-// A released command never gets a new field. An agent of a former release would
-// ignore the field and apply the command without it, so its state would differ from
-// that of newer agents. What changes is a new kind of command. Results may get new
-// fields, because no state depends on them. CONTRIBUTING.md has the checklist.
+// A released command never gets a new field. An agent of a former release would ignore the field
+// and apply the command without it, so its state would differ from that of newer agents. To change
+// a command, add a new kind. Results may get new fields, because no state depends on them.
+// CONTRIBUTING.md has the checklist.
 
 package command
 
@@ -34,13 +34,13 @@ type EndReason int32
 
 const (
 	EndReason_END_REASON_UNSPECIFIED EndReason = 0
-	// Its client asked.
+	// The client closed the session.
 	EndReason_END_REASON_CLOSED EndReason = 1
-	// Its processes exited.
+	// The session's processes exited.
 	EndReason_END_REASON_EXITED EndReason = 2
-	// Its lease ran out.
+	// The session's lease expired.
 	EndReason_END_REASON_EXPIRED EndReason = 3
-	// An operator or drain.
+	// An operator or a drain ended the session.
 	EndReason_END_REASON_FORCED EndReason = 4
 )
 
@@ -148,26 +148,26 @@ type Code int32
 const (
 	Code_CODE_UNSPECIFIED Code = 0
 	Code_CODE_OK          Code = 1
-	// The entry is of another term; ask again.
+	// The entry was made in another term. Send the command again.
 	Code_CODE_VOID Code = 2
-	// Input out of bounds or malformed; nothing changed.
+	// The input is out of range or malformed. Nothing changed.
 	Code_CODE_INVALID Code = 3
-	// A bound (waiters, holds, sessions, answers) is reached; nothing changed.
+	// A limit is reached; Result.limit says which.
 	Code_CODE_LIMIT Code = 4
 	// No such session.
 	Code_CODE_NO_SESSION Code = 5
 	// The named attachment is not the current one.
 	Code_CODE_SUPERSEDED   Code = 6
 	Code_CODE_WRONG_SECRET Code = 7
-	// Open of a session that another request opened.
+	// Another request has already opened a session with this id.
 	Code_CODE_EXISTS Code = 8
-	// The sequence is at or below the low-water mark: answered long ago.
+	// The client has already acknowledged the answer to this sequence.
 	Code_CODE_STALE_SEQUENCE Code = 9
 	// The sequence was used up by a cancel, or by another kind of request.
 	Code_CODE_USED_UP Code = 10
-	// Try: the lock is not free.
+	// The lock is not free, and the request does not wait.
 	Code_CODE_HELD Code = 11
-	// The named hold is not held (any more).
+	// The hold does not exist, or has ended.
 	Code_CODE_NOT_HELD Code = 12
 	// The token is not the current one.
 	Code_CODE_STALE_TOKEN Code = 13
@@ -180,7 +180,7 @@ const (
 	// No such process in the session.
 	Code_CODE_NO_PROCESS Code = 18
 	Code_CODE_NOT_FOUND  Code = 19
-	// Not surely the process that opened the session.
+	// The caller cannot be identified as the process that opened the session.
 	Code_CODE_WRONG_PROCESS Code = 20
 )
 
@@ -265,8 +265,8 @@ func (Code) EnumDescriptor() ([]byte, []int) {
 type Limit int32
 
 const (
-	// The result is no refusal with CODE_LIMIT, or it was made by an agent of a release
-	// that does not know this enum.
+	// The code is not CODE_LIMIT, or the result comes from an agent of a release that does not know
+	// this enum.
 	Limit_LIMIT_UNSPECIFIED Limit = 0
 	// An open: the sessions of one identity. Plain requests use sessions too.
 	Limit_LIMIT_SESSIONS Limit = 1
@@ -336,22 +336,22 @@ func (Limit) EnumDescriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{3}
 }
 
-// Why an acquire's sequence is gone.
+// Gone says why an acquire neither waits nor holds.
 type Gone int32
 
 const (
 	Gone_GONE_UNSPECIFIED Gone = 0
 	Gone_GONE_RELEASED    Gone = 1
 	Gone_GONE_CANCELLED   Gone = 2
-	// Try found it held.
+	// The lock was held, and the acquire did not wait.
 	Gone_GONE_REFUSED Gone = 3
-	// Its hold was given back as lost.
+	// The holder released the lock because it considered it lost.
 	Gone_GONE_LOST Gone = 4
 	// Revoked and taken away.
 	Gone_GONE_REVOKED Gone = 5
 	// Not named in a reconcile.
 	Gone_GONE_UNNAMED Gone = 6
-	// Queue or hold bound reached.
+	// The limit for waits or holds was reached.
 	Gone_GONE_LIMIT Gone = 7
 	// Refused as invalid.
 	Gone_GONE_INVALID Gone = 8
@@ -523,12 +523,12 @@ func (Standing_State) EnumDescriptor() ([]byte, []int) {
 // Entry is one log entry: the commands that one round of group commit gathered.
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 today. An entry of another format is a no-op with an answer.
+	// Always 1. An entry with another format has no effect.
 	Format uint32 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	// The term of the leadership that made it. In another term the whole entry
-	// is void (design I8).
+	// The term of the leader that made the entry. If Raft stores it under another term, the whole
+	// entry has no effect (design I8).
 	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	// The leader's wall clock, unix nanoseconds, for people only.
+	// The leader's wall clock in Unix nanoseconds. Informational only.
 	WallNanos     int64      `protobuf:"varint,3,opt,name=wall_nanos,json=wallNanos,proto3" json:"wall_nanos,omitempty"`
 	Commands      []*Command `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -598,15 +598,14 @@ type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 16 bytes, made by the client; empty for kinds that concern no session.
 	Session []byte `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	// The attachment that the proposer believes to be current; 0 for open,
-	// resume and the kinds without a session, and of a join: whichever is.
-	// Another one: no effect, SUPERSEDED.
+	// The session's current attachment, as the proposer knows it. If the session has another one, the
+	// command has no effect and is answered SUPERSEDED. It is 0 for open, resume and the kinds
+	// without a session. A join with 0 accepts any attachment.
 	Attachment uint64 `protobuf:"varint,2,opt,name=attachment,proto3" json:"attachment,omitempty"`
-	// The client's sequence for this request: an identity, not an order.
-	// 0: made by an agent or a leader, and safe to repeat by what it says.
+	// The client's sequence number for this request. It identifies the request, and implies no order.
+	// It is 0 if an agent or a leader made the command; such commands are idempotent.
 	Seq uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
-	// Acknowledgement: the answers of every sequence up to the mark, and of
-	// these single ones above it, were received.
+	// The client has received the answers to all sequences up to ack_mark, and to those in ack_above.
 	AckMark  uint64   `protobuf:"varint,4,opt,name=ack_mark,json=ackMark,proto3" json:"ack_mark,omitempty"`
 	AckAbove []uint64 `protobuf:"varint,5,rep,packed,name=ack_above,json=ackAbove,proto3" json:"ack_above,omitempty"`
 	// Types that are valid to be assigned to Kind:
@@ -1140,9 +1139,8 @@ func (*Command_Describe) isCommand_Kind() {}
 
 func (*Command_Tick) isCommand_Kind() {}
 
-// Establish is a leadership's first own command. The first one of a cluster
-// gives the state its cluster id; a later one with another id has no effect
-// and is answered WRONG_CLUSTER.
+// Establish is the first command of each leadership. The first one of a cluster gives the state its
+// cluster id; a later one with another id has no effect and is answered WRONG_CLUSTER.
 type Establish struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1195,7 +1193,7 @@ func (x *Establish) GetServerId() string {
 	return ""
 }
 
-// Agent is an attachment's far end.
+// Agent identifies the agent that a session is attached to.
 type Agent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1249,7 +1247,7 @@ func (x *Agent) GetIncarnation() uint64 {
 	return 0
 }
 
-// Process is what a kernel said of a process.
+// Process identifies a process, as the kernel reported it.
 type Process struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Pid        int32                  `protobuf:"varint,1,opt,name=pid,proto3" json:"pid,omitempty"`
@@ -1260,9 +1258,9 @@ type Process struct {
 	InitialNamespace bool   `protobuf:"varint,5,opt,name=initial_namespace,json=initialNamespace,proto3" json:"initial_namespace,omitempty"`
 	// Chosen by the agent, unique in the session while the process is in it.
 	Id uint64 `protobuf:"varint,6,opt,name=id,proto3" json:"id,omitempty"`
-	// Its inode on pidfs, the same in every PID namespace and not used twice
-	// until the next boot (Linux 6.9); 0: not known. With the highest bit set, it
-	// is a hash of the key that the process gave instead (decision 0008).
+	// Its inode on pidfs, the same in every PID namespace and not used twice until the next boot
+	// (Linux 6.9), or 0 if unknown. If the highest bit is set, the value is instead a hash of a key
+	// that the process supplied (decision 0008).
 	PidfdInode    uint64 `protobuf:"varint,7,opt,name=pidfd_inode,json=pidfdInode,proto3" json:"pidfd_inode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1347,17 +1345,17 @@ func (x *Process) GetPidfdInode() uint64 {
 	return 0
 }
 
-// Open makes a session and attaches it. Repeated with the same sequence while
-// the session lives: the answer of once. With another sequence: EXISTS.
+// Open makes a session and attaches it. While the session exists, a repetition with the same
+// sequence gets the first answer again, and one with another sequence gets EXISTS.
 type Open struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	SecretHash []byte                 `protobuf:"bytes,1,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`
 	Agent      *Agent                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
 	TtlNanos   uint64                 `protobuf:"varint,3,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	Process    *Process               `protobuf:"bytes,4,opt,name=process,proto3" json:"process,omitempty"`
-	// The process's exit leaves the lease to run out instead of ending it.
+	// When the process exits, keep the session until its lease expires.
 	LeaseOnExit bool `protobuf:"varint,5,opt,name=lease_on_exit,json=leaseOnExit,proto3" json:"lease_on_exit,omitempty"`
-	// Whose session it is, for the bound on sessions an identity: "uid:1000@web-1".
+	// The user of the session, such as "uid:1000@web-1". Sessions are limited per identity.
 	Identity      string `protobuf:"bytes,6,opt,name=identity,proto3" json:"identity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1435,13 +1433,13 @@ func (x *Open) GetIdentity() string {
 	return ""
 }
 
-// Resume attaches a living session anew.
+// Resume gives an existing session a new attachment.
 type Resume struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	SecretHash []byte                 `protobuf:"bytes,1,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`
 	Agent      *Agent                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
-	// Who resumes. If given, it must surely be the process that opened: the
-	// secret alone makes no heir of a forked child, or of a copy of the memory.
+	// The process that resumes. If set, it must be the process that opened the session. The secret is
+	// not enough, because a forked child or a copy of the memory has it too.
 	Process       *Process `protobuf:"bytes,3,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1595,16 +1593,15 @@ func (x *Pair) GetValue() string {
 	return ""
 }
 
-// Acquire asks for a lock, exclusively. Its answer is the standing of its
-// sequence, read from the state.
+// Acquire asks for a lock, exclusively. The answer is the acquire's current status (Standing).
 type Acquire struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	// Do not wait: HELD when it is not free.
+	// Do not wait: answer HELD if the lock is not free.
 	Try bool `protobuf:"varint,2,opt,name=try,proto3" json:"try,omitempty"`
-	// Higher first.
+	// Waits with a higher priority are granted first.
 	Priority int32 `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Sorted by key, no key twice.
+	// Sorted by key, without duplicate keys.
 	Metadata      []*Pair `protobuf:"bytes,4,rep,name=metadata,proto3" json:"metadata,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1668,12 +1665,12 @@ func (x *Acquire) GetMetadata() []*Pair {
 	return nil
 }
 
-// Release gives a hold up, named by the acquire's sequence and the token.
+// Release ends a hold. It names the hold by the acquire's sequence and the token.
 type Release struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hold  uint64                 `protobuf:"varint,1,opt,name=hold,proto3" json:"hold,omitempty"`
 	Token uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	// Its holder judged it lost; for people only.
+	// The holder considers the lock lost. Informational only.
 	Lost          bool `protobuf:"varint,3,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1730,8 +1727,8 @@ func (x *Release) GetLost() bool {
 	return false
 }
 
-// Cancel undoes an acquire whatever became of it: dequeues a wait, releases a
-// hold, uses up a sequence not yet seen.
+// Cancel undoes an acquire in any state. It removes a wait or releases a hold. If the acquire has
+// not arrived yet, it has no effect when it arrives.
 type Cancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        uint64                 `protobuf:"varint,1,opt,name=target,proto3" json:"target,omitempty"`
@@ -1776,8 +1773,9 @@ func (x *Cancel) GetTarget() uint64 {
 	return 0
 }
 
-// End ends the session: releases, dequeues and promotes in the same command. If the session
-// has very many locks, it takes several commands; see LIMIT_ENDED.
+// End ends the session. The same command releases its locks, removes its waits and grants the locks
+// to the next waiters. If the session has very many locks, it takes several commands; see
+// LIMIT_ENDED.
 type End struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        EndReason              `protobuf:"varint,1,opt,name=reason,proto3,enum=raftlock.command.v1.EndReason" json:"reason,omitempty"`
@@ -1822,11 +1820,11 @@ func (x *End) GetReason() EndReason {
 	return EndReason_END_REASON_UNSPECIFIED
 }
 
-// Belief is one thing the lower side knows of a sequence below `next`.
+// Belief is what the sender of a reconcile knows about one sequence below `next`.
 type Belief struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// Non-zero: a hold with this token. Zero: a wait, or not answered yet.
+	// The token of a hold. It is 0 for a wait, and for a request that has no answer yet.
 	Token         uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1876,13 +1874,13 @@ func (x *Belief) GetToken() uint64 {
 	return 0
 }
 
-// Reconcile: named sequences are answered from the state; holds and waits
-// below `next` that are not named are released and cancelled; what lies at or
-// above `next` is not touched (design section 7).
+// Reconcile compares the sender's list of requests with the state (design section 7). The answer
+// has the status of each named sequence. Holds and waits below `next` that are not named are
+// released or cancelled. Sequences from `next` on are not touched.
 type Reconcile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Next  uint64                 `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
-	// Rising by seq, no seq twice.
+	// Sorted by seq, without duplicates.
 	Named         []*Belief `protobuf:"bytes,2,rep,name=named,proto3" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1940,7 +1938,7 @@ type ReconcilePage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	From  uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
 	Next  uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
-	// Rising by seq, no seq twice.
+	// Sorted by seq, without duplicates.
 	Named         []*Belief `protobuf:"bytes,3,rep,name=named,proto3" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1997,7 +1995,7 @@ func (x *ReconcilePage) GetNamed() []*Belief {
 	return nil
 }
 
-// Acknowledge carries nothing but the common fields' acknowledgement.
+// Acknowledge only delivers Command.ack_mark and Command.ack_above.
 type Acknowledge struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2087,8 +2085,8 @@ func (x *Join) GetProcess() *Process {
 	return nil
 }
 
-// Leave takes a joined (or the opening) process out. The last one out ends
-// the session, unless lease_on_exit.
+// Leave removes a process from the session. When the last process leaves, the session ends, unless
+// it was opened with lease_on_exit.
 type Leave struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Process       uint64                 `protobuf:"varint,1,opt,name=process,proto3" json:"process,omitempty"`
@@ -2133,14 +2131,14 @@ func (x *Leave) GetProcess() uint64 {
 	return 0
 }
 
-// Revoke marks a hold for giving up, or with `now` takes it away.
+// Revoke tells a holder to give its lock up. With `now`, it takes the lock away at once.
 type Revoke struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	// 0: whoever holds now.
+	// The token of the hold, or 0 for the current holder.
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	Now   bool   `protobuf:"varint,3,opt,name=now,proto3" json:"now,omitempty"`
-	// For people.
+	// Who revokes the lock. Informational only.
 	By            string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2204,14 +2202,15 @@ func (x *Revoke) GetBy() string {
 	return ""
 }
 
-// Plain kinds name (owner, lock); their session's id is the hash of both.
+// PlainAcquire asks for a lock without a client's session. All plain commands name an owner and a
+// lock; the id of their session is the hash of both.
 type PlainAcquire struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Owner    string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	Lock     string                 `protobuf:"bytes,2,opt,name=lock,proto3" json:"lock,omitempty"`
 	TtlNanos uint64                 `protobuf:"varint,3,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
-	// With a request id the request waits (and its repetition keeps the wait
-	// alive); without one it tries.
+	// With a request id, the request waits in the queue, and repeating it keeps the wait alive.
+	// Without one, it does not wait.
 	RequestId     string  `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Priority      int32   `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
 	Metadata      []*Pair `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty"`
@@ -2579,8 +2578,8 @@ func (x *SetVersion) GetVersion() uint32 {
 	return 0
 }
 
-// SetVoters sets how many voters the cluster is to have: 1, 3, 5 or 7. Repeating it
-// changes nothing. It needs cluster version 2.
+// SetVoters sets the target number of voters: 1, 3, 5 or 7. Repeating it changes nothing. It needs
+// cluster version 2.
 type SetVoters struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Voters        uint32                 `protobuf:"varint,1,opt,name=voters,proto3" json:"voters,omitempty"`
@@ -2629,11 +2628,11 @@ func (x *SetVoters) GetVoters() uint32 {
 type Terms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Mode  Mode                   `protobuf:"varint,1,opt,name=mode,proto3,enum=raftlock.command.v1.Mode" json:"mode,omitempty"`
-	// MODE_PERMIT: how many permits there are. The request gets one with a number below
-	// that. Requests for one lock may differ in this.
+	// For MODE_PERMIT, the number of permits. The request gets a permit with a lower number. Requests
+	// for the same lock may name different numbers.
 	Permits uint32 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
-	// For how long the lock stays taken at least, from the grant on, even if its holder
-	// releases it or dies. 0: no such time. Not for shared locks.
+	// The minimum time for which the lock stays taken after the grant, even if its holder releases it
+	// or dies. 0 means none. Shared locks cannot have one.
 	LeastNanos    uint64 `protobuf:"varint,3,opt,name=least_nanos,json=leastNanos,proto3" json:"least_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2690,7 +2689,8 @@ func (x *Terms) GetLeastNanos() uint64 {
 	return 0
 }
 
-// Take is an Acquire with terms. It needs cluster version 2, as all kinds below.
+// Take is an Acquire with terms. It needs cluster version 2, as do the kinds from here to Reclaim,
+// except Tick.
 type Take struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Acquire       *Acquire               `protobuf:"bytes,1,opt,name=acquire,proto3" json:"acquire,omitempty"`
@@ -2796,9 +2796,9 @@ func (x *PlainTake) GetTerms() *Terms {
 	return nil
 }
 
-// Convert changes the mode of a hold, from exclusive to shared or back, and never waits.
-// The hold gets a new token. The command is safe to repeat, because it names the token:
-// the answer is the standing of the hold.
+// Convert changes the mode of a hold, from exclusive to shared or back, and never waits. The hold
+// gets a new token. The command is safe to repeat, because it names the token: the answer is the
+// status of the hold.
 type Convert struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The acquire's sequence.
@@ -3031,14 +3031,14 @@ type Reclaim struct {
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	// Only the holds of this session. Empty: those of all sessions.
 	Holder []byte `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
-	// Only holds with this token. 0: with any.
+	// Only holds with this token. 0 matches any token.
 	Token uint64      `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	How   Reclaim_How `protobuf:"varint,4,opt,name=how,proto3,enum=raftlock.command.v1.Reclaim_How" json:"how,omitempty"`
 	// Who wants the lock, and why. The holder sees both.
 	By     string `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Only holds whose token is at most this. 0: with any. A command that is sent again must not
-	// concern somebody who got a permit after the first time; later tokens are higher.
+	// Only holds whose token is at most this. 0 matches any token. This keeps a repeated command from
+	// hitting a holder that got its permit later, with a higher token.
 	Until         uint64 `protobuf:"varint,7,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3123,21 +3123,22 @@ func (x *Reclaim) GetUntil() uint64 {
 	return 0
 }
 
-// Standing is what the state says of one acquire's sequence.
+// Standing is the status of one acquire.
 type Standing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	State Standing_State         `protobuf:"varint,2,opt,name=state,proto3,enum=raftlock.command.v1.Standing_State" json:"state,omitempty"`
 	Lock  string                 `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`
 	Token uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
-	// 1: next to be granted.
+	// The position in the queue; 1 is granted next.
 	Position uint64 `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
 	Revoked  bool   `protobuf:"varint,6,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	Gone     Gone   `protobuf:"varint,7,opt,name=gone,proto3,enum=raftlock.command.v1.Gone" json:"gone,omitempty"`
-	// HELD: how it is held, and the number of its permit.
+	// For STATE_HELD: the mode, and the number of the permit.
 	Mode   Mode   `protobuf:"varint,8,opt,name=mode,proto3,enum=raftlock.command.v1.Mode" json:"mode,omitempty"`
 	Permit uint32 `protobuf:"varint,9,opt,name=permit,proto3" json:"permit,omitempty"`
-	// HELD: somebody asked for the lock, or it is revoked: who, and why.
+	// For STATE_HELD: whether somebody asked the holder to release the lock. by and reason say who
+	// asked or revoked it, and why.
 	Asked         bool   `protobuf:"varint,10,opt,name=asked,proto3" json:"asked,omitempty"`
 	By            string `protobuf:"bytes,11,opt,name=by,proto3" json:"by,omitempty"`
 	Reason        string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -3259,10 +3260,10 @@ func (x *Standing) GetReason() string {
 	return ""
 }
 
-// Holder tells who has a lock.
+// Holder identifies the holder of a lock.
 type Holder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the holder is gone, and the lock stays taken until its minimum time is over.
+	// Empty if the holder is gone, and the lock stays taken until its minimum time is over.
 	Session       []byte `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Owner         string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Agent         string `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
@@ -3348,26 +3349,26 @@ func (x *Holder) GetPermit() uint32 {
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Code  Code                   `protobuf:"varint,1,opt,name=code,proto3,enum=raftlock.command.v1.Code" json:"code,omitempty"`
-	// For people: what to change.
+	// A human-readable explanation of a refusal.
 	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Open, resume: the attachment made, and the incarnation it belongs to.
+	// For open and resume: the new attachment, and the incarnation of its agent.
 	Attachment  uint64 `protobuf:"varint,3,opt,name=attachment,proto3" json:"attachment,omitempty"`
 	Incarnation uint64 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// Open, resume, set-ttl: the TTL in force, also in an answer of once.
+	// For open, resume and set_ttl: the current TTL, also if the request is a repetition.
 	TtlNanos uint64 `protobuf:"varint,5,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
-	// Acquire, cancel: one. Reconcile: one for each named sequence that is not
-	// in answered, same order.
+	// For acquire and cancel: one element. For a reconcile: one for each named sequence that is not
+	// in answered, in the same order.
 	Standings []*Standing `protobuf:"bytes,6,rep,name=standings,proto3" json:"standings,omitempty"`
-	// HELD: by whom.
+	// For CODE_HELD: the current holder.
 	Holder *Holder `protobuf:"bytes,7,opt,name=holder,proto3" json:"holder,omitempty"`
 	// Reconcile: the answers of named sequences that were not acquires.
 	Answered []*Answered `protobuf:"bytes,8,rep,name=answered,proto3" json:"answered,omitempty"`
-	// Plain acquire: it was held already, by an earlier request than this one, and
-	// is renewed by it. For who counts: a grant is counted once.
+	// For a plain acquire: an earlier request already got the lock, and this one only renewed it.
+	// Metrics use this to count each grant once.
 	Renewed bool `protobuf:"varint,9,opt,name=renewed,proto3" json:"renewed,omitempty"`
 	// Resume: the processes of the session as the log lists them, the opener first.
 	Processes []*Process `protobuf:"bytes,10,rep,name=processes,proto3" json:"processes,omitempty"`
-	// LIMIT: which one it is. Programs read this, and detail is for people.
+	// For CODE_LIMIT: which limit was reached.
 	Limit         Limit `protobuf:"varint,11,opt,name=limit,proto3,enum=raftlock.command.v1.Limit" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

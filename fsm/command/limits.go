@@ -14,7 +14,7 @@ const (
 	// VersionTicks is the first cluster version that has Tick.
 	VersionTicks = 3
 
-	// EntryCommandsMax and EntryBytesMax bound one log entry. A larger entry is void.
+	// EntryCommandsMax and EntryBytesMax limit one log entry. A larger entry is void.
 	EntryCommandsMax = 512
 	EntryBytesMax    = 256 << 10
 
@@ -22,39 +22,38 @@ const (
 	SecretHashBytes = 32
 	NameBytesMax    = 512
 	BootIDBytesMax  = 128
-	// MetadataBytesMax bounds the metadata of one acquire: the sum of all keys and
+	// MetadataBytesMax limits the metadata of one acquire: the sum of all keys and
 	// values.
 	MetadataBytesMax = 4 << 10
 
 	TTLNanosMin = 200 * 1000 * 1000
 	TTLNanosMax = 24 * 3600 * 1000 * 1000 * 1000
 
-	// WaitersMax bounds the number of waits in the queue of one lock.
+	// WaitersMax limits the number of waits in the queue of one lock.
 	WaitersMax = 1 << 20
-	// WaitsAndHoldsMax bounds the sum of holds and waits of one session. They share one bound
-	// because a wait becomes a hold when another session frees the lock, and this
-	// cannot be refused. At cluster version 1 the bound is WaitsAndHoldsMaxFirst; see
-	// WaitsAndHoldsMaxAt.
+	// WaitsAndHoldsMax limits the sum of holds and waits of one session. They share one limit
+	// because a wait becomes a hold when another session frees the lock, and this cannot be
+	// refused. At cluster version 1 the limit is WaitsAndHoldsMaxFirst; see WaitsAndHoldsMaxAt.
 	WaitsAndHoldsMax      = 1 << 17
 	WaitsAndHoldsMaxFirst = 4096
-	// EndedMax bounds the waits and holds that one command ends, because no other command is
+	// EndedMax limits the waits and holds that one command ends, because no other command is
 	// applied meanwhile. At cluster version 1 no session has as many.
 	EndedMax = 8192
-	// SessionsMax bounds the sessions of one identity.
+	// SessionsMax limits the sessions of one identity.
 	SessionsMax = 16384
-	// ProcessesMax bounds the processes of one session.
+	// ProcessesMax limits the processes of one session.
 	ProcessesMax = 64
-	// HoldersMax bounds the holders of a lock that several can hold at once, and the permits
+	// HoldersMax limits the holders of a lock that several can hold at once, and the permits
 	// that a request can name.
 	HoldersMax = 4096
-	// TenthsAll tenths are a whole minimum time.
+	// TenthsAll is the value of Elapse.Tenths at which a minimum time is over.
 	TenthsAll = 10
-	// TickNanos is the time for which one Tick stands.
+	// TickNanos is the time that one Tick represents.
 	TickNanos = 2 * 1000 * 1000 * 1000
-	// PlainRequestsMax bounds the waiting requests of one owner for one lock.
+	// PlainRequestsMax limits the waiting requests of one owner for one lock.
 	PlainRequestsMax = 64
 
-	// AnswersMax bounds the answers that a session has not acknowledged (cached answers
+	// AnswersMax limits the answers that a session has not acknowledged (cached answers
 	// and gone acquires). A session with this many can only acknowledge, release,
 	// cancel, end, reconcile, join, leave and resume, until it has acknowledged some.
 	AnswersMax = 1024
@@ -65,14 +64,14 @@ const (
 	// AnswersResumeMax: with this many unacknowledged answers, a session cannot even be
 	// resumed. A client that acknowledges anything at all never gets there.
 	AnswersResumeMax = 16384
-	// SinglesMax bounds the single sequences above the mark that are acknowledged. If a
+	// SinglesMax limits the single sequences above the mark that are acknowledged. If a
 	// session has this many, further ones are ignored and count as not acknowledged.
 	// One command that lists more than this is invalid.
 	SinglesMax = 4096
-	// NamedMax bounds the sequences that one reconcile can name. A reconcile is one
+	// NamedMax limits the sequences that one reconcile can name. A reconcile is one
 	// command, so it must fit into one log entry.
 	NamedMax = 8192
-	// PageNamedMax bounds the sequences that one page of a reconcile can name. The answer
+	// PageNamedMax limits the sequences that one page of a reconcile can name. The answer
 	// to a page has the names of that many locks, and fits into one frame of a link.
 	PageNamedMax = 4096
 

@@ -5,8 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// Valid returns a text for people that says what is wrong with a command, or "" if
-// nothing is.
+// Valid returns a message that says what is wrong with a command, or "" if nothing is.
 //
 // It looks at the command alone, so its result for a command never changes. A command
 // that it refuses is answered with INVALID and changes nothing, and repeating it does
@@ -34,7 +33,7 @@ func validSession(c *Command) string {
 	switch k := c.Kind.(type) {
 	case *Command_Establish, *Command_Revoke, *Command_JumpTokens, *Command_SetVersion, *Command_SetVoters, *Command_Elapse, *Command_Tick, *Command_Reclaim:
 		if len(c.Session) != 0 {
-			return "session: this kind concerns none, leave it empty"
+			return "session: must be empty for this kind of command"
 		}
 	case *Command_PlainAcquire:
 		return validPlain(c, k.PlainAcquire.GetOwner(), k.PlainAcquire.GetLock())
@@ -48,10 +47,10 @@ func validSession(c *Command) string {
 		return validPlain(c, k.PlainCancel.GetOwner(), k.PlainCancel.GetLock())
 	default:
 		if len(c.Session) != SessionIDBytes {
-			return fmt.Sprintf("session: must be %d bytes", SessionIDBytes)
+			return fmt.Sprintf("session: must be %d bytes, got %d", SessionIDBytes, len(c.Session))
 		}
 		if [SessionIDBytes]byte(c.Session) == [SessionIDBytes]byte{} {
-			return "session: must not be all zeros, draw it at random"
+			return "session: must not be all zeros; generate a random id"
 		}
 	}
 	return ""
@@ -59,15 +58,13 @@ func validSession(c *Command) string {
 
 func validPlain(c *Command, owner, lock string) string {
 	if c.Attachment != 0 {
-		return "attachment: plain requests have none"
+		return "attachment: must be 0 in a plain request"
 	}
-	if len(c.Session) != 0 && string(c.Session) != string(idBytes(PlainID(owner, lock))) {
-		return "session: of a plain request it is empty, or the hash of owner and lock"
+	if len(c.Session) != 0 && (len(c.Session) != SessionIDBytes || [SessionIDBytes]byte(c.Session) != PlainID(owner, lock)) {
+		return "session: in a plain request it must be empty, or the hash of owner and lock"
 	}
 	return first(text("owner", owner), text("lock", lock))
 }
-
-func idBytes(id [16]byte) []byte { return id[:] }
 
 // validSeq requires a sequence for commands that would take effect twice if they were
 // repeated. Most other commands are safe to repeat because of what they say, so they
@@ -81,7 +78,7 @@ func validSeq(c *Command) string {
 	case *Command_Release:
 	default:
 		if c.Seq != 0 {
-			return "seq: this kind carries none"
+			return fmt.Sprintf("seq: must be 0 for this kind of command, got %d", c.Seq)
 		}
 	}
 	return ""
@@ -89,7 +86,7 @@ func validSeq(c *Command) string {
 
 func validAck(c *Command) string {
 	if len(c.AckAbove) > SinglesMax {
-		return fmt.Sprintf("ack_above: at most %d", SinglesMax)
+		return fmt.Sprintf("ack_above: must have at most %d sequences, got %d", SinglesMax, len(c.AckAbove))
 	}
 	return ""
 }
@@ -163,21 +160,21 @@ func validPlainAcquire(p *PlainAcquire) string {
 		validMetadata(p.GetMetadata()), text("identity", p.GetIdentity()))
 }
 
-// validTerms accepts each combination that means something. A shared lock has no minimum time,
-// because its holders come and go one by one.
+// validTerms checks the combination of mode, permits and minimum time. A shared lock has no minimum
+// time, because its holders come and go one by one.
 func validTerms(t *Terms) string {
 	permit := t.GetMode() == Mode_MODE_PERMIT
 	switch {
 	case t.GetMode() < Mode_MODE_EXCLUSIVE || t.GetMode() > Mode_MODE_PERMIT:
-		return "mode: must be exclusive, shared or permit"
+		return fmt.Sprintf("mode: must be exclusive, shared or permit, got %d", t.GetMode())
 	case permit && (t.GetPermits() == 0 || t.GetPermits() > HoldersMax):
-		return fmt.Sprintf("permits: must lie between 1 and %d", HoldersMax)
+		return fmt.Sprintf("permits: must be between 1 and %d, got %d", HoldersMax, t.GetPermits())
 	case !permit && t.GetPermits() != 0:
-		return "permits: a shared lock has none"
+		return "permits: cannot be combined with shared or exclusive mode"
 	case t.GetMode() == Mode_MODE_SHARED && t.GetLeastNanos() != 0:
-		return "minimum time: a shared lock has none"
+		return "minimum time: cannot be combined with shared"
 	case t.GetLeastNanos() > TTLNanosMax:
-		return "minimum time: must lie between 0 and 24 h"
+		return "minimum time: must be between 0 and 24 h, got " + formatNanos(t.GetLeastNanos())
 	}
 	return ""
 }
@@ -194,7 +191,7 @@ func validConvert(c *Convert) string {
 
 func validElapse(e *Elapse) string {
 	if e.GetTenths() == 0 || e.GetTenths() > TenthsAll {
-		return fmt.Sprintf("tenths: must lie between 1 and %d", TenthsAll)
+		return fmt.Sprintf("tenths: must be between 1 and %d, got %d", TenthsAll, e.GetTenths())
 	}
 	return text("lock", e.GetLock())
 }
@@ -204,7 +201,7 @@ func validReclaim(r *Reclaim) string {
 	case r.GetHow() < Reclaim_HOW_ASK || r.GetHow() > Reclaim_HOW_NOW:
 		return "how: must be ask, revoke or now"
 	case len(r.GetHolder()) != 0 && len(r.GetHolder()) != SessionIDBytes:
-		return fmt.Sprintf("holder: must be empty or %d bytes", SessionIDBytes)
+		return fmt.Sprintf("holder: must be empty or %d bytes, got %d", SessionIDBytes, len(r.GetHolder()))
 	}
 	return first(text("lock", r.GetLock()), textOrNone("by", r.GetBy()), textOrNone("reason", r.GetReason()))
 }
@@ -216,12 +213,12 @@ func validVoters(n uint32) string {
 	case 1, 3, 5, 7:
 		return ""
 	}
-	return "voters: must be 1, 3, 5 or 7"
+	return fmt.Sprintf("voters: must be 1, 3, 5 or 7, got %d", n)
 }
 
 func validSecret(hash []byte) string {
 	if len(hash) != SecretHashBytes {
-		return fmt.Sprintf("secret_hash: must be %d bytes", SecretHashBytes)
+		return fmt.Sprintf("secret_hash: must be %d bytes, got %d", SecretHashBytes, len(hash))
 	}
 	return ""
 }
@@ -235,23 +232,31 @@ func validAgent(a *Agent) string {
 
 func validProcess(p *Process) string {
 	if len(p.GetBootId()) > BootIDBytesMax {
-		return fmt.Sprintf("boot_id: at most %d bytes", BootIDBytesMax)
+		return fmt.Sprintf("boot_id: must be at most %d bytes, got %d", BootIDBytesMax, len(p.GetBootId()))
 	}
 	return textOrNone("boot_id", p.GetBootId())
 }
 
 func validTTL(nanos uint64) string {
 	if nanos < TTLNanosMin || nanos > TTLNanosMax {
-		return "ttl_nanos: must lie between 200 ms and 24 h"
+		return "ttl_nanos: must be between 200 ms and 24 h, got " + formatNanos(nanos)
 	}
 	return ""
+}
+
+// formatNanos formats a duration for an error, because the state machine must not import time.
+func formatNanos(nanos uint64) string {
+	if nanos > TTLNanosMax {
+		return fmt.Sprintf("%v h", float64(nanos)/3600e9)
+	}
+	return fmt.Sprintf("%v ms", float64(nanos)/1e6)
 }
 
 func validMetadata(pairs []*Pair) string {
 	size := 0
 	for i, p := range pairs {
 		if i > 0 && pairs[i-1].GetKey() >= p.GetKey() {
-			return "metadata: must be sorted by key, no key twice"
+			return "metadata: must be sorted by key, without duplicate keys"
 		}
 		if c := text("metadata key", p.GetKey()); c != "" {
 			return c
@@ -262,14 +267,14 @@ func validMetadata(pairs []*Pair) string {
 		size += len(p.GetKey()) + len(p.GetValue())
 	}
 	if size > MetadataBytesMax {
-		return fmt.Sprintf("metadata: at most %d bytes in all", MetadataBytesMax)
+		return fmt.Sprintf("metadata: keys and values must be at most %d bytes in total, got %d", MetadataBytesMax, size)
 	}
 	return ""
 }
 
-func validReconcile(r *ReconcilePage, most int) string {
-	if len(r.GetNamed()) > most {
-		return fmt.Sprintf("named: at most %d", most)
+func validReconcile(r *ReconcilePage, limit int) string {
+	if len(r.GetNamed()) > limit {
+		return fmt.Sprintf("named: must have at most %d sequences, got %d", limit, len(r.GetNamed()))
 	}
 	last := uint64(0)
 	if r.GetFrom() > 0 {
@@ -277,12 +282,12 @@ func validReconcile(r *ReconcilePage, most int) string {
 	}
 	for _, b := range r.GetNamed() {
 		if b.GetSeq() <= last {
-			return "named: must rise by seq from 1, no seq twice"
+			return fmt.Sprintf("named: must be sorted by seq without duplicates: want a seq above %d, got %d", last, b.GetSeq())
 		}
 		last = b.GetSeq()
 	}
 	if last >= r.GetNext() && len(r.GetNamed()) > 0 {
-		return "named: must lie below next"
+		return fmt.Sprintf("named: each seq must be below next (%d), got %d", r.GetNext(), last)
 	}
 	return ""
 }
@@ -302,14 +307,14 @@ func text(field, s string) string {
 // same decision.
 func textOrNone(field, s string) string {
 	if len(s) > NameBytesMax {
-		return fmt.Sprintf("%s: at most %d bytes", field, NameBytesMax)
+		return fmt.Sprintf("%s: must be at most %d bytes, but has %d", field, NameBytesMax, len(s))
 	}
 	if !utf8.ValidString(s) {
 		return field + ": must be UTF-8"
 	}
 	for _, r := range s {
 		if r < 0x20 || (r >= 0x7f && r < 0xa0) {
-			return field + ": must not hold control characters"
+			return fmt.Sprintf("%s: must not contain control characters, but has %U", field, r)
 		}
 	}
 	return ""

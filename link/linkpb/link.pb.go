@@ -28,11 +28,11 @@ const (
 type Membership int32
 
 const (
-	// A leader of before this field, or one that does not know yet.
+	// The leader does not know yet, or runs an older version.
 	Membership_MEMBERSHIP_UNSPECIFIED Membership = 0
 	// The agent has to run a Raft server.
 	Membership_MEMBERSHIP_MEMBER Membership = 1
-	// The agent has to run none.
+	// The agent must not run a Raft server.
 	Membership_MEMBERSHIP_NONE Membership = 2
 )
 
@@ -82,14 +82,14 @@ func (Membership) EnumDescriptor() ([]byte, []int) {
 type Memory int32
 
 const (
-	// A leader has brought this server up to date since it started: its vote counts.
-	// Programs of before this field always say this.
+	// A leader has brought this server up to date since it started: its vote counts. Older agents
+	// always send this value.
 	Memory_MEMORY_WHOLE Memory = 0
-	// None has, and another server knows a leader or has more: the vote does not
-	// count.
+	// The server has not verified its log, and another server may have a newer log than the
+	// candidate. The vote does not count.
 	Memory_MEMORY_DOUBTED Memory = 1
-	// None has, and a majority knows no better: the vote counts. Something may have
-	// been forgotten all the same.
+	// The server has not verified its log, but no reachable voter has a newer log than the candidate.
+	// The vote counts, although entries may have been lost.
 	Memory_MEMORY_BEST_KNOWN Memory = 2
 )
 
@@ -258,11 +258,11 @@ type Proposed_Outcome int32
 
 const (
 	Proposed_OUTCOME_UNSPECIFIED Proposed_Outcome = 0
-	// The result says.
+	// The command was answered; see result.
 	Proposed_OUTCOME_APPLIED Proposed_Outcome = 1
-	// Not taken: the queue is full. Nothing changed, ask later.
+	// The queue is full. Nothing changed; try again later.
 	Proposed_OUTCOME_QUEUE_FULL Proposed_Outcome = 2
-	// Leadership ended meanwhile: ask the next leader by the same sequence.
+	// The leadership ended. Ask the next leader, with the same sequence.
 	Proposed_OUTCOME_UNKNOWN Proposed_Outcome = 3
 )
 
@@ -309,17 +309,17 @@ func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21, 0}
 }
 
-// What became of a list, as far as the one asked can say for certain.
+// The status of a list, as far as the answering agent knows for certain.
 type FoundingAnswer_Standing int32
 
 const (
-	// It cannot say; frees nobody.
+	// The agent does not know. Promises stay in force.
 	FoundingAnswer_STANDING_UNSPECIFIED FoundingAnswer_Standing = 0
-	// The founder: promises stay bound.
+	// From the founder: the list is still valid, and promises stay in force.
 	FoundingAnswer_STANDING_STANDS FoundingAnswer_Standing = 1
-	// The cluster exists, the one asked belongs to it.
+	// The cluster exists, and the answering agent belongs to it.
 	FoundingAnswer_STANDING_COMPLETE FoundingAnswer_Standing = 2
-	// The founder: durably abandoned, it never stands again.
+	// From the founder: it has abandoned the list for good.
 	FoundingAnswer_STANDING_ABANDONED FoundingAnswer_Standing = 3
 )
 
@@ -368,7 +368,7 @@ func (FoundingAnswer_Standing) EnumDescriptor() ([]byte, []int) {
 
 type SnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose state it is to be. An agent of another cluster refuses.
+	// The cluster whose state is wanted. An agent of another cluster refuses the request.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The snapshot has to contain the log up to this index.
 	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
@@ -584,9 +584,10 @@ type Hello struct {
 	ClusterId   string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Agent       string                 `protobuf:"bytes,4,opt,name=agent,proto3" json:"agent,omitempty"`
 	Incarnation uint64                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// Rises with each link of an incarnation: the newest replaces the older.
+	// The number of this link. It rises with each link of an incarnation, and a newer link replaces
+	// an older one.
 	Link uint64 `protobuf:"varint,6,opt,name=link,proto3" json:"link,omitempty"`
-	// Unset: a program of before this field. Its agent can become no Raft member.
+	// Older agents leave it unset, and cannot become Raft members.
 	Server        *HelloServer `protobuf:"bytes,7,opt,name=server,proto3" json:"server,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -671,22 +672,22 @@ func (x *Hello) GetServer() *HelloServer {
 	return nil
 }
 
-// HelloServer is what a leader has to know of an agent to make it a member of Raft.
+// HelloServer is what a leader must know about an agent to make it a member of Raft.
 type HelloServer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Where other agents reach its peer port.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// Where the host stands (--zone). Empty: unknown.
+	// The host's zone (--zone), or empty if unknown.
 	Zone string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	// The agent is configured never to vote.
 	Forwarder bool `protobuf:"varint,4,opt,name=forwarder,proto3" json:"forwarder,omitempty"`
 	// The highest cluster version whose commands this program can apply.
 	Version uint32 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
-	// The highest such version of the oldest program that has used the data directory.
-	// 0: unknown, so it may be 1.
+	// The same for the oldest program that has used the data directory. 0 means unknown, so it may be
+	// 1.
 	VersionFirst uint32 `protobuf:"varint,6,opt,name=version_first,json=versionFirst,proto3" json:"version_first,omitempty"`
-	// The software's version, for people.
+	// The software version, for display.
 	Software      string `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -946,21 +947,21 @@ func (*Up_Propose) isUp_Frame() {}
 
 func (*Up_Query) isUp_Frame() {}
 
-// Beat speaks for every session confirmed on this link but those listed.
+// Beat is a heartbeat. It renews every session that is confirmed on this link, except those listed.
 type Beat struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// 16 bytes each.
+	// The ids of the sessions not to renew, 16 bytes each.
 	Except [][]byte `protobuf:"bytes,2,rep,name=except,proto3" json:"except,omitempty"`
-	// Of an agent that runs a Raft server: how far that server has applied the log.
+	// The applied index of the agent's Raft server, if it runs one.
 	Applied uint64 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`
-	// The agent is to stop soon (raftlock admin drain): another should vote instead.
+	// The agent is being drained (raftlock admin drain), so another agent should take over its vote.
 	Leaving bool `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// The highest cluster version for which the agent's data directory is marked. An
 	// older program refuses to start on it.
 	Marked uint32 `protobuf:"varint,5,opt,name=marked,proto3" json:"marked,omitempty"`
-	// For how long the agent has been leaving. It says a day more once its administrator was
-	// told that it can be stopped.
+	// How long the agent has been draining. The agent adds one day once it has told its administrator
+	// that it can be stopped.
 	LeavingNanos uint64 `protobuf:"varint,6,opt,name=leaving_nanos,json=leavingNanos,proto3" json:"leaving_nanos,omitempty"`
 	// A write to the agent's disk hangs.
 	Stalled bool `protobuf:"varint,7,opt,name=stalled,proto3" json:"stalled,omitempty"`
@@ -1061,12 +1062,12 @@ type Propose struct {
 	// Unique on this link; the answer names it.
 	Id      uint64           `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Command *command.Command `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
-	// The span that asks, if it is recorded. Never in the log.
+	// The trace context of the request, if it is traced. It never enters the log.
 	Trace *Trace `protobuf:"bytes,3,opt,name=trace,proto3" json:"trace,omitempty"`
-	// Of a plain release: how far the log was applied when it was first sent, as far as the agent
-	// knew. Unset: a program of before this field.
+	// For a plain release: the applied index that the agent knew when it first sent the release.
+	// Older agents leave it unset.
 	Since *uint64 `protobuf:"varint,4,opt,name=since,proto3,oneof" json:"since,omitempty"`
-	// The release was sent before, and that may have been applied.
+	// This is a retry, and an earlier attempt may have been applied.
 	Again         bool `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1201,8 +1202,8 @@ type Query struct {
 	//	*Query_Sessions
 	//	*Query_Watch
 	Query isQuery_Query `protobuf_oneof:"query"`
-	// It serves a release or renewal that names no version, which no crowd of
-	// other reads may keep away.
+	// The read is for a release or renewal that names no version. It has its own limit, so other
+	// reads cannot crowd it out.
 	Upkeep        bool `protobuf:"varint,6,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1333,7 +1334,7 @@ func (*Query_Watch) isQuery_Query() {}
 type GetLock struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	// Also all who hold the lock and wait for it, 1000 of each at most.
+	// Also return the holders and the waiters, at most 1000 of each.
 	People        bool `protobuf:"varint,2,opt,name=people,proto3" json:"people,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1383,11 +1384,11 @@ func (x *GetLock) GetPeople() bool {
 	return false
 }
 
-// WatchLocks asks for the next changes of all locks. It is answered as soon as there are
-// some, or after some seconds. Changes are never stale: only what is committed is told.
+// WatchLocks asks for the next changes of all locks. It is answered as soon as there are some, or
+// after some seconds. Changes are never stale: only committed changes are reported.
 type WatchLocks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only changes after this one. Unset: none, only where the history is now.
+	// Return the changes after this position. If unset, return only the current position.
 	After         *Position `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1487,12 +1488,12 @@ func (x *Position) GetNumber() uint64 {
 type LockChanges struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Changes []*LockChange          `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
-	// Everything up to here was told.
+	// All changes up to this position have been reported.
 	Position *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	// Changes after the given position are forgotten.
+	// Some changes after the requested position are no longer available.
 	Missed bool `protobuf:"varint,3,opt,name=missed,proto3" json:"missed,omitempty"`
-	// The last entry of the log that the leader has applied. It may have changed no lock. Only if
-	// the question names no position.
+	// The last entry of the log that the leader has applied. It may have changed no lock. Set only if
+	// the request has no position.
 	Applied       uint64 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1562,9 +1563,9 @@ type LockChange struct {
 	What     LockChange_What        `protobuf:"varint,2,opt,name=what,proto3,enum=raftlock.link.v1.LockChange_What" json:"what,omitempty"`
 	Lock     string                 `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`
 	Holder   *command.Holder        `protobuf:"bytes,4,opt,name=holder,proto3" json:"holder,omitempty"`
-	// FREED: why.
+	// For WHAT_FREED: why the hold ended.
 	Gone command.Gone `protobuf:"varint,5,opt,name=gone,proto3,enum=raftlock.command.v1.Gone" json:"gone,omitempty"`
-	// FREED because the session has ended: why.
+	// For WHAT_FREED: why the session ended, if that freed the lock.
 	Ended         command.EndReason `protobuf:"varint,6,opt,name=ended,proto3,enum=raftlock.command.v1.EndReason" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1653,7 +1654,7 @@ type ListLocks struct {
 	// The page after this name.
 	After string `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`
 	Limit uint32 `protobuf:"varint,8,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Also the first ones who hold each lock and wait for it.
+	// Also return the first holders and waiters of each lock.
 	People        bool `protobuf:"varint,9,opt,name=people,proto3" json:"people,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1933,8 +1934,8 @@ func (*Down_Query) isDown_Frame() {}
 type BeatAnswer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// How far the leader has applied the log: a voter tells from it whether it has
-	// caught up. 0: a leader of before this field.
+	// The leader's applied index, from which a voter learns whether it has caught up. Older leaders
+	// send 0.
 	Applied uint64 `protobuf:"varint,2,opt,name=applied,proto3" json:"applied,omitempty"`
 	// Whether the agent's Raft server is in the configuration. A server that was removed
 	// does not hear of it from Raft.
@@ -1942,8 +1943,8 @@ type BeatAnswer struct {
 	// The cluster version for which a Raft member has to mark its data directory. The
 	// cluster has that version, or gets it as soon as all members have done so.
 	Mark uint32 `protobuf:"varint,4,opt,name=mark,proto3" json:"mark,omitempty"`
-	// Answers Beat.starting: what the agent waits for, for people. Empty: it is ready, or the
-	// leader is of before this field.
+	// Answers Beat.starting: a human-readable text that says what the agent still waits for. Empty if
+	// the agent is ready. Older leaders always leave it empty.
 	Awaits        string `protobuf:"bytes,5,opt,name=awaits,proto3" json:"awaits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2019,14 +2020,14 @@ type Proposed struct {
 	Id      uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Outcome Proposed_Outcome       `protobuf:"varint,2,opt,name=outcome,proto3,enum=raftlock.link.v1.Proposed_Outcome" json:"outcome,omitempty"`
 	Result  *command.Result        `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
-	// The session is confirmed on this link: beats sent from here on speak for it.
+	// The session is confirmed on this link: heartbeats sent from now on renew it.
 	Confirmed bool `protobuf:"varint,4,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
-	// Of an acquire that waits or found it held: the trace of the acquire that has
-	// the lock, if this leader was told of it. For people.
+	// For an acquire that waits or was refused with HELD: the trace of the holder's acquire, if this
+	// leader has it.
 	Holder *Trace `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`
-	// Who that is, of an acquire whose proposal came with a trace.
+	// The holder in that case. Set only if the proposal had a trace.
 	HeldBy *command.Holder `protobuf:"bytes,6,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
-	// Of a plain acquire or release: how far the leader has applied the log. 0: a leader of before this field.
+	// For a plain acquire or release: the leader's applied index. Older leaders send 0.
 	Applied       uint64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2111,8 +2112,8 @@ func (x *Proposed) GetApplied() uint64 {
 	return 0
 }
 
-// Notice tells of what happened to a session by somebody else's doing. It
-// precedes every later beat's answer.
+// Notice reports a change to a session that its agent did not ask for. It arrives before the answer
+// to any later heartbeat.
 type Notice struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Session    []byte                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -2230,7 +2231,7 @@ type isNotice_Notice interface {
 }
 
 type Notice_Standing struct {
-	// An acquire's standing changed: granted, revoked, gone.
+	// An acquire's status changed: it was granted or revoked, or is gone.
 	Standing *command.Standing `protobuf:"bytes,3,opt,name=standing,proto3,oneof"`
 }
 
@@ -2239,17 +2240,19 @@ type Notice_Ended struct {
 }
 
 type Notice_Moved struct {
-	// Another incarnation has it now.
+	// The session is now attached to another agent or incarnation.
 	Moved bool `protobuf:"varint,5,opt,name=moved,proto3,oneof"`
 }
 
 type Notice_Ending struct {
-	// D passed and its end is being proposed: no longer renewed.
+	// The leader deadline has passed. The session's end is being proposed, and heartbeats no longer
+	// renew it.
 	Ending bool `protobuf:"varint,6,opt,name=ending,proto3,oneof"`
 }
 
 type Notice_Stirred struct {
-	// A plain session that this agent waits for changed: ask again.
+	// A plain wait of this agent has changed. The agent must repeat its request to learn the
+	// result.
 	Stirred bool `protobuf:"varint,7,opt,name=stirred,proto3,oneof"`
 }
 
@@ -2267,13 +2270,13 @@ type QueryAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Ok    bool                   `protobuf:"varint,2,opt,name=ok,proto3" json:"ok,omitempty"`
-	// Not ok: could not be confirmed; ask again.
+	// If ok is false: why the read failed. Try again.
 	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Read from a replica without a proof that it leads.
+	// The answer comes from a replica that has not proved that it leads, so it may be out of date.
 	Stale bool        `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
 	Index uint64      `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
 	Locks []*LockInfo `protobuf:"bytes,6,rep,name=locks,proto3" json:"locks,omitempty"`
-	// Where the next page starts; empty: the end.
+	// Where the next page starts. Empty on the last page.
 	Next          string         `protobuf:"bytes,7,opt,name=next,proto3" json:"next,omitempty"`
 	Sessions      []*SessionInfo `protobuf:"bytes,8,rep,name=sessions,proto3" json:"sessions,omitempty"`
 	NextSession   []byte         `protobuf:"bytes,9,opt,name=next_session,json=nextSession,proto3" json:"next_session,omitempty"`
@@ -2466,15 +2469,15 @@ type LockInfo struct {
 	Waiters  uint64                 `protobuf:"varint,4,opt,name=waiters,proto3" json:"waiters,omitempty"`
 	Metadata []*command.Pair        `protobuf:"bytes,5,rep,name=metadata,proto3" json:"metadata,omitempty"`
 	TtlNanos uint64                 `protobuf:"varint,6,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
-	// What is left until D; only of the leader's own reads.
+	// The time until the leader deadline. Set only in reads that the leader answers.
 	LeaseLeftNanos *uint64 `protobuf:"varint,7,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
-	// The user who took the lock, such as "uid:1000@web-1". Older agents do not tell it.
+	// The user who took the lock, such as "uid:1000@web-1". Older agents leave it empty.
 	Identity string `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
-	// By how many it is held.
+	// The number of holders.
 	Holders uint64 `protobuf:"varint,9,opt,name=holders,proto3" json:"holders,omitempty"`
-	// The holder is gone, and the lock is kept for its minimum time: what is left of it.
+	// If the holder is gone and the lock is kept for its minimum time: the remaining time.
 	KeptNanos uint64 `protobuf:"varint,10,opt,name=kept_nanos,json=keptNanos,proto3" json:"kept_nanos,omitempty"`
-	// The answer to GetLock with people.
+	// The holders and waiters, if the query set `people`.
 	HeldBy        []*LockHolder `protobuf:"bytes,11,rep,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
 	Queue         []*LockWaiter `protobuf:"bytes,12,rep,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2601,11 +2604,11 @@ type LockHolder struct {
 	// A lock for which the holder's session waits itself, and who holds that one.
 	WaitsFor      string `protobuf:"bytes,2,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	WaitsForOwner string `protobuf:"bytes,3,opt,name=waits_for_owner,json=waitsForOwner,proto3" json:"waits_for_owner,omitempty"`
-	// These are only in the leader's own reads. The numbers of process are those of
-	// raftlock.v1.Process.
+	// The next three fields are set only in reads that the leader answers. The values of process are
+	// those of raftlock.v1.Process.
 	Process        uint32  `protobuf:"varint,4,opt,name=process,proto3" json:"process,omitempty"`
 	LeaseLeftNanos *uint64 `protobuf:"varint,5,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
-	// For how long it has held the lock. 0: longer than this leader leads.
+	// How long the holder has had the lock, or 0 if it got the lock before this leadership.
 	HeldNanos uint64 `protobuf:"varint,6,opt,name=held_nanos,json=heldNanos,proto3" json:"held_nanos,omitempty"`
 	// The user who took the lock, as in LockInfo. Only reads with upkeep have it.
 	Identity      string `protobuf:"bytes,7,opt,name=identity,proto3" json:"identity,omitempty"`
@@ -2694,10 +2697,10 @@ func (x *LockHolder) GetIdentity() string {
 
 type LockWaiter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of a wait it has no token and no permit.
+	// The waiter. Its token and permit are 0.
 	Waiter   *command.Holder `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
 	Priority int32           `protobuf:"varint,2,opt,name=priority,proto3" json:"priority,omitempty"`
-	// The leader's estimate; 0: none.
+	// The leader's estimate of the remaining wait, or 0 if it has none.
 	ExpectedWaitNanos uint64 `protobuf:"varint,3,opt,name=expected_wait_nanos,json=expectedWaitNanos,proto3" json:"expected_wait_nanos,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2756,7 +2759,7 @@ func (x *LockWaiter) GetExpectedWaitNanos() uint64 {
 
 type Question struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who asks, for the record.
+	// The name of the agent that asks, for logs.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	// Types that are valid to be assigned to Question:
 	//
@@ -2886,7 +2889,7 @@ type Question_Members struct {
 }
 
 type Question_Read struct {
-	// Asks a replica, which may be behind: it counts as stale, whatever it says.
+	// A read from a replica, which may be behind. The answer always counts as stale.
 	Read *Query `protobuf:"bytes,5,opt,name=read,proto3,oneof"`
 }
 
@@ -2998,7 +3001,7 @@ func (*Order_FinishUpgrade) isOrder_Order() {}
 
 type OrderAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Not ok: the answering agent does not lead, or detail says why it refused.
+	// If ok is false, the agent is not the leader, or detail says why it refused.
 	Ok            bool   `protobuf:"varint,1,opt,name=ok,proto3" json:"ok,omitempty"`
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3122,7 +3125,7 @@ type isRecovery_Recovery interface {
 }
 
 type Recovery_Survey struct {
-	// What is left of your cluster?
+	// Asks what the agent still has of its cluster.
 	Survey *Survey `protobuf:"bytes,1,opt,name=survey,proto3,oneof"`
 }
 
@@ -3176,7 +3179,7 @@ type Follow struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Parent string                 `protobuf:"bytes,1,opt,name=parent,proto3" json:"parent,omitempty"`
 	Child  string                 `protobuf:"bytes,2,opt,name=child,proto3" json:"child,omitempty"`
-	// The parent is given up for a backup, so follow even if it works.
+	// A backup replaces the parent cluster, so follow even if the parent still works.
 	GivenUp       bool `protobuf:"varint,3,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3235,29 +3238,29 @@ func (x *Follow) GetGivenUp() bool {
 
 type RecoveryAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Answers Follow: it is saved, and the agent is about to start again.
+	// Answers Follow: the agent has stored the new cluster, and is about to restart.
 	Ok bool `protobuf:"varint,1,opt,name=ok,proto3" json:"ok,omitempty"`
-	// Not ok: why.
+	// If ok is false: the reason.
 	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
-	// The rest answers a survey. What the agent would answer to Term.
+	// This and the following fields answer a Survey. term is the agent's answer to Term.
 	Term *TermAnswer `protobuf:"bytes,7,opt,name=term,proto3" json:"term,omitempty"`
-	// The last entry that it surely had committed; unset if it runs no Raft server.
+	// The last entry that the agent knows to be committed. Unset if it runs no Raft server.
 	Committed *LogEnd `protobuf:"bytes,3,opt,name=committed,proto3" json:"committed,omitempty"`
 	// The agent reaches a leader of its cluster.
 	Leader bool `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
-	// How long it has reached none; at most since it started.
+	// How long the agent has had no leader, at most since it started.
 	LeaderlessNanos uint64 `protobuf:"varint,5,opt,name=leaderless_nanos,json=leaderlessNanos,proto3" json:"leaderless_nanos,omitempty"`
-	// The cluster that was made from the state of the agent's one. Empty: it knows of none.
+	// The cluster that was recovered from the agent's cluster. Empty if the agent knows of none.
 	Child string `protobuf:"bytes,6,opt,name=child,proto3" json:"child,omitempty"`
-	// The highest token or attachment that the agent's copy of the state has given out. The
-	// numbers of a new cluster begin above it. 0: it has no copy.
+	// The highest token or attachment that the agent's copy of the state has given out. The numbers
+	// of a new cluster begin above it. It is 0 if the agent has no copy.
 	LastNumber uint64 `protobuf:"varint,8,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"`
 	// The longest TTL of the sessions in that copy, or for how long a process of the agent's host
 	// may still rely on a lock, if that is longer.
 	LongestTtlNanos uint64 `protobuf:"varint,9,opt,name=longest_ttl_nanos,json=longestTtlNanos,proto3" json:"longest_ttl_nanos,omitempty"`
-	// The agent makes a new cluster now, or waits until it may begin it. If several make one at
-	// the same time, only one may go on. Release 0.1.0 does not know this field, and cannot make
-	// a new cluster.
+	// The agent is creating a new cluster, or waiting to start it. If several agents do so at the
+	// same time, only one may continue. Release 0.1.0 does not know this field, and cannot make a new
+	// cluster.
 	Begins        bool `protobuf:"varint,10,opt,name=begins,proto3" json:"begins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3363,16 +3366,16 @@ func (x *RecoveryAnswer) GetBegins() bool {
 	return false
 }
 
-// Term: which term is yours, and who leads it as far as you know. The confirm
-// of a leadership, and how an agent without a leader finds one.
+// Term asks an agent for its Raft term and the leader that it knows. A leader uses it to prove that
+// it still leads, and an agent without a leader uses it to find one.
 type Term struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An election may be due: also say where your log ends, and, if there is a
-	// candidate whose log ends there, whether your vote counts for it.
+	// Set before an election. The answer then also says where the agent's log ends and, if candidate
+	// is set, whether its vote counts for a candidate whose log ends there.
 	Election  bool    `protobuf:"varint,1,opt,name=election,proto3" json:"election,omitempty"`
 	Candidate *LogEnd `protobuf:"bytes,3,opt,name=candidate,proto3" json:"candidate,omitempty"`
-	// Set if the agent that asks has the Raft server id of the one that it asks:
-	// one data directory was copied, and each learns of the other.
+	// Set if both agents have the same Raft server id, because a data directory was copied. This
+	// tells each of them about the other.
 	Twin *Twin `protobuf:"bytes,2,opt,name=twin,proto3" json:"twin,omitempty"`
 	// Try to make a new connection to each other voter, and say which ones fail.
 	Connect       bool `protobuf:"varint,4,opt,name=connect,proto3" json:"connect,omitempty"`
@@ -3438,7 +3441,7 @@ func (x *Term) GetConnect() bool {
 	return false
 }
 
-// Twin is an agent that asks another one of the same Raft server id.
+// Twin identifies an agent that has the same Raft server id as the agent that it asks.
 type Twin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServerId      string                 `protobuf:"bytes,1,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
@@ -3499,7 +3502,7 @@ func (x *Twin) GetAddress() string {
 	return ""
 }
 
-// Members: who is in your Raft configuration. For people.
+// Members asks for the agent's Raft configuration, for status output.
 type Members struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3539,15 +3542,14 @@ func (*Members) Descriptor() ([]byte, []int) {
 type MembersAnswer struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Servers []*RaftServer          `protobuf:"bytes,1,rep,name=servers,proto3" json:"servers,omitempty"`
-	// What the answering leader is going to change, and what keeps it from that; a
-	// sentence each. For people.
+	// The changes that the leader plans, and what blocks them, as human-readable sentences.
 	Outlook []string `protobuf:"bytes,2,rep,name=outlook,proto3" json:"outlook,omitempty"`
-	// The version of the cluster, and the one that it could have now.
+	// The version of the cluster, and the highest version that it could be raised to now.
 	Version         uint32 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	VersionPossible uint32 `protobuf:"varint,4,opt,name=version_possible,json=versionPossible,proto3" json:"version_possible,omitempty"`
-	// How many voters the cluster is to have.
+	// The target number of voters.
 	Voters uint32 `protobuf:"varint,5,opt,name=voters,proto3" json:"voters,omitempty"`
-	// The agents that have a link to the answering leader and are no members of Raft.
+	// The agents that have a link to the answering leader and are not Raft members.
 	Others        []*RaftServer `protobuf:"bytes,6,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3630,8 +3632,8 @@ type RaftServer struct {
 	ServerId string                 `protobuf:"bytes,1,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
 	Address  string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	Voter    bool                   `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`
-	// The answering leader has heard nothing of it for a heartbeat's time-out. A
-	// server that does not lead cannot know, and says false.
+	// The answering leader has not heard from the server for a heartbeat timeout. A server that does
+	// not lead cannot know, and says false.
 	Silent bool `protobuf:"varint,4,opt,name=silent,proto3" json:"silent,omitempty"`
 	// What the answering leader knows of the server's agent; empty if it has no link.
 	Name     string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
@@ -3769,7 +3771,7 @@ func (x *RaftServer) GetUnlinked() bool {
 
 type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who answers: an answer counts only as the server that was asked.
+	// Who answers. The caller must check that this is the server that it meant to ask.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	ServerId  string `protobuf:"bytes,2,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
 	Agent     string `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
@@ -3782,7 +3784,7 @@ type Answer struct {
 	//	*Answer_Order
 	//	*Answer_Recovery
 	Answer isAnswer_Answer `protobuf_oneof:"answer"`
-	// The incarnation of who answers. 0: a program of before this field.
+	// The incarnation of the answering agent. Older agents send 0.
 	Incarnation   uint64 `protobuf:"varint,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3924,7 +3926,7 @@ type Answer_Members struct {
 }
 
 type Answer_Read struct {
-	// Not ok: no replica here, or too many read it now.
+	// Its ok is false if the agent has no replica, or too many reads are in flight.
 	Read *QueryAnswer `protobuf:"bytes,7,opt,name=read,proto3,oneof"`
 }
 
@@ -3955,7 +3957,7 @@ type TermAnswer struct {
 	LeaderAddress string                 `protobuf:"bytes,3,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	// This server is the leader and its Establish was applied.
 	Leading bool `protobuf:"varint,4,opt,name=leading,proto3" json:"leading,omitempty"`
-	// It is a Raft member at all.
+	// The agent is a Raft member: a voter or a standby.
 	Member bool `protobuf:"varint,5,opt,name=member,proto3" json:"member,omitempty"`
 	// How many voters its configuration has.
 	Voters uint32 `protobuf:"varint,6,opt,name=voters,proto3" json:"voters,omitempty"`
@@ -3963,12 +3965,12 @@ type TermAnswer struct {
 	Memory Memory `protobuf:"varint,7,opt,name=memory,proto3,enum=raftlock.link.v1.Memory" json:"memory,omitempty"`
 	// Where this server's log ends. Answers Term.election.
 	LogEnd *LogEnd `protobuf:"bytes,8,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
-	// The member does not vote, so it does not count for a majority. Programs of before
-	// this field are voters.
+	// The member does not vote, so it does not count for a majority. Older agents leave it unset, and
+	// are voters.
 	Standby bool `protobuf:"varint,9,opt,name=standby,proto3" json:"standby,omitempty"`
-	// Answers Term.election: the term, if the member has heard nothing from a leader for a
-	// heartbeat timeout, or has just found that the leader's process is gone. 0: neither, or
-	// the program is of before this field.
+	// Answers Term.election: the term, if the member has heard nothing from a leader for a heartbeat
+	// timeout, or has just found that the leader's process is gone. Otherwise 0. Older agents always
+	// send 0.
 	SilentIn uint64 `protobuf:"varint,10,opt,name=silent_in,json=silentIn,proto3" json:"silent_in,omitempty"`
 	// Answers Term.connect: the server ids of the voters whose hosts accept no connection.
 	Unreachable   []string `protobuf:"bytes,11,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
@@ -4083,8 +4085,8 @@ func (x *TermAnswer) GetUnreachable() []string {
 	return nil
 }
 
-// LogEnd is the last entry of a Raft log. Of two logs the one whose last entry
-// has the higher term has more, and of equal terms the one with the higher index.
+// LogEnd is the last entry of a Raft log. Of two logs, the one with the higher last term is newer.
+// If the terms are equal, the one with the higher index is newer.
 type LogEnd struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -4252,10 +4254,10 @@ func (*Founding_Start) isFounding_Founding() {}
 
 func (*Founding_Inquire) isFounding_Founding() {}
 
-// FoundingList is what a founder stands with.
+// FoundingList is the list of first members that a founder proposes.
 type FoundingList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Random, made by the founder: the cluster id to be.
+	// The id of the future cluster. The founder picks it at random.
 	ClusterId     string            `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Founder       string            `protobuf:"bytes,2,opt,name=founder,proto3" json:"founder,omitempty"`
 	Members       []*FoundingMember `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
@@ -4374,7 +4376,7 @@ func (x *FoundingMember) GetAddress() string {
 	return ""
 }
 
-// Promise asks a listed agent to promise itself to this list, durably.
+// Promise asks a listed agent to commit itself to this list, and to store that promise on disk.
 type Promise struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	List          *FoundingList          `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
@@ -4419,7 +4421,8 @@ func (x *Promise) GetList() *FoundingList {
 	return nil
 }
 
-// Abandon gives a promise back; the founder durably abandoned the list before.
+// Abandon releases an agent from its promise. The founder has stored on disk that it abandoned the
+// list.
 type Abandon struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -4464,7 +4467,7 @@ func (x *Abandon) GetClusterId() string {
 	return ""
 }
 
-// Start tells a promised agent that every promise is there: start Raft empty,
+// Start tells an agent that all listed agents have promised. It must start an empty Raft server,
 // for this cluster id only.
 type Start struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4514,9 +4517,8 @@ func (x *Start) GetClusterId() string {
 type Inquire struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The server id of the list's founder: that server alone can say that the
-	// list stands or was abandoned, because it saves a list before it asks for
-	// promises.
+	// The server id of the list's founder. Only that server can say whether the list is still valid
+	// or was abandoned, because it saves a list before it asks for promises.
 	FounderId     string `protobuf:"bytes,2,opt,name=founder_id,json=founderId,proto3" json:"founder_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4569,13 +4571,14 @@ func (x *Inquire) GetFounderId() string {
 type FoundingAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ok    bool                   `protobuf:"varint,1,opt,name=ok,proto3" json:"ok,omitempty"`
-	// Not ok: promised to this list, or already of this cluster.
+	// If ok is false: the list and founder that the agent has promised to, or the cluster that it
+	// already belongs to.
 	PromisedTo string `protobuf:"bytes,2,opt,name=promised_to,json=promisedTo,proto3" json:"promised_to,omitempty"`
 	Founder    string `protobuf:"bytes,3,opt,name=founder,proto3" json:"founder,omitempty"`
 	MemberOf   string `protobuf:"bytes,4,opt,name=member_of,json=memberOf,proto3" json:"member_of,omitempty"`
 	// The answer to Inquire.
 	Standing FoundingAnswer_Standing `protobuf:"varint,5,opt,name=standing,proto3,enum=raftlock.link.v1.FoundingAnswer_Standing" json:"standing,omitempty"`
-	// Not ok: why not, for people. Programs of before this field say nothing.
+	// If ok is false: a human-readable reason. Older agents leave it empty.
 	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,8 +31,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type PeerClient interface {
-	// One bidirectional stream from each agent to the leader. The first frame up
-	// is Hello, the first down Welcome; then batches either way.
+	// Link is the bidirectional stream from an agent to the leader. The agent first sends a Hello,
+	// and the leader answers with a Welcome. Then both send batches of frames.
 	Link(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[UpBatch, DownBatch], error)
 	// One question, one answer; safe to repeat.
 	Ask(ctx context.Context, in *Question, opts ...grpc.CallOption) (*Answer, error)
@@ -94,8 +94,8 @@ type Peer_SnapshotClient = grpc.ServerStreamingClient[SnapshotPart]
 // All implementations must embed UnimplementedPeerServer
 // for forward compatibility.
 type PeerServer interface {
-	// One bidirectional stream from each agent to the leader. The first frame up
-	// is Hello, the first down Welcome; then batches either way.
+	// Link is the bidirectional stream from an agent to the leader. The agent first sends a Hello,
+	// and the leader answers with a Welcome. Then both send batches of frames.
 	Link(grpc.BidiStreamingServer[UpBatch, DownBatch]) error
 	// One question, one answer; safe to repeat.
 	Ask(context.Context, *Question) (*Answer, error)

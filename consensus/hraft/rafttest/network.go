@@ -58,7 +58,7 @@ func (w *Network) Cut(a raft.ServerAddress, bs ...raft.ServerAddress) {
 	})
 }
 
-// Heal takes back all cuts.
+// Heal undoes all cuts.
 func (w *Network) Heal() { w.Change(func() { clear(w.cuts) }) }
 
 // Passes reports whether a message arrives now.

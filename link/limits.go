@@ -21,9 +21,9 @@ const (
 	// MessageBytesMax is the maximum size of a batch, of a question and of an answer.
 	MessageBytesMax = 4 << 20
 
-	// streamWindow is how many bytes may be on their way on one stream, and connWindow on
-	// one connection. They are fixed, because gRPC's own estimate needs a ping and its
-	// answer for nearly every message. On a link, that would be most of the cost.
+	// streamWindow is how many bytes may be in flight on one stream, and connWindow on one
+	// connection. They are fixed, because gRPC's own estimate needs a ping and its answer for
+	// nearly every message. On a link, that would be most of the cost.
 	streamWindow = 256 << 10
 	connWindow   = 512 << 10
 
@@ -37,13 +37,12 @@ const (
 	// idleTimeout is how long a connection may be unused before gRPC closes it.
 	idleTimeout = 30 * time.Second
 
-	// helloTimeout is how long a new connection may take to say what it is: Raft or gRPC,
-	// and for a link the agent's hello.
+	// helloTimeout is how long a new connection may take to identify itself as Raft or gRPC, and
+	// how long an agent may take to send its hello.
 	helloTimeout = 5 * time.Second
-	// undecidedMax is the maximum number of connections that have not said yet whether
-	// they are Raft or gRPC.
+	// undecidedMax is the maximum number of connections whose protocol is not known yet.
 	undecidedMax = 128
-	// backlogMax is the maximum number of connections that have said it and wait to be
+	// backlogMax is the maximum number of connections whose protocol is known and that wait to be
 	// accepted, for each protocol.
 	backlogMax = 64
 

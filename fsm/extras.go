@@ -1,0 +1,86 @@
+package fsm
+
+import "github.com/raftlock/raftlock/fsm/command"
+
+// extras holds the fields that few waits and holds need: for shared locks, permits, minimum times,
+// and requests to give the lock up. It is nil for an ordinary wait or hold. It is never changed,
+// because views share it.
+type extras struct {
+	mode mode
+	// permits is the number of permits that the acquire named. number is the permit that a hold
+	// has.
+	permits uint32
+	number  uint32
+	// minTime is the minimum time for which the lock stays taken, in nanoseconds. passed is how
+	// many tenths of it are over, according to the log. Both are 0 if there is no such time, or if
+	// it is over.
+	minTime uint64
+	passed  uint8
+	// passedAt is the tick counter when the minimum time began, or when passed last rose.
+	passedAt uint64
+	// former is the token that the hold had before it was converted. Its client may not know
+	// the new one yet.
+	former uint64
+	// asked: somebody wants the lock. by and reason say who and why; a revoked hold can have
+	// them too.
+	asked      bool
+	by, reason string
+	// owner and agent identify the former holder of a kept lock (stateKept).
+	owner, agent string
+}
+
+// mode says who may hold a lock at the same time as a hold. The numbers are those of
+// command.Mode.
+type mode uint8
+
+const (
+	modeExclusive = mode(command.Mode_MODE_EXCLUSIVE)
+	modeShared    = mode(command.Mode_MODE_SHARED)
+	modePermit    = mode(command.Mode_MODE_PERMIT)
+)
+
+// several reports whether several holders can have a lock at once in this mode.
+func (m mode) several() bool { return m != modeExclusive }
+
+func (req *request) mode() mode { return req.extras().mode }
+
+// extras returns the request's extras, which must not be changed. The result is never nil.
+func (req *request) extras() *extras {
+	if req.ex == nil {
+		return &noExtras
+	}
+	return req.ex
+}
+
+var noExtras extras
+
+// withExtras returns a copy of the request with its extras modified by change. Extras that become
+// empty are dropped.
+func (req *request) withExtras(change func(*extras)) *request {
+	c, ex := *req, *req.extras()
+	change(&ex)
+	if c.ex = &ex; ex == noExtras {
+		c.ex = nil
+	}
+	return &c
+}
+
+// extrasOf returns the extras of an acquire with these terms, or nil for an ordinary acquire.
+func extrasOf(t *command.Terms) *extras {
+	ex := extras{mode: mode(t.GetMode()), permits: t.GetPermits(), minTime: t.GetLeastNanos()}
+	if ex == noExtras {
+		return nil
+	}
+	return &ex
+}
+
+// allows reports whether the owner of a plain wait or hold may ask for the lock again with these
+// terms. A minimum time can be added. But while one runs, it cannot be made longer, because the log
+// may have recorded its progress in tenths.
+func (req *request) allows(ex *extras) bool {
+	want, have := noExtras, req.extras()
+	if ex != nil {
+		want = *ex
+	}
+	return have.mode == want.mode && have.permits == want.permits && (have.minTime == 0 || have.minTime >= want.minTime)
+}
