@@ -8,16 +8,7 @@
 // have the transport and the stores as the library gets them, with the repairs inside.
 // journal*.go makes it cheap to store new entries, and appends*.go to send them.
 //
-// Each fault_*.go is one repair. It says what the library does wrong and when, the
-// upstream issue if there is one, and how the repair works. Several have a test with
-// a half called "library alone". If that half fails after an update, the library has been
-// fixed, and the repair can be removed.
-//
-// Some faults are repaired in package consensus, because the repair is one of its rules
-// and uses nearly all that a consensus.Node knows:
-//
-//   - A leader whose disk hangs stays the leader for ever (hashicorp/raft#503): see
-//     consensus/giveup.go.
-//   - raft.VerifyLeader proves too little: see consensus/confirm.go.
-//   - raft trusts disks that were restored from a backup: see consensus/memory.go.
+// Each fault_*.go is one repair. It says what the library does wrong and when, and how the repair
+// works. docs/raft-library.md lists them all, with their upstream issues and the tests that show
+// each fault on the library alone.
 package hraft

@@ -114,7 +114,13 @@ func configurationOf(servers []*server) (c raft.Configuration) {
 }
 
 // newGroup starts servers that belong to one cluster.
-func newGroup(t testing.TB, n int, tune func(*Config)) (servers []*server) {
+func newGroup(t testing.TB, n int, tune func(*Config)) []*server {
+	t.Helper()
+	return startGroup(t, n, false, tune)
+}
+
+// startGroup is like newGroup. If alone is true, the servers run the library without our repairs.
+func startGroup(t testing.TB, n int, alone bool, tune func(*Config)) (servers []*server) {
 	t.Helper()
 	net := rafttest.NewNetwork()
 	for i := range n {
@@ -126,6 +132,7 @@ func newGroup(t testing.TB, n int, tune func(*Config)) (servers []*server) {
 		if err := raft.BootstrapCluster(cfg.library(nil), s.disk, s.disk, s.snapshots, net.Listen(s.addr), configurationOf(servers)); err != nil {
 			t.Fatal(err)
 		}
+		s.alone = alone
 		s.start()
 	}
 	return servers
