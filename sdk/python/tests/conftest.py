@@ -26,17 +26,17 @@ SEEDS = range(FIRST_SEED, FIRST_SEED + 20)
 class Agent:
     """An agent that is a cluster by itself."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.socket = str(folder / "raftlock.sock")
-        self.log = folder.parent / f"{folder.name}.log"
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.socket = str(directory / "raftlock.sock")
+        self.log = directory.parent / f"{directory.name}.log"
         self.address = own_address()
         self.process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
         binary = Path(os.environ.get("RAFTLOCK_SIDECAR", ROOT / "bin" / "raftlock-sidecar"))
         assert binary.exists(), f"{binary} is missing: make build"
-        flags = ["--dev", "--dev-dir", self.folder, "--bind", self.address]
+        flags = ["--dev", "--dev-dir", self.directory, "--bind", self.address]
         flags += ["--gossip-port", "7946", "--peer-port", "7950"]
         with self.log.open("ab") as log:
             self.process = subprocess.Popen([binary, *flags], stdout=log, stderr=log)
@@ -77,7 +77,7 @@ def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
 def own_agent(tmp_path: Path) -> Iterator[Agent]:
     """An agent that the test may stop."""
     it = Agent(tmp_path / "agent")
-    it.folder.mkdir()
+    it.directory.mkdir()
     it.start()
     yield it
     it.stop(signal.SIGKILL)

@@ -542,7 +542,7 @@ class World:
             return []
         due = [self._redial_at] if self._redial_at is not None else []
         if self._stream is not None:
-            due.append(core.last_beat + core.ttls.low() // 9)
+            due.append(core.last_heartbeat + core.ttls.low() // 9)
         due += [hold.deadline for hold in core.requests.holds.values() if hold.deadline > self.now]
         return due
 
@@ -558,7 +558,7 @@ class World:
             return
         while core.err is None and self._step(core):
             pass
-        core.overdue()
+        core.check_deadlines()
 
     def _step(self, core: Core) -> bool:
         if self._stream is None:

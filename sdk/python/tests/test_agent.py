@@ -5,6 +5,7 @@ import signal
 import threading
 import time
 from datetime import UTC, datetime
+from functools import partial
 
 import pytest
 from conftest import eventually, outputs, script
@@ -126,8 +127,8 @@ def test_keys_and_certificate():
     assert _reads.status(read_pb2.StatusResponse()).certificate_expires is None
 
 
-def test_lists_go_through_all_pages(client):
-    client._page_limit = 1
+def test_lists_go_through_all_pages(client, monkeypatch):
+    monkeypatch.setattr(read_pb2, "ListRequest", partial(read_pb2.ListRequest, limit=1))
     locks = [client.lock(f"page/{n}", timeout=30) for n in range(3)]
     assert [i.name for i in client.locks(prefix="page/")] == ["page/0", "page/1", "page/2"]
     for lock in locks:

@@ -235,7 +235,7 @@ def test_leaving_a_block_is_bounded_and_goes_on(caplog):
     with story() as c:
         with c.lock("a"):
             c.agent.deaf = True
-        assert "goes on" in caplog.text
+        assert "continues in the background" in caplog.text
         c.agent.deaf = False
         c.agent.break_stream()
         c.world.run(2)
@@ -436,9 +436,9 @@ def test_loss_is_told_once():
         c.core.holds.newly_lost.clear()
         c.world.jump(holders_share(10 * SECOND))
         assert not held.valid()
-        _, lost = c.core.overdue()
+        _, lost = c.core.check_deadlines()
         assert lost == [held._hold]
-        assert c.core.overdue()[1] == []
+        assert c.core.check_deadlines()[1] == []
         want_lost(held)
 
 

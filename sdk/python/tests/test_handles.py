@@ -3,6 +3,7 @@
 import asyncio
 import random
 import threading
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 
 import pytest
@@ -177,6 +178,23 @@ def test_a_lock_is_no_decorator():
                 decorator(print)
         c.world.settle()
         assert c.agent.leftovers() == []
+
+
+def test_async_with_on_a_blocking_client_gives_the_lock_back():
+    async def enter(handle):
+        with pytest.raises(TypeError, match="AsyncClient"):
+            async with handle:
+                pass
+
+    with story() as c:
+        for handle in (c.lock("a", hold_at_least=60), c.lock_all(["b", "c"])):
+            assert not isinstance(handle, AbstractAsyncContextManager)
+            asyncio.run(enter(handle))
+        c.world.settle()
+        assert c.agent.leftovers() == []
+        with c.lock("a") as held:
+            asyncio.run(enter(held))
+            assert held.valid()
 
 
 def test_what_asyncio_does_with_a_coroutine(agent):

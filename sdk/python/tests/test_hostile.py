@@ -148,7 +148,7 @@ def test_whatever_an_agent_answers(seed):
             except StreamOver as over:
                 redial(core, str(over), rng.random())
             speak(core)
-            core.overdue()
+            core.check_deadlines()
             for lock in locks:
                 if not lock.valid():
                     if lock in tokens:

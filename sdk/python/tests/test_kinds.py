@@ -11,7 +11,7 @@ from fake import STRANGER, pb, story, want_lost
 
 import raftlock
 from raftlock._core.requests import UNANSWERED_MAX
-from raftlock._several import PATIENCE, TRIES_MAX
+from raftlock._several import KEEP_TIME, TRIES_MAX
 
 SECOND = 1_000_000_000
 
@@ -159,7 +159,7 @@ def test_a_greatest_time():
         held = c.lock("a", hold_at_most=30)
         assert c.agent.sent()[-1] == "acquire", "the cluster knows nothing of it"
         with c.lock("b", hold_at_most=0.5):
-            assert c.core.overdue()[0] == SECOND // 2, "the watcher looks in time"
+            assert c.core.check_deadlines()[0] == SECOND // 2, "the watcher looks in time"
         c.world.run(29)
         assert held.valid(), "it counts from the grant"
         assert held.left() == pytest.approx(1)
@@ -545,7 +545,7 @@ def test_nobody_waits_for_a_lock_while_it_holds_another():
     with story() as c:
         c.agent.stranger_takes("b")
         seen = []
-        for at in (PATIENCE / 2 - 0.01, PATIENCE + 0.01, 59):
+        for at in (KEEP_TIME / 2 - 0.01, KEEP_TIME + 0.01, 59):
             c.world.after(at, lambda: seen.append((c.agent.holder("a") != 0, len(c.agent.lock("b").queue))))
         c.world.after(60, lambda: c.agent.stranger_leaves("b"))
         with c.lock_all(["a", "b"], hold_at_least=5) as locks:
@@ -613,7 +613,7 @@ def test_the_patience_doubles_and_the_order_gives_way(monkeypatch):
         c.agent.stranger_takes("b")
         c.agent.on_request = other
         assert c.lock_all(["a", "b"], timeout=30).valid()
-        assert gave_back == pytest.approx([PATIENCE, PATIENCE + 0.1 + 2 * PATIENCE])
+        assert gave_back == pytest.approx([KEEP_TIME, KEEP_TIME + 0.1 + 2 * KEEP_TIME])
 
 
 def test_a_lock_that_is_lost_while_the_others_are_taken():

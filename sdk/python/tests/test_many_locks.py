@@ -45,7 +45,7 @@ class Crowded:
         """Handle a lease of the agent. With a TTL of 10 s, one comes in 1.1 s."""
         self.now += 10 * SECOND // 9
         self.core.receive(pb.SessionResponse(lease=pb.Lease(deadline_nanos=self._v(), clock_nanos=self.now)))
-        self.core.overdue()
+        self.core.check_deadlines()
 
     def _v(self) -> int:
         return self.now + 9 * SECOND

@@ -63,7 +63,7 @@ def test_a_loss_says_that_the_process_stood_still(stall):
         held, c.agent.silent = c.lock("a"), True
         c.world.jump(stall * SECOND)
         c.world.run(4)
-        with pytest.raises(raftlock.LostError, match=rf"stood still for at least {stall - 1.1:.1f} s.*GIL"):
+        with pytest.raises(raftlock.LostError, match=rf"stalled for at least {stall - 1.1:.1f} s.*GIL"):
             held.release()
 
 

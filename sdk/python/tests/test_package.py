@@ -47,9 +47,9 @@ def test_it_is_typed():
 def test_sdist_and_wheel(tmp_path):
     """The wheel that is built from the source distribution has every file, and the licence."""
 
-    def build(folder, kind):
+    def build(directory, kind):
         command = [sys.executable, "-m", "hatchling", "build", "--target", kind, "--directory", tmp_path]
-        subprocess.run(command, cwd=folder, check=True, capture_output=True)
+        subprocess.run(command, cwd=directory, check=True, capture_output=True)
 
     build(HERE, "sdist")
     [sdist] = tmp_path.glob("*.tar.gz")

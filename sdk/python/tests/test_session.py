@@ -308,5 +308,5 @@ def test_pages_that_lead_back_are_an_error(served):
         "": read_pb2.ListResponse(locks=[read_pb2.LockInfo(name="a")], next="a"),
         "a": read_pb2.ListResponse(next="a"),
     }
-    with pytest.raises(raftlock.RaftLockError, match="leads back"):
+    with pytest.raises(raftlock.RaftLockError, match="did not advance"):
         list(raftlock.Client(served.path).locks())

@@ -7,7 +7,7 @@ import pytest
 from conftest import outputs, script
 from fake import story
 
-from raftlock._mutex import new_mutex, to_take
+from raftlock._mutex import new_mutex, non_reentrant
 
 STORM = """
 import faulthandler, signal, sys, time, raftlock
@@ -38,12 +38,12 @@ print(handled >= 500, refused > 0)
 
 def test_a_mutex_is_not_waited_for_by_its_owner():
     mutex = new_mutex()
-    with to_take(mutex), pytest.raises(RuntimeError, match="signal handler"):
-        to_take(mutex)
+    with non_reentrant(mutex), pytest.raises(RuntimeError, match="signal handler"):
+        non_reentrant(mutex)
     other = threading.Thread(target=mutex.acquire)
     other.start()
     other.join()
-    assert to_take(mutex) is mutex  # if another thread has it, the with statement waits
+    assert non_reentrant(mutex) is mutex  # if another thread has it, the with statement waits
 
 
 @pytest.mark.parametrize("call", ["valid", "release", "lock", "close"])

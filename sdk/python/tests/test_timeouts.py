@@ -55,13 +55,6 @@ def test_timeouts_without_a_limit(timeout):
         assert c.lock("a", timeout=timeout).valid()
 
 
-def test_a_timeout_that_is_no_number_is_refused():
-    with story() as c, pytest.raises(raftlock.InvalidError, match="NaN"):
-        c.lock("a", timeout=math.nan)
-    with story() as c, pytest.raises(TypeError):
-        c.lock("a", timeout="5")
-
-
 def test_a_release_without_a_limit_ends_with_the_lease():
     with story() as c:
         held = c.lock("a")

@@ -108,7 +108,7 @@ def test_a_lock_ends_with_its_coordinator(agent, coordinator):
 
 
 def test_start_says_that_there_is_no_agent(tmp_path, monkeypatch):
-    monkeypatch.setattr(tooz_driver, "_ANSWER", 0.1)
+    monkeypatch.setattr(tooz_driver, "_AGENT_TIMEOUT", 0.1)
     for url in (f"raftlock://{tmp_path}/none.sock", "raftlock://localhost:1"):
         it = coordination.get_coordinator(url, b"one")
         with pytest.raises(coordination.ToozConnectionError):

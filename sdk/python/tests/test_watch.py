@@ -14,9 +14,9 @@ from test_session import refusal, served  # noqa: F401 - a fixture
 
 import raftlock
 from raftlock._clock import SECOND, boottime
-from raftlock._leaving import Leaving
 from raftlock._proto import read_pb2
 from raftlock._reads import Holder, lock_info
+from raftlock._release_tracker import ReleaseTracker
 from raftlock._watch import Wait
 
 
@@ -193,18 +193,18 @@ def test_who_was_asked_and_left():
         holder = Holder(session=session, owner="ann", agent="n1", token=1) if session else None
         return raftlock.Change(what, lock if session else "", holder)
 
-    leaving = Leaving("a")
+    tracker = ReleaseTracker("a", 1)
     begin = [change("taken", "1"), change("taken", "2"), change("taken", "3", "ab"), change("current")]
-    assert [leaving.must_ask(c) for c in begin] == [False, False, False, True]
+    assert [tracker.must_ask(c) for c in begin] == [False, False, False, True]
     for c in [change("freed", "3", "ab"), change("freed", "1"), change("taken", "4"), change("missed")]:
-        assert not leaving.must_ask(c)
-        assert not leaving.over
+        assert not tracker.must_ask(c)
+        assert not tracker.released
     # A session can share the lock several times.
     for c in [change("taken", "2"), change("taken", "2"), change("current"), change("freed", "2")]:
-        assert not leaving.must_ask(c)
-        assert not leaving.over
-    assert not leaving.must_ask(change("freed", "2"))
-    assert leaving.over
+        assert not tracker.must_ask(c)
+        assert not tracker.released
+    assert not tracker.must_ask(change("freed", "2"))
+    assert tracker.released
 
 
 def test_locks_without_a_session(client):
@@ -242,7 +242,7 @@ def test_force_release(client, tmp_path, monkeypatch):
     (tmp_path / "policy.yaml").write_text("rules:\n- who: anyone\n  may: [take, read, force-release]\n")
     monkeypatch.setenv("RAFTLOCK_POLICY_FILE", str(tmp_path / "policy.yaml"))
     agent = Agent(tmp_path / "agent")
-    agent.folder.mkdir()
+    agent.directory.mkdir()
     agent.start()
     try:
         with raftlock.Client(agent.socket) as other:

@@ -8,20 +8,20 @@
 
 AsyncClient is the same for asyncio: async with client.lock("nightly-report") as held.
 
-There is more than exclusive locks: shared locks, permits and locks that stay taken for a minimum
-time (see Client.lock), several locks at once (Client.lock_all), changes as they happen
-(Client.watch), and elections (Election).
+Besides exclusive locks there are shared locks, permits and minimum hold times (see Client.lock),
+several locks at once (Client.lock_all), watches (Client.watch), and leader election (Election).
 
-For code that exists: jobs that a scheduler starts on many hosts, and that run on one of them
+Adapters for existing code: scheduled jobs that start on many hosts and run on only one
 (scheduled), locks with the interfaces of redis-py (raftlock.redis_lock and
 raftlock.redis_lock_asyncio) and of tooz (raftlock.tooz_driver), and guards in front of WSGI and
 ASGI applications (raftlock.web_guard).
 
-What you can rely on. Every handle has a deadline, called V, on this host's clock.
-valid(), token and release() compare the clock with V each time they are called.
+What you can rely on. Every handle has a holder deadline on this host's clock.
+valid(), token and release() compare the clock with it on every call. The package
+raftlock._core has all of this lease logic, and its docstring is a guide for auditing it.
 
-- If valid() says yes, this process held the lock at that instant: nobody else is
-  granted the lock before V has passed on this host's clock.
+- If valid() returns True, this process held the lock at that instant: nobody else is
+  granted the lock before the holder deadline.
 - A handle that lost its lock never becomes valid again. A with block begins only if its
   handle holds the lock, and no other block is using that handle.
 - A request is applied at most once, even if its connection breaks and the client
@@ -29,8 +29,8 @@ valid(), token and release() compare the clock with V each time they are called.
 - If lock() or try_lock() times out or is interrupted, its request is undone: it leaves
   no lock and no place in a queue behind.
 
-What you cannot rely on. If V passes while a write is on its way to another system,
-nothing calls that write back. Only the token protects the other system, which must
+What you cannot rely on. If the deadline passes while a write to another system is in
+flight, nothing stops that write. Only the token protects the other system, which must
 refuse tokens lower than the highest it has seen (Guard is one way to do that). The
 event `lost` is set after a loss as soon as the scheduler allows, so it can be late;
 valid() and token are never late. A process that is paused learns of a loss only when
@@ -61,16 +61,16 @@ marked * are also builtin TimeoutErrors.
     +-- NotOwnerError         somebody else holds the lock
     +-- StaleTokenError       the token is old: a newer one exists
     +-- NotFoundError         there is no such lock or session
-    +-- InvalidError          a value is out of bounds (also a builtin ValueError)
-    +-- QueueFullError        too many requests are under way
+    +-- InvalidError          a value is out of range (also a builtin ValueError)
+    +-- QueueFullError        too many requests are pending
     +-- RateLimitedError      this user sends requests too fast
     +-- LimitError            a limit of the cluster or of the client is reached
     +-- DeniedError           wrong secret, or this process has no permission
-    +-- NoLeaderError*        the time was up, and the cluster had no leader
-    +-- NoQuorumError*        the time was up, and no majority of the voters was there
-    +-- CancelledError        the request was given up before it was answered
+    +-- NoLeaderError*        timed out while the cluster had no leader
+    +-- NoQuorumError*        timed out while no majority of the voters was reachable
+    +-- CancelledError        the request was cancelled before it was answered
     |   +-- WaitTimeout*      the call's timeout passed
-    +-- NotWaitingError       the cluster does not know this wait any more
+    +-- NotWaitingError       the request is no longer in the lock's queue
     +-- SessionEndedError     the session has ended, and all its locks are lost
     +-- SupersededError       the session continues on another connection
     +-- ExpiredError          the session's lease ended

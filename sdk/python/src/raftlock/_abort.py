@@ -1,4 +1,4 @@
-"""Calls that wait in a thread for a task, and end when the task is cancelled."""
+"""Blocking calls that run in a thread on behalf of a task, and end when the task is cancelled."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Abort:
 
     @contextlib.contextmanager
     def applying(self) -> Iterator[None]:
-        """Apply to the calls of this block."""
+        """Make the calls inside this block abortable."""
         with self.wake:
             self.wake.open()
         before = self.current.set(self)
@@ -49,7 +49,7 @@ class Abort:
 
 
 async def in_own_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
-    """Run a call that may wait for long. In asyncio's small pool, waiters would block the holder's release.
+    """Run a blocking call in a new thread. In asyncio's small pool, waiters could starve a release.
 
     If the task is cancelled, the call's Abort is set, and undo runs in the thread after the call.
     """

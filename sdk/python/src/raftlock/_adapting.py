@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Iterator
 from typing import Any, Generic, Protocol, TypeVar
 
-from raftlock._mutex import new_mutex, to_take
+from raftlock._mutex import new_mutex, non_reentrant
 
 Caller = threading.Thread | asyncio.Task[Any]
 
@@ -60,25 +60,25 @@ class Holds(Generic[H]):
         return (hold for _, hold in self._taken)
 
     def add(self, caller: Caller, hold: H) -> None:
-        """Note a new hold, and forget the expired ones that nobody will ask about."""
+        """Note a new hold, and drop the expired ones that no caller can still refer to."""
 
         def matters(taker: Caller, old: H) -> bool:
             return old.valid() or taker in self._blocks or (_running(taker) and taker is not caller)
 
-        with to_take(self._mutex):
+        with non_reentrant(self._mutex):
             self._taken = [*(taken for taken in self._taken if matters(*taken)), (caller, hold)]
 
     def trying(self, caller: Caller) -> None:
         """Note that the caller wants a hold of its own, even if it will get none."""
-        with to_take(self._mutex):
+        with non_reentrant(self._mutex):
             self._takers.add(caller)
 
     def remove(self, hold: H) -> None:
-        with to_take(self._mutex):
+        with non_reentrant(self._mutex):
             self._taken = [taken for taken in self._taken if taken[1] is not hold]
 
     def of(self, caller: Caller) -> H | None:
-        """Return the hold that a call of this caller is about.
+        """Return the hold that this caller's release, extend or token refers to.
 
         That is the last one that it took itself. A caller without one acts for another caller: the
         one in the oldest open `with` block, or else the one that took the lock last.
@@ -86,7 +86,7 @@ class Holds(Generic[H]):
         Exception: a task that has ever taken the lock never acts for a caller that is still running.
         Threads are exempt from that rule, because pools reuse them.
         """
-        with to_take(self._mutex):
+        with non_reentrant(self._mutex):
             last = dict(self._taken)
             if caller in last or caller in self._blocks or not last:
                 return last.get(caller)
@@ -100,11 +100,11 @@ class Holds(Generic[H]):
 
     def enter(self, caller: Caller) -> None:
         """Note that the caller has begun a with block."""
-        with to_take(self._mutex):
+        with non_reentrant(self._mutex):
             self._blocks.append(caller)
 
     def leave(self, caller: Caller) -> None:
-        """Note the end of a with block. Another caller than the one that began it can end it."""
-        with to_take(self._mutex):
+        """Note the end of a with block. A different caller may have begun it."""
+        with non_reentrant(self._mutex):
             if self._blocks:
                 self._blocks.remove(caller if caller in self._blocks else self._blocks[0])

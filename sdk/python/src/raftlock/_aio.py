@@ -6,19 +6,18 @@ import asyncio
 import contextlib
 import itertools
 import os
-import time
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
 from datetime import timedelta
 
 from raftlock._abort import Abort, in_own_thread
 from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, take_steps
+from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
-from raftlock._core.checks import check_ask, check_flags, check_name
 from raftlock._errors import WaitTimeout
-from raftlock._leaving import Leaving, give_up_time, reason_with_time
 from raftlock._lock import GRACE
 from raftlock._plain import PlainLock
 from raftlock._reads import LockInfo, Status
+from raftlock._release_tracker import ReleaseTracker
 from raftlock._rpc import Rpc
 from raftlock._terms import Terms, make_options, make_terms
 from raftlock._trace import ACQUIRE, request_span
@@ -122,7 +121,7 @@ class AsyncClient:
         """Take a lock without a session, as Client.acquire does.
 
         It waits in a thread of its own. If the task is cancelled, it leaves the queue. But the grant
-        may have come first, so the owner may hold the lock all the same.
+        may have come first, so the owner may still hold the lock.
         """
 
         def call(abort: Abort) -> PlainLock:
@@ -210,7 +209,7 @@ class AsyncClient:
         after: str = "",
         timeout: float | timedelta | None = None,
     ) -> AsyncGenerator[Change, None]:
-        """Tell every change of some locks, as Client.watch does.
+        """Yield every change to the selected locks, as Client.watch does.
 
             async for change in client.watch(prefix="jobs/"):
                 print(change.what, change.lock)
@@ -240,19 +239,15 @@ class AsyncClient:
 
     async def ask_release_within(self, name: str, within: float | timedelta, why: str = "") -> bool:
         """Ask the holders of a lock to release it, and wait for that. See Client.ask_release_within."""
-        check_ask(name, why)
-        seconds, leaving = give_up_time(within), Leaving(name)
-        end = time.monotonic() + seconds
-        async with contextlib.aclosing(self.watch(prefix=name, pattern=name, timeout=seconds)) as changes:
+        tracker = ReleaseTracker(name, within, why)
+        watch = self.watch(prefix=name, pattern=name, timeout=tracker.seconds)
+        async with contextlib.aclosing(watch) as changes:
             async for change in changes:
-                if leaving.must_ask(change):
-                    left = end - time.monotonic()
-                    await self.ask_release(name, reason_with_time(why, seconds), timeout=left)
-                if leaving.over:
-                    return True
-        if not leaving.begun:
-            raise WaitTimeout(f"ask for {name!r}: the agent did not say who holds the lock")
-        return False
+                if tracker.must_ask(change):
+                    await self.ask_release(name, tracker.why, timeout=tracker.time_left())
+                if tracker.released:
+                    break
+        return tracker.result()
 
     async def force_release(
         self, name: str, why: str = "", *, timeout: float | timedelta | None = 10.0

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from raftlock._errors import RaftLockError
 from raftlock._event import Event
-from raftlock._lock import GRACE, Lock, Steps, Wanted, enter
+from raftlock._lock import GRACE, BaseHandle, Lock, Steps, enter
 from raftlock._several import start_releases
 from raftlock._timeouts import is_timeout, time_limit
 from raftlock._trace import RELEASE, request_span
@@ -77,7 +77,7 @@ class Acquiring(Coroutine[Any, Any, H]):
         await self._held.__aexit__(kind, exc, trace)
 
 
-class AsyncLock:
+class AsyncLock(BaseHandle):
     """A handle like Lock, for asyncio. AsyncClient.lock and try_lock return it.
 
     If the lock is lost while a task is in the handle's async with block, whatever the task
@@ -85,22 +85,10 @@ class AsyncLock:
     """
 
     def __init__(self, lock: Lock) -> None:
-        self._lock = lock
+        super().__init__(lock._session, lock._hold, lock._entry)
+        self._process = lock._process
+        self._lock = lock  # the blocking form of this handle
         self._block: _Block | None = None
-
-    @property
-    def name(self) -> str:
-        """The lock's name."""
-        return self._lock.name
-
-    @property
-    def token(self) -> int:
-        """The fencing token, if the lock is held now. See Lock.token."""
-        return self._lock.token
-
-    def valid(self) -> bool:
-        """Whether the lock is held now. Each call compares the clock with the deadline V."""
-        return self._lock.valid()
 
     @property
     def lost(self) -> AsyncEvent:
@@ -117,76 +105,43 @@ class AsyncLock:
         """An event that is set when somebody asks for the lock. See Lock.asked."""
         return AsyncEvent(self._lock.asked)
 
-    @property
-    def wanted(self) -> Wanted | None:
-        """Who asked for the lock last, or took it away, and why. None if nobody did."""
-        return self._lock.wanted
-
-    @property
-    def shared(self) -> bool:
-        """Whether others can share the lock now."""
-        return self._lock.shared
-
-    @property
-    def permit(self) -> int | None:
-        """The number of the permit, from 0. None if the lock was taken without `permits`."""
-        return self._lock.permit
-
-    @property
-    def deadline(self) -> float:
-        """The deadline V, in seconds of CLOCK_BOOTTIME. See Lock.deadline."""
-        return self._lock.deadline
-
-    def left(self) -> float:
-        """How many seconds the lock stays held if it is not renewed again. 0.0: it is not held."""
-        return self._lock.left()
-
     async def renew(
         self, *, ttl: float | timedelta | None = None, timeout: float | timedelta | None = GRACE
     ) -> None:
         """Change the TTL. See Lock.renew."""
-        await take_steps(self._lock._renewing(ttl, timeout))
+        await take_steps(self._renewing(ttl, timeout))
 
     async def downgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Let others share the lock. See Lock.downgrade."""
-        await take_steps(self._lock._converting(True, timeout))
+        await take_steps(self._converting(True, timeout))
 
     async def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Make a shared lock exclusive, or raise HeldError at once. See Lock.upgrade."""
-        await take_steps(self._lock._converting(False, timeout))
+        await take_steps(self._converting(False, timeout))
 
     async def describe(self, metadata: dict[str, str], *, timeout: float | timedelta | None = GRACE) -> None:
         """Replace the metadata of the lock. See Lock.describe."""
-        await take_steps(self._lock._describing(metadata, timeout))
-
-    def discard(self) -> None:
-        """Give the lock back as if it had never been granted. See Lock.discard."""
-        self._lock.discard()
-
-    def start_release(self) -> None:
-        """Release the lock without waiting for the cluster. See Lock.start_release."""
-        self._lock.start_release()
+        await take_steps(self._describing(metadata, timeout))
 
     async def release(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Release the lock, as Lock.release does.
 
         If the task is cancelled while it waits for the answer, the release continues.
         """
-        lock = self._lock
-        if lock._forked():
+        if self._forked():
             return
         try:
             limit = time_limit(timeout)
             with request_span(RELEASE) as span:
-                await take_steps(lock._releasing(span, limit))
-                lock._released(span, limit)
+                await take_steps(self._releasing(span, limit))
+                self._released(span, limit)
         except BaseException:
             if is_timeout(timeout):
-                lock._start_release()  # in case the error came first, as in Lock.release
+                self._start_release()  # in case the error came first, as in Lock.release
             raise
 
     async def __aenter__(self) -> AsyncLock:
-        self._lock.__enter__()
+        enter([self])
         self._block = _Block(self._lock.lost)
         return self
 
@@ -197,18 +152,14 @@ class AsyncLock:
         trace: TracebackType | None,
     ) -> None:
         """Release the lock, as Lock.__exit__ does."""
-        lock = self._lock
-        if lock._forked():
+        if self._forked():
             return
         if self._block is not None and self._block.leave(kind):
             kind = None  # only the loss cancelled the block, so LostError replaces the cancellation
         try:
-            await self.release(timeout=lock._grace())
+            await self.release(timeout=self._grace())
         except RaftLockError as err:
-            lock._raise_or_log(kind, err)
-
-    def __repr__(self) -> str:
-        return f"<raftlock.AsyncLock {self.name!r}>"
+            self._raise_or_log(kind, err)
 
 
 class AsyncLocks(tuple[AsyncLock, ...]):
@@ -224,17 +175,17 @@ class AsyncLocks(tuple[AsyncLock, ...]):
         """Release all locks, each as AsyncLock.release does. If there are errors, raise one of them."""
         try:
             time_limit(timeout)
-            start_releases(lock._lock for lock in self)
+            start_releases(self)
             async with contextlib.AsyncExitStack() as stack:
                 for lock in self:
                     stack.push_async_callback(lock.release, timeout=timeout)
         except BaseException:
             if is_timeout(timeout):
-                start_releases(lock._lock for lock in self)  # in case the error came first (Ctrl-C)
+                start_releases(self)  # in case the error came first (Ctrl-C)
             raise
 
     async def __aenter__(self) -> AsyncLocks:
-        enter([lock._lock for lock in self])
+        enter(self)
         for lock in self:
             lock._block = _Block(lock._lock.lost)
         return self
@@ -247,22 +198,18 @@ class AsyncLocks(tuple[AsyncLock, ...]):
     ) -> None:
         """Release all locks, each as AsyncLock.__aexit__ does."""
         try:
-            start_releases(lock._lock for lock in self)
+            start_releases(self)
             stack = contextlib.AsyncExitStack()
             for lock in self:
                 stack.push_async_exit(lock)
             await stack.__aexit__(kind, exc, trace)
         except BaseException:
-            start_releases(lock._lock for lock in self)  # in case the error came first (Ctrl-C)
+            start_releases(self)  # in case the error came first (Ctrl-C)
             raise
 
 
 class _Block:
-    """The time that the current task spends in an async with block.
-
-    If the lock is lost in that time, the task is cancelled, in the same way as
-    asyncio.timeout cancels a task.
-    """
+    """Cancels the current task, as asyncio.timeout does, if the lock is lost during its async with block."""
 
     def __init__(self, lost: Event) -> None:
         task = asyncio.current_task()
@@ -329,7 +276,7 @@ async def _wait(event: Event, timeout: float | None) -> bool:
 
 
 async def take_steps(steps: Steps) -> None:
-    """Take the steps of a call, and wait without blocking the thread."""
+    """Run the steps of a call, and wait without blocking the thread."""
     with contextlib.suppress(StopIteration):
         event, seconds = next(steps)
         while True:

@@ -9,8 +9,7 @@ from collections.abc import Callable, Generator, Iterator
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from raftlock._clock import SECOND, Clock, to_seconds
-from raftlock._core.checks import (
+from raftlock._checks import (
     check_ask,
     check_filters,
     check_flags,
@@ -19,13 +18,14 @@ from raftlock._core.checks import (
     check_priority,
     check_token,
 )
+from raftlock._clock import SECOND, Clock, to_seconds
 from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._core.ttls import NEVER
 from raftlock._errors import ClosedError, InvalidError, RaftLockError, WaitTimeout
-from raftlock._leaving import Leaving, give_up_time, reason_with_time
 from raftlock._plain import PlainLock, check_plain, note_grant, note_release, plain_lock
 from raftlock._proto import admin_pb2, plain_pb2, read_pb2
 from raftlock._reads import LockInfo, Status, lock_info, status
+from raftlock._release_tracker import ReleaseTracker
 from raftlock._rpc import RpcError, call_once
 from raftlock._rpc_errors import call_error, socket_denied, why_unreachable
 from raftlock._socket import checked_path, socket_path
@@ -43,7 +43,6 @@ class Calls:
     def __init__(self, socket: str | os.PathLike[str] | None, clock: Clock) -> None:
         self._socket = checked_path(socket)
         self._clock = clock
-        self._page_limit = 0  # 0: as many locks on a page as the agent allows
 
     @property
     def _closed(self) -> bool:
@@ -66,7 +65,7 @@ class Calls:
     ) -> PlainLock:
         """Take a lock without a session, for a program that does not keep running.
 
-        Use `lock` if you can: it renews the lock, and gives it back when the process dies. Here
+        Use `lock` if you can: it renews the lock, and releases it when the process dies. Here
         the lock belongs to `owner`, a name that you choose, and is free when its TTL ends unless
         you call renew or release. If the owner holds the lock already, it is renewed and keeps
         its token, so repeating the call is safe.
@@ -155,8 +154,8 @@ class Calls:
         stale: let any agent with a copy of the data answer. This works without a quorum,
         but the answer may be old.
 
-        people: also tell who holds the lock, whether their processes live, for what they wait
-        themselves, and who waits for the lock and how long that may take.
+        people: also list every holder (whether its process is running, and which lock it waits for)
+        and every waiter (with its expected wait).
 
         timeout: in seconds; None means no limit. Until then the call waits for an agent
         that is not running, or is being restarted.
@@ -187,7 +186,7 @@ class Calls:
         If you give several conditions, a lock must meet all of them. In pattern, "*" matches
         any number of characters and "?" matches one. contested: only locks that somebody
         waits for. expiring: only locks whose lease ends within so many seconds if nobody
-        renews them. held: without locks that only stay taken for the rest of their minimum time.
+        renews them. held: omit locks that only stay taken for the rest of their minimum time.
 
         The locks are read page by page, and the timeout is for each page. people, stale and
         timeout mean the same as for get.
@@ -209,7 +208,6 @@ class Calls:
                 contested=contested,
                 metadata=metadata,
                 after=after,
-                limit=self._page_limit,
                 stale=stale,
                 expiring_nanos=expiring_nanos,
                 held=held,
@@ -220,7 +218,9 @@ class Calls:
             if not page.next:
                 return
             if page.next <= after:
-                raise RaftLockError(f"list locks: the page after {after!r} leads back to {page.next!r}")
+                raise RaftLockError(
+                    f"list locks: the agent's page cursor did not advance: from {after!r} to {page.next!r}"
+                )
             after = page.next
 
     def watch(
@@ -231,24 +231,24 @@ class Calls:
         after: str = "",
         timeout: float | timedelta | None = None,
     ) -> Generator[Change, None, None]:
-        """Tell every change of some locks once, in the order in which they happened.
+        """Yield every change to the selected locks once, in the order in which they happened.
 
             for change in client.watch(prefix="jobs/"):
                 print(change.what, change.lock)
 
-        It begins with what is held now. See Change for the words of `change.what`. If the
-        connection breaks, or the leader changes, it goes on where it was. prefix and pattern
-        select locks as for `locks`.
+        The watch begins with the locks that are held now. See Change for the values of `change.what`.
+        If the connection breaks or the leader changes, the watch resumes where it was. prefix and
+        pattern select locks as for `locks`.
 
-        after: the position of a change. The watch then goes on after it, and does not begin with
-        what is held now.
+        after: the position of a change. The watch resumes after it, without first listing the
+        held locks.
 
         timeout: in seconds. When it has passed, the loop ends. If there is no agent then, it
         raises WaitTimeout, and if the agent finds no leader or quorum, NoLeaderError or
         NoQuorumError. None means no limit.
 
         Raises UnsupportedError if the agent, or a voter of the cluster, runs a release that does
-        not know watching, ForkedError in a forked child, and InvalidError, DeniedError,
+        not support watches, ForkedError in a forked child, and InvalidError, DeniedError,
         RateLimitedError, ClosedError.
         """
         steps = self._follow(prefix, pattern, after, timeout)
@@ -265,7 +265,7 @@ class Calls:
         """Whether the lock is held with this token now.
 
         A resource that cannot remember the highest token that it has seen can ask before each
-        write. To remember it is safer (see Guard), because a write can be on its way for long
+        write. Remembering it is safer (see Guard), because a write can be delayed long
         after it was checked. The timeout is that of get.
         """
         check_name(name)
@@ -288,32 +288,28 @@ class Calls:
     def ask_release_within(self, name: str, within: float | timedelta, why: str = "") -> bool:
         """Ask the holders of a lock to release it within a time, and wait for that.
 
-        They hear why, and the time. Returns True as soon as nobody who was asked holds the lock any
-        more. Others can hold it by then. Returns False if the time is over; then wait longer, or
-        take the lock away (force_release).
+        The holders are told the reason and the time. Returns True as soon as all of them have released
+        the lock; others may hold it by then. Returns False if the time is up: then wait longer, or
+        use force_release.
 
         within: in seconds, or a timedelta.
 
         Raises WaitTimeout if the holders could not be asked in time, and the errors of watch.
         """
-        check_ask(name, why)
-        seconds, leaving = give_up_time(within), Leaving(name)
-        end = time.monotonic() + seconds
-        with contextlib.closing(self.watch(prefix=name, pattern=name, timeout=seconds)) as changes:
+        tracker = ReleaseTracker(name, within, why)
+        with contextlib.closing(self.watch(prefix=name, pattern=name, timeout=tracker.seconds)) as changes:
             for change in changes:
-                if leaving.must_ask(change):
-                    self.ask_release(name, reason_with_time(why, seconds), timeout=end - time.monotonic())
-                if leaving.over:
-                    return True
-        if not leaving.begun:
-            raise WaitTimeout(f"ask for {name!r}: the agent did not say who holds the lock")
-        return False
+                if tracker.must_ask(change):
+                    self.ask_release(name, tracker.why, timeout=tracker.time_left())
+                if tracker.released:
+                    break
+        return tracker.result()
 
     def force_release(self, name: str, why: str = "", *, timeout: float | timedelta | None = 10.0) -> bool:
         """Take a lock away from its holders, if the host's policy allows that to this user.
 
         The holders are told why, and lose the lock when their leases end at the latest. Only
-        then somebody else gets it. Returns False if nobody holds the lock.
+        then does somebody else get it. Returns False if nobody holds the lock.
 
         If the connection breaks before the answer, the call is not repeated, because it could
         take the lock away from the next holder. It raises WaitTimeout then, and `applied` is
@@ -400,7 +396,7 @@ class Calls:
                 left = end - time.monotonic()
                 if not new or left <= 0 or not (repeat or err.unsent):
                     failed = call_error(err, doing, path, obstacle)
-                    # If an earlier try broke off, it may have been applied, whatever this answer says.
+                    # If an earlier attempt lost its connection, it may still have been applied.
                     if changes and (broke or (sent and isinstance(failed, WaitTimeout))):
                         failed.applied = "unknown"
                     raise failed from None

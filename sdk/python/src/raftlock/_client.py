@@ -1,4 +1,4 @@
-"""The client: it has this process's sessions with the agent, and takes locks in them."""
+"""The client: it owns this process's sessions with the agent, and takes locks in them."""
 
 from __future__ import annotations
 
@@ -13,9 +13,8 @@ from datetime import timedelta
 from google.protobuf.message import DecodeError
 
 from raftlock._calls import Calls
+from raftlock._checks import check_flags, check_name, ttl_nanos
 from raftlock._clock import SECOND, Clock, boottime
-from raftlock._core.checks import check_flags, check_name
-from raftlock._core.ttls import ttl_nanos
 from raftlock._errors import (
     ClosedError,
     LimitError,
@@ -23,14 +22,14 @@ from raftlock._errors import (
     WaitTimeout,
 )
 from raftlock._lock import GRACE, Lock, take_steps
-from raftlock._mutex import new_mutex, to_take
+from raftlock._mutex import new_mutex, non_reentrant
 from raftlock._process import this_process
 from raftlock._proto import read_pb2
 from raftlock._proto import session_pb2 as pb
 from raftlock._reads import lock_info
 from raftlock._rpc import Rpc, RpcError, call_once
 from raftlock._session import Session
-from raftlock._several import Locks, Taking
+from raftlock._several import Locks, MultiAcquire
 from raftlock._socket import socket_path
 from raftlock._terms import Options, Terms, make_options, make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_left
@@ -56,7 +55,7 @@ class _Sessions:
 def _abandon(sessions: _Sessions) -> None:
     """Mark the sessions of a client that was garbage-collected, so that their threads end them.
 
-    This takes no mutex: a garbage collection can start while this thread has any of them.
+    This takes no mutex: a garbage collection can start while this thread holds one.
     """
     if sessions.process == this_process():
         for session in sessions.sessions:
@@ -81,15 +80,15 @@ class Client(Calls):
     else /run/raftlock.sock or /run/raftlock/raftlock.sock, whichever exists.
 
     ttl: how many seconds the cluster keeps the locks if the agent or the process stops
-    answering; 0.2 to 86400. A new leader takes up to 3 s to be elected, so locks with a
-    shorter TTL do not survive a crash of the leader.
+    answering; 0.2 to 86400. A TTL shorter than the failover time (see docs/guarantees.md)
+    may not survive a crash of the leader.
 
     lease_on_exit: if the process exits, keep its locks until the lease ends. By default
     they are freed at once.
 
-    Every time, here and in all methods, is a number of seconds or a timedelta.
+    Every duration, here and in all methods, is a number of seconds or a timedelta.
 
-    Making a client does not connect to the agent; the first call does. All methods can be
+    Creating a client does not connect to the agent; the first call does. All methods can be
     called from any thread. A client that was made before a fork also works in the child,
     where it gets sessions and locks of its own.
     """
@@ -163,7 +162,7 @@ class Client(Calls):
         it exclusively. All who share it at one time have the same token. Whoever waits for the
         lock exclusively is not overtaken by later callers who want to share it.
 
-        permits: let so many hold the lock at once, 4096 at most. All callers must give the same
+        permits: how many can hold the lock at once, 4096 at most. All callers must give the same
         number. Each holder has a permit with a number of its own, from 0: `held.permit`. So a
         lock can also hand out devices or ports. Tokens rise for each permit, so fence the
         device and not the lock.
@@ -173,9 +172,9 @@ class Client(Calls):
         same job starts on many hosts in the same minute, and takes a second. With
         hold_at_least=300 and try_lock, only one host runs it.
 
-        hold_at_most: in seconds. When this process has held the lock for so long,
+        hold_at_most: in seconds. When this process has held the lock for this long,
         the lock is lost, as after the end of its lease, and the client releases it. So a job
-        that hangs does not keep the others waiting for ever. The client cannot stop the job:
+        that hangs does not keep the others waiting forever. The client cannot stop the job:
         check valid() or token, or wait for `lost`.
 
         reentrant: if this thread has taken the lock already, and still holds it, return another
@@ -268,7 +267,7 @@ class Client(Calls):
         ClosedError. Calling close again does no harm.
         """
         end, own = end_time(timeout), self._sessions
-        with to_take(own.mutex):
+        with non_reentrant(own.mutex):
             own.closed = True
             sessions = list(own.sessions)
         for session in sessions:
@@ -317,10 +316,10 @@ class Client(Calls):
                 self._name_holder(err, lock)
             raise
 
-    def _taking(self, names: Iterable[str], options: Options, owner: object) -> Taking:
-        """Prepare a call of lock_all. Taking.all sets the maximum time."""
+    def _taking(self, names: Iterable[str], options: Options, owner: object) -> MultiAcquire:
+        """Prepare a call of lock_all. hold_at_most is applied later, by MultiAcquire.all."""
         each = replace(options, terms=Terms(options.terms.message))
-        return Taking(
+        return MultiAcquire(
             names,
             lambda name: self._handle(name, each, owner),
             lambda lock, span, try_: self._request(lock, span, try_, each),
@@ -328,9 +327,9 @@ class Client(Calls):
         )
 
     def _name_holder(self, err: WaitTimeout, lock: Lock) -> None:
-        """Ask the agent who holds the lock that a call waited for in vain, and put that into its error.
+        """Ask the agent who holds the lock that a call timed out on, and add that to the error.
 
-        First wait briefly for the call's cancel, so that the caller finds itself out of the queue.
+        First wait briefly for the call's cancel, so that the caller has left the queue on return.
         """
         with lock._session.mutex:
             cancel = lock._session.core.requests.give_backs.get(lock._hold.seq)
@@ -411,7 +410,7 @@ class Client(Calls):
     def _session_for(self, ttl: int) -> Session:
         """Return the session for a TTL. If there is none, open it."""
         own = self._sessions
-        with to_take(own.mutex):
+        with non_reentrant(own.mutex):
             if own.closed:
                 raise ClosedError()
             own.sessions = [session for session in own.sessions if not session.is_over()]
@@ -420,7 +419,7 @@ class Client(Calls):
                     return session
             if len(own.sessions) >= SESSIONS_MAX:
                 raise LimitError(
-                    f"ttl={ttl / SECOND:g} is one too many: a client can use {SESSIONS_MAX} different TTLs"
+                    f"cannot use ttl={ttl / SECOND:g}: a client can use at most {SESSIONS_MAX} different TTLs"
                 )
             session = self._open(ttl)
             own.sessions.append(session)

@@ -21,7 +21,7 @@ def boottime() -> int:
 
 
 def to_seconds(parameter: str, given: float | timedelta) -> float:
-    """Return a caller's time in seconds. Raises TypeError for anything else, such as "5m"."""
+    """Return a caller's duration in seconds. Raises TypeError for anything else, such as "5m"."""
     if isinstance(given, timedelta):
         return given.total_seconds()
     if not hasattr(given, "__float__"):

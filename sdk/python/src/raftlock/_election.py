@@ -10,10 +10,9 @@ from typing import TypeVar
 
 from raftlock._aio import AsyncClient
 from raftlock._aio_lock import Acquiring, AsyncLock
+from raftlock._checks import check_name, check_text, ttl_nanos
 from raftlock._client import Client
 from raftlock._clock import boottime
-from raftlock._core.checks import check_name, check_text
-from raftlock._core.ttls import ttl_nanos
 from raftlock._errors import (
     LostError,
     NoLeaderError,
@@ -30,9 +29,9 @@ from raftlock._watch import Change
 
 T = TypeVar("T", Lock, AsyncLock)
 
-# The key in the lock's metadata that has what the leader proclaims. The Go SDK uses it too.
+# The key in the lock's metadata for the leader's value. The Go SDK uses it too.
 _VALUE = "value"
-# Errors of a release that mean: the term had ended before.
+# If a release raises one of these, the term had already ended.
 _ENDED = (LostError, ReleasedError, SessionEndedError)
 
 
@@ -106,9 +105,9 @@ class Election:
         return _leader(self._client.get(self._name, timeout=timeout))
 
     def observe(self, *, timeout: float | timedelta | None = None) -> Generator[Leader, None, None]:
-        """Tell who leads, and then each new leader and each new value.
+        """Yield the current leader, and then each new leader and each new value.
 
-        While nobody leads, it tells nothing. If the leader changes quickly, it may leave out
+        While nobody leads, it yields nothing. If the leader changes quickly, it may skip
         some, but never the last. The timeout and the errors are those of Client.watch.
         """
         told, left = None, time_left(timeout, boottime)
@@ -184,7 +183,7 @@ class AsyncElection:
         return _leader(await self._client.get(self._name, timeout=timeout))
 
     async def observe(self, *, timeout: float | timedelta | None = None) -> AsyncGenerator[Leader, None]:
-        """Tell who leads, and then each new leader and each new value. See Election.observe."""
+        """Yield the current leader, and then each new leader and each new value. See Election.observe."""
         told, left = None, time_left(timeout, boottime)
         async with contextlib.aclosing(self._client.watch(prefix=self._name, timeout=timeout)) as changes:
             async for change in changes:

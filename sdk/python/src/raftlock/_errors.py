@@ -26,7 +26,7 @@ class RaftLockError(Exception):
     reason: str = ""
     text: str = "failed"
     queued = False  # the acquire waited in the queue, because somebody else held the lock
-    undone = False  # the acquire is undone if it had its effect, so the caller need do nothing
+    undone = False  # the client undoes the acquire if it was applied, so the caller need not
 
     def __init__(self, detail: str = "", *, applied: str = "no", reason: str | None = None) -> None:
         self.detail = detail
@@ -87,31 +87,31 @@ class NotFoundError(RaftLockError):
 
 
 class InvalidError(RaftLockError, ValueError):
-    """A value is out of bounds, or a handle is used in a wrong way. Repeating the call does not help."""
+    """A value is out of range, or a handle is misused. Repeating the call does not help."""
 
     reason, text = "INVALID", "invalid request"
 
 
 class QueueFullError(RaftLockError):
-    """Too many requests are under way, in this client or in the cluster. Try again later."""
+    """Too many requests are pending, in this client or in the cluster. Try again later."""
 
     reason, text = "QUEUE_FULL", "queue full"
 
 
 class NotWaitingError(RaftLockError):
-    """The cluster does not know this wait any more."""
+    """The request is no longer in the lock's queue."""
 
     reason, text = "NOT_WAITING", "not waiting"
 
 
 class NoLeaderError(RaftLockError, TimeoutError):
-    """The call's time was up, and the agent had found no leader."""
+    """The call timed out while the agent had no leader."""
 
     reason, text = "NO_LEADER", "no leader"
 
 
 class NoQuorumError(RaftLockError, TimeoutError):
-    """The call's time was up, and there was no majority of the voters to decide."""
+    """The call timed out while no majority of the voters was reachable."""
 
     reason, text = "NO_QUORUM", "no quorum"
 
@@ -144,7 +144,7 @@ class SupersededError(RaftLockError):
 
 
 class CancelledError(RaftLockError):
-    """The request was given up before it was answered."""
+    """The request was cancelled before it was answered."""
 
     reason, text = "CANCELLED", "cancelled"
 
@@ -282,7 +282,7 @@ def maybe_applied(err: BaseException) -> BaseException:
 
 
 def with_lock_name(name: str, err: BaseException) -> BaseException:
-    """Copy an error, as copy_of does, and let the copy name the lock."""
+    """Copy an error, as copy_of does, and add the lock's name to the copy."""
     new = copy_of(err)
     if isinstance(new, RaftLockError) and repr(name) not in new.detail:
         # The agent's detail may repeat the text, as in "lock is held by ...".

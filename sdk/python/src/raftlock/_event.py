@@ -9,7 +9,7 @@ from collections.abc import Callable
 class Event(threading.Event):
     """A threading.Event that also calls the functions registered by tell.
 
-    The functions run in the thread that sets the event, which may have a session's mutex,
+    The functions run in the thread that sets the event, which may hold a session's mutex,
     and a function may be called twice. So they must not block.
     """
 

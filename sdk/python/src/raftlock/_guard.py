@@ -18,7 +18,7 @@ from typing import Any, TypeVar, cast
 from raftlock._adapting import Caller, current_caller
 from raftlock._deferred import is_deferred
 from raftlock._errors import ForkedError, InvalidError, StaleTokenError
-from raftlock._mutex import new_mutex, to_take
+from raftlock._mutex import new_mutex, non_reentrant
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -26,7 +26,7 @@ _TABLE = (
     "CREATE TABLE IF NOT EXISTS raftlock_tokens"
     " (resource TEXT PRIMARY KEY, token INTEGER NOT NULL) WITHOUT ROWID"
 )
-_RAISE = (
+_UPSERT = (
     "INSERT INTO raftlock_tokens VALUES (?, ?) ON CONFLICT (resource)"
     " DO UPDATE SET token = excluded.token WHERE excluded.token >= token"
 )
@@ -41,7 +41,7 @@ class _Write:
     caller: Caller
 
 
-# The blocks around the code that runs now. Its thread alone does not tell: a pool can run other work
+# The writing blocks that enclose the running code. The thread is not enough: a pool can run other work
 # on a thread that has begun a block, as FastAPI does with dependencies.
 _enclosing: contextvars.ContextVar[tuple[weakref.ref[_Write], ...]]
 _enclosing = contextvars.ContextVar("raftlock writes", default=())
@@ -50,7 +50,7 @@ _enclosing = contextvars.ContextVar("raftlock writes", default=())
 class _State:
     """The part of a guard that belongs to one process. A forked child gets a new one.
 
-    twin: the state of another guard with the same file, if there is one. Their writers take turns.
+    twin: the state of another guard with the same file, if there is one. They share one mutex.
     """
 
     def __init__(self, db: sqlite3.Connection | None, twin: _State | None) -> None:
@@ -93,7 +93,7 @@ class Guard:
             raise TypeError(f"path must be a str or a path, got {path!r}")
         self._path = ":memory:" if path == ":memory:" else os.path.realpath(os.fsdecode(path))
         self._closed = False
-        with to_take(_guards_mu):
+        with non_reentrant(_guards_mu):
             twins = (guard._state for guard in _guards if guard._path == self._path != ":memory:")
             self._state: _State = _State(_open(self._path), next(twins, None))
             _guards.add(self)
@@ -103,7 +103,7 @@ class Guard:
     def check(self, resource: str, token: int) -> None:
         """Accept the token, or raise StaleTokenError if a higher one was seen for the resource."""
         state = self._state
-        with to_take(state.mu):
+        with non_reentrant(state.mu):
             _check(self._db(state), resource, token)
 
     def writing(self, resource: str, token: int) -> _Writing:
@@ -115,8 +115,8 @@ class Guard:
         If another thread is in such a block for the same resource, this waits for its end, also if
         that thread uses another Guard with the same file.
 
-        Raises RuntimeError if it would wait for ever: in a block of this guard for the same resource,
-        or if another task of this event loop is in one. Let tasks take turns by an asyncio.Lock.
+        Raises RuntimeError if it would wait forever: in a block of this guard for the same resource,
+        or if another task of this event loop is in one. Serialize tasks with an asyncio.Lock.
         """
         return _Writing(functools.partial(self._writing, resource, token))
 
@@ -139,7 +139,7 @@ class Guard:
                 )
             return False
 
-        with to_take(state.mu):
+        with non_reentrant(state.mu):
             state.turns.wait_for(may_write)
             _check(self._db(state), resource, token)
             is_outer = state.writing.setdefault(resource, write) is write
@@ -149,14 +149,14 @@ class Guard:
         finally:
             # The state is another one in a child that was forked inside the block.
             if is_outer and state is self._state:
-                with to_take(state.mu):
+                with non_reentrant(state.mu):
                     del state.writing[resource]
                     state.turns.notify_all()
 
     def highest(self, resource: str) -> int:
         """The highest token seen for the resource, or 0 if there was none."""
         state = self._state
-        with to_take(state.mu):
+        with non_reentrant(state.mu):
             row = (
                 self._db(state)
                 .execute("SELECT token FROM raftlock_tokens WHERE resource = ?", (resource,))
@@ -167,7 +167,7 @@ class Guard:
     def close(self) -> None:
         """Close the file. Calling close again does no harm."""
         state = self._state
-        with to_take(state.mu):
+        with non_reentrant(state.mu):
             self._closed = True
             if state.db is not None:
                 state.db.close()
@@ -181,7 +181,7 @@ class Guard:
     def _db(self, state: _State) -> sqlite3.Connection:
         if state.db is None:
             if self._path == ":memory:":
-                raise ForkedError("what a guard in memory has seen is its process's own")
+                raise ForkedError("an in-memory Guard cannot be used after a fork; give the Guard a path")
             if self._closed:
                 raise sqlite3.ProgrammingError("the guard is closed")
             state.db = _open(self._path)
@@ -205,7 +205,7 @@ class _Writing:
 
     def __init__(self, begin: Callable[[], contextlib.AbstractContextManager[None]]) -> None:
         self._begin = begin
-        self._blocks: list[contextlib.AbstractContextManager[None]] = []  # one at most: blocks take turns
+        self._blocks: list[contextlib.AbstractContextManager[None]] = []  # one at most: blocks are serialized
 
     def __enter__(self) -> None:
         block = self._begin()
@@ -254,7 +254,7 @@ def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
     # Tokens are positive, and SQLite's integers have 63 bits besides the sign.
     if not 0 < token < 1 << 63:
         raise InvalidError(f"token must be 1 to {(1 << 63) - 1}, got {token}")
-    with contextlib.closing(db.execute(_RAISE, (resource, token))) as done:
+    with contextlib.closing(db.execute(_UPSERT, (resource, token))) as done:
         if done.rowcount != 1:
             raise StaleTokenError(f"token {token} of {resource!r}: a higher one was seen")
 
@@ -265,7 +265,7 @@ def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
 
 _guards_mu = new_mutex()  # taken before the mutex of any guard, and while a guard is made
 _guards: weakref.WeakSet[Guard] = weakref.WeakSet()
-_stopped: list[_State] = []  # the states whose mutex a fork has taken; guarded by _guards_mu
+_locked_for_fork: list[_State] = []  # the states whose mutex a fork has taken; guarded by _guards_mu
 
 
 def _before_fork() -> None:
@@ -273,18 +273,18 @@ def _before_fork() -> None:
     for guard in list(_guards):
         state = guard._state
         state.mu.acquire()
-        _stopped.append(state)
+        _locked_for_fork.append(state)
 
 
 def _in_parent() -> None:
-    while _stopped:
-        _stopped.pop().mu.release()
+    while _locked_for_fork:
+        _locked_for_fork.pop().mu.release()
     _guards_mu.release()
 
 
 def _in_child() -> None:
     global _guards_mu
-    _stopped.clear()
+    _locked_for_fork.clear()
     twins: dict[str, _State] = {}
     for guard in list(_guards):
         inherited = guard._state.db

@@ -9,11 +9,10 @@ from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, NoReturn
 
+from raftlock._checks import check_metadata, ttl_nanos
 from raftlock._clock import SECOND
-from raftlock._core.checks import check_metadata
-from raftlock._core.core import BEAT_SHARE
+from raftlock._core.core import HEARTBEATS_PER_TTL
 from raftlock._core.records import Conversion, Hold, Request
-from raftlock._core.ttls import ttl_nanos
 from raftlock._errors import (
     ForkedError,
     InvalidError,
@@ -31,42 +30,32 @@ from raftlock._session import Session
 from raftlock._timeouts import ONE_TRY, is_timeout, time_left, time_limit
 from raftlock._trace import RELEASE, Span, request_span
 
-# How many seconds release waits for the answer by default, and the end of a with block at
-# most.
+# The default timeout of a handle's calls, and the longest wait at the end of a with block, in seconds.
 GRACE = 5.0
 
 _ONE_BLOCK = "take the lock anew for each block, as in `with client.lock(name):`"
 
-# The steps of a call that waits several times: the events to wait for, each with the most seconds.
-# The answer to each is whether the event was set. Lock and AsyncLock differ only in how they wait.
+# A call that waits, as a generator: it yields (event, timeout), and receives whether the event was set.
+# Lock and AsyncLock run the same steps, and differ only in how they wait.
 Steps = Generator[tuple[Event, float | None], bool, None]
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """Who wants a lock, and why. Both are empty if the agent did not say it."""
+    """Who wants a lock, and why. Both are empty if the agent did not report them."""
 
     by: str
     why: str
 
 
-class Lock:
-    """A handle: one grant of a lock. Client.lock and Client.try_lock return it.
+class BaseHandle:
+    """What Lock and AsyncLock share: everything that does not wait."""
 
-    You can use it in one with block: leaving the block releases the lock. A handle that was
-    released or lost never becomes valid again. To take the lock again, call Client.lock,
-    which returns a new handle with a new token. Entering a handle raises ReleasedError or
-    LostError if it does not hold the lock, and InvalidError if another block is using it.
-
-    In a forked child the handle is not valid, and nothing that is done to it has an
-    effect. All methods can be called from any thread.
-    """
-
-    def __init__(self, session: Session, name: str, client: object = None) -> None:
+    def __init__(self, session: Session, hold: Hold, entry: object = None) -> None:
         self._session = session
-        self._hold = Hold(name, client)
+        self._hold = hold
+        self._entry = entry  # see Hold.entries
         self._process = this_process()
-        self._entry: object = None  # see Hold.entries
 
     @property
     def name(self) -> str:
@@ -77,7 +66,7 @@ class Lock:
     def token(self) -> int:
         """The fencing token, if the lock is held now.
 
-        Each access compares the clock with the deadline V. Send the token with every write
+        Each access compares the clock with the holder deadline. Send the token with every write
         to whatever the lock protects, and let that system refuse lower tokens.
 
         Raises LostError, ReleasedError or ForkedError if this handle does not hold the lock.
@@ -87,7 +76,7 @@ class Lock:
             return self._session.core.locking.token(self._hold, self._entry)
 
     def valid(self) -> bool:
-        """Whether the lock is held now. Each call compares the clock with the deadline V.
+        """Whether the lock is held now. Each call compares the clock with the holder deadline.
 
         In a forked child the answer is False. The call never raises, with one exception: a
         signal handler can get a RuntimeError (see Client.lock).
@@ -96,39 +85,6 @@ class Lock:
             return self.token != 0
         except RaftLockError:
             return False
-
-    @property
-    def lost(self) -> Event:
-        """An event that is set when the lock is lost, also if its session or hold_at_most ended.
-
-        Use it to wait for a loss. It is set as soon after the deadline as the scheduler
-        allows, so it can be late. To check whether the lock is held, use valid() or token,
-        which are never late.
-        """
-        if self._forked():
-            return _set_event()
-        return self._hold.lost
-
-    @property
-    def revoked(self) -> Event:
-        """An event that is set when an administrator takes the lock away.
-
-        The lock is still held until you release it or its deadline passes. The deadline can
-        no longer be extended.
-        """
-        if self._forked():
-            return _set_event()
-        return self._hold.revoked
-
-    @property
-    def asked(self) -> Event:
-        """An event that is set when somebody asks for the lock (Client.ask_release).
-
-        The lock stays held, and is renewed, until you release it. `wanted` says who asked.
-        """
-        if self._forked():
-            return Event()
-        return self._hold.asked
 
     @property
     def wanted(self) -> Wanted | None:
@@ -148,7 +104,7 @@ class Lock:
 
     @property
     def deadline(self) -> float:
-        """The deadline V: the time, in seconds of CLOCK_BOOTTIME, until which the lock is held.
+        """The holder deadline: the time, in seconds of CLOCK_BOOTTIME, until which the lock is held.
 
         Renewals move it forward, unless the lock was revoked, and never beyond the time that
         hold_at_most allows. After a release or a loss it keeps its last value, which can still
@@ -166,56 +122,12 @@ class Lock:
         with self._session.mutex:
             return self._session.core.locking.left(self._hold, self._entry) / SECOND
 
-    def renew(
-        self, *, ttl: float | timedelta | None = None, timeout: float | timedelta | None = GRACE
-    ) -> None:
-        """Change the TTL, in seconds, and return when the new one is in force.
-
-        You need not call this to keep a lock: the client renews its locks by itself.
-
-        The TTL belongs to the session, so it changes for every lock that this client took
-        with the same TTL. Without a ttl, the same TTL is requested again; if that succeeds,
-        the cluster still answers for this session. A smaller TTL shortens the deadline at
-        once, whatever the answer.
-
-        Raises LostError or a similar error if the lock is not held, InvalidError, or
-        WaitTimeout. After a WaitTimeout the request continues, and `applied` is "unknown".
-        If the call was still waiting for another change of the TTL, its own request was
-        never made, and `applied` is "no".
-        """
-        self._take_steps(self._renewing(ttl, timeout))
-
-    def downgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
-        """Let others share the lock, which was held exclusively until now.
-
-        The lock gets a new token, so read `token` again. If the lock is shared already, this
-        does nothing. Raises the same errors as renew, and InvalidError if the lock has permits,
-        a minimum time, or another handle (reentrant).
-        """
-        self._take_steps(self._converting(True, timeout))
-
-    def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
-        """Make a shared lock exclusive, if nobody else shares it.
-
-        If somebody does, this raises HeldError at once. It never waits for the others: two
-        holders that did would wait for each other. The lock gets a new token, so read `token`
-        again. Other errors are those of downgrade.
-        """
-        self._take_steps(self._converting(False, timeout))
-
-    def describe(self, metadata: dict[str, str], *, timeout: float | timedelta | None = GRACE) -> None:
-        """Replace the metadata of the lock, for example to tell others a new address.
-
-        Raises the same errors as renew.
-        """
-        self._take_steps(self._describing(metadata, timeout))
-
     def discard(self) -> None:
         """Give the lock back as if it had never been granted, without waiting for the cluster.
 
         Use this if you took the lock with hold_at_least, and did not begin the work or the work
         failed: the lock is then free at once, and another host can try. Call it inside the with
-        block. After a release or a loss it does nothing, and the minimum time runs on. A process
+        block. After a release or a loss it does nothing, and the minimum time still applies. A process
         that exits next must close its client first, which waits for the cluster. For other locks
         use release.
         """
@@ -226,79 +138,20 @@ class Lock:
     def start_release(self) -> None:
         """Release the lock like release, but do not wait for the cluster.
 
-        The handle is invalid at once, and others can get the lock a moment later. If the program goes
-        on to take another lock, both requests can share a commit.
+        The handle is invalid at once, and others can get the lock a moment later. If the program
+        then takes another lock, both requests can share a commit.
 
-        This raises no errors, and makes no span. Call release after it if you want to wait, or to know
+        This raises no errors, and creates no span. Call release after it if you want to wait, or to know
         whether the lock had been lost. The end of a with block does that. Until the release is applied,
         the lock still counts for limits and quotas, and try_lock may find it held.
         """
         if not self._forked():
             self._start_release()
 
-    def release(self, *, timeout: float | timedelta | None = GRACE) -> None:
-        """Release the lock, and return when the cluster has done so.
-
-        The handle is invalid from the moment of the call.
-
-        If the timeout (in seconds) passes, the call raises WaitTimeout: the outcome is
-        unknown, and the release continues in the background. Call release again to wait
-        longer. Repeated calls report the outcome of the first release.
-
-        With timeout=None the call waits until the lease has ended on this host's clock. Then
-        the lock is free, whether or not an agent answers, and the call raises LostError. It
-        also raises LostError if the lock had been lost before.
-
-        In a forked child this does nothing.
-        """
-        if self._forked():
-            return
-        try:
-            limit = time_limit(timeout)
-            with request_span(RELEASE) as span:
-                self._take_steps(self._releasing(span, limit))
-                self._released(span, limit)
-        except BaseException:
-            if is_timeout(timeout):
-                self._start_release()  # in case the error came first (Ctrl-C, or a broken span processor)
-            raise
-
-    def __enter__(self) -> Lock:
-        enter([self])
-        return self
-
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        exc: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        """Release the lock, unless the block has already done so.
-
-        If the block ended without an exception but the lock was lost, this raises LostError.
-        Other errors of the release (no agent answers, for example) are only logged: the
-        work of the block is done, and the release is repeated until it is applied or the
-        lease has ended.
-        """
-        if self._forked():
-            return
-        try:
-            self.release(timeout=self._grace())
-        except RaftLockError as err:
-            self._raise_or_log(kind, err)
-
-    if not TYPE_CHECKING:  # so that type checkers still report the call
-
-        def __call__(self, function):
-            refuse_decorating([self])
-
     def __repr__(self) -> str:
-        return f"<raftlock.Lock {self.name!r}>"
+        return f"<raftlock.{type(self).__name__} {self.name!r}>"
 
-    def _take_steps(self, steps: Steps) -> None:
-        take_steps(steps, self._session.wait)
-
-    # Client and AsyncLock use the following methods too. AsyncLock differs only in how it waits.
+    # Steps and helpers for Lock, AsyncLock and the clients.
 
     def _granting(self, limit: float | None) -> Steps:
         """Wait until the acquire is decided, or for limit seconds. Call _obtained afterwards."""
@@ -356,7 +209,7 @@ class Lock:
         span.set(outcome="held", token=self._hold.token)
 
     def _undo(self) -> None:
-        """Undo the acquire, whatever came of it."""
+        """Undo the acquire, whatever its outcome."""
         with self._session.mutex:
             self._session.core.locking.undo(self._hold)
 
@@ -374,8 +227,8 @@ class Lock:
             yield request.done, limit
             return
         # The session can be renewed meanwhile. The lock is then held until the release is applied.
-        # Each step is short, because a wait stands still while the host is suspended.
-        step = self._session.core.ttls.low() / BEAT_SHARE / SECOND
+        # Each step is short, because timers stop while the host is suspended.
+        step = self._session.core.ttls.low() / HEARTBEATS_PER_TTL / SECOND
         while (left := self._lease_left()) and not (yield request.done, min(left, step)):
             pass
 
@@ -409,7 +262,7 @@ class Lock:
         none, so that it does not hide the block's own exception.
         """
         if not isinstance(err, (LostError, SessionEndedError)):
-            log.warning("release of lock %r goes on: %s", self.name, err)
+            log.warning("release of lock %r continues in the background: %s", self.name, err)
         elif kind is None:
             raise err
 
@@ -421,15 +274,172 @@ class Lock:
             raise ForkedError(f"lock {self.name!r} was taken by process {self._process[0]}")
 
 
+class Lock(BaseHandle):
+    """A handle: one grant of a lock. Client.lock and Client.try_lock return it.
+
+    You can use it in one with block: leaving the block releases the lock. A handle that was
+    released or lost never becomes valid again. To take the lock again, call Client.lock,
+    which returns a new handle with a new token. Entering a handle raises ReleasedError or
+    LostError if it does not hold the lock, and InvalidError if another block is using it.
+
+    In a forked child the handle is not valid, and nothing that is done to it has an
+    effect. All methods can be called from any thread.
+    """
+
+    def __init__(self, session: Session, name: str, client: object = None) -> None:
+        super().__init__(session, Hold(name, client))
+
+    @property
+    def lost(self) -> Event:
+        """An event that is set when the lock is lost, also if its session or hold_at_most ended.
+
+        Use it to wait for a loss. It is set as soon after the deadline as the scheduler
+        allows, so it can be late. To check whether the lock is held, use valid() or token,
+        which are never late.
+        """
+        if self._forked():
+            return _set_event()
+        return self._hold.lost
+
+    @property
+    def revoked(self) -> Event:
+        """An event that is set when an administrator takes the lock away.
+
+        The lock is still held until you release it or its deadline passes. The deadline can
+        no longer be extended.
+        """
+        if self._forked():
+            return _set_event()
+        return self._hold.revoked
+
+    @property
+    def asked(self) -> Event:
+        """An event that is set when somebody asks for the lock (Client.ask_release).
+
+        The lock stays held, and is renewed, until you release it. `wanted` says who asked.
+        """
+        if self._forked():
+            return Event()
+        return self._hold.asked
+
+    def renew(
+        self, *, ttl: float | timedelta | None = None, timeout: float | timedelta | None = GRACE
+    ) -> None:
+        """Change the TTL, in seconds, and return when the new one is in force.
+
+        You need not call this to keep a lock: the client renews its locks by itself.
+
+        The TTL belongs to the session, so it changes for every lock that this client took
+        with the same TTL. Without a ttl, the same TTL is requested again; if that succeeds,
+        the cluster still answers for this session. A smaller TTL shortens the deadline at
+        once, whatever the answer.
+
+        Raises LostError or a similar error if the lock is not held, InvalidError, or
+        WaitTimeout. After a WaitTimeout the request continues, and `applied` is "unknown".
+        If the call was still waiting for another change of the TTL, its own request was
+        never made, and `applied` is "no".
+        """
+        self._take_steps(self._renewing(ttl, timeout))
+
+    def downgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
+        """Let others share the lock, which was held exclusively until now.
+
+        The lock gets a new token, so read `token` again. If the lock is shared already, this
+        does nothing. Raises the same errors as renew, and InvalidError if the lock has permits,
+        a minimum time, or another handle (reentrant).
+        """
+        self._take_steps(self._converting(True, timeout))
+
+    def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
+        """Make a shared lock exclusive, if nobody else shares it.
+
+        If somebody does, this raises HeldError at once. It never waits for the others: two
+        holders that did would wait for each other. The lock gets a new token, so read `token`
+        again. Other errors are those of downgrade.
+        """
+        self._take_steps(self._converting(False, timeout))
+
+    def describe(self, metadata: dict[str, str], *, timeout: float | timedelta | None = GRACE) -> None:
+        """Replace the metadata of the lock, for example to tell others a new address.
+
+        Raises the same errors as renew.
+        """
+        self._take_steps(self._describing(metadata, timeout))
+
+    def release(self, *, timeout: float | timedelta | None = GRACE) -> None:
+        """Release the lock, and return when the cluster has done so.
+
+        The handle is invalid from the moment of the call.
+
+        If the timeout (in seconds) passes, the call raises WaitTimeout: the outcome is
+        unknown, and the release continues in the background. Call release again to wait
+        longer. Repeated calls report the outcome of the first release.
+
+        With timeout=None the call waits until the lease has ended on this host's clock. Then
+        the lock is free, whether or not an agent answers, and the call raises LostError. It
+        also raises LostError if the lock had been lost before.
+
+        In a forked child this does nothing.
+        """
+        if self._forked():
+            return
+        try:
+            limit = time_limit(timeout)
+            with request_span(RELEASE) as span:
+                self._take_steps(self._releasing(span, limit))
+                self._released(span, limit)
+        except BaseException:
+            if is_timeout(timeout):
+                self._start_release()  # in case the error came first (Ctrl-C, or a broken span processor)
+            raise
+
+    def __enter__(self) -> Lock:
+        enter([self])
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        exc: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        """Release the lock, unless the block has already done so.
+
+        If the block ended without an exception but the lock was lost, this raises LostError.
+        Other errors of the release (no agent answers, for example) are only logged: the
+        work of the block is done, and the release is repeated until it is applied or the
+        lease has ended.
+        """
+        if self._forked():
+            return
+        try:
+            self.release(timeout=self._grace())
+        except RaftLockError as err:
+            self._raise_or_log(kind, err)
+
+    if not TYPE_CHECKING:  # so that type checkers still report the call
+
+        def __call__(self, function):
+            refuse_decorating([self])
+
+        async def __aenter__(self):
+            refuse_async_with([self])
+
+        __aexit__ = None  # async with looks it up first; with None, this is no AbstractAsyncContextManager
+
+    def _take_steps(self, steps: Steps) -> None:
+        take_steps(steps, self._session.wait)
+
+
 def take_steps(steps: Steps, wait: Callable[[Event, float | None], bool]) -> None:
-    """Take the steps of a call, and block the thread while they wait."""
+    """Run the steps of a call, and block the thread while they wait."""
     with contextlib.suppress(StopIteration):
         event, seconds = next(steps)
         while True:
             event, seconds = steps.send(wait(event, seconds))
 
 
-def enter(locks: Sequence[Lock]) -> None:
+def enter(locks: Sequence[BaseHandle]) -> None:
     """Begin a with block on these handles, or raise why it would run without one of their locks.
 
     A handle serves one block, because the end of any block releases it. If another block is using one
@@ -458,11 +468,21 @@ def enter(locks: Sequence[Lock]) -> None:
 
 
 def refuse_decorating(locks: Sequence[Lock]) -> NoReturn:
-    """Raise the error for `@client.lock(name)`. That call has taken the lock, so give it back."""
+    """Raise the error for `@client.lock(name)`."""
+    _refuse(locks, "a lock is not a decorator; write `with client.lock(name):` inside the function")
+
+
+def refuse_async_with(locks: Sequence[Lock]) -> NoReturn:
+    """Raise the error for `async with client.lock(name)` on a blocking Client."""
+    _refuse(locks, "a lock of Client does not support `async with`; use raftlock.AsyncClient, or `with`")
+
+
+def _refuse(locks: Sequence[Lock], why: str) -> NoReturn:
+    """Raise TypeError. The misused call has already taken the locks, so give them back first."""
     for lock in locks:
         if lock._entry not in lock._hold.blocks:
             lock.discard()
-    raise TypeError("a lock is not a decorator; write `with client.lock(name):` inside the function")
+    raise TypeError(why)
 
 
 def _set_event() -> Event:

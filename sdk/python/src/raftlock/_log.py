@@ -1,7 +1,6 @@
 """The logger "raftlock".
 
-It logs broken streams (debug), and (warning) lost locks, releases that take long, and once for
-each session that it waits for an agent.
+Warnings: a lost lock, a slow release, and (once per session) a missing agent. Debug: broken streams.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Locks without a session, for callers that come and go."""
+"""Locks without a session, for short-lived callers."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from weakref import WeakValueDictionary
 
+from raftlock._checks import check_name, check_text, ttl_nanos
 from raftlock._clock import SECOND, boottime
-from raftlock._core.checks import check_name, check_text
-from raftlock._core.ttls import holders_share, ttl_nanos
+from raftlock._core.ttls import plain_deadline
 from raftlock._errors import InvalidError
 from raftlock._proto import plain_pb2
 from raftlock._proto import session_pb2 as pb
@@ -31,7 +31,7 @@ class PlainLock:
     """A lock that is held without a session. Client.acquire returns it.
 
     It belongs to an owner, which is only a name: two processes that use the same name share its
-    locks. Nobody watches the holder. If it dies or does not renew the lock, the lock is free when
+    locks. The agent does not monitor the holder. If it dies or does not renew the lock, the lock is free when
     its TTL ends.
     """
 
@@ -39,10 +39,9 @@ class PlainLock:
     owner: str
     token: int  # the fencing token of the grant
     ttl: float  # seconds
-    # The time, in seconds of this host's CLOCK_BOOTTIME, until which the lock is held at most. 0
-    # after a release.
+    # The holder deadline, in seconds of this host's CLOCK_BOOTTIME. 0 after a release.
     deadline: float
-    expires: datetime | None  # the same time for people to read; None after a release
+    expires: datetime | None  # the same time on the wall clock, for display; None after a release
     shared: bool = False  # others can share the lock
     permit: int | None = None  # the number of the permit; None if the lock has no permits
 
@@ -74,12 +73,8 @@ def note_release(socket: str, name: str, owner: str, token: int) -> None:
 
 
 def plain_lock(m: plain_pb2.PlainLock, asked: int, now: int) -> PlainLock:
-    """Convert the agent's answer to a request. asked and now are what the clock read before and after it."""
-    at, deadline, share = m.expires_unix_nanos, m.deadline_nanos, holders_share(m.ttl_nanos)
-    if deadline > now + share:
-        # The deadline counts from a time that has passed, so it cannot be that late. This process
-        # reads another clock than the agent, as in a time namespace.
-        deadline = asked + share
+    """Convert the agent's answer to a request. asked and now are the times of request and answer."""
+    at, deadline = m.expires_unix_nanos, plain_deadline(m.deadline_nanos, m.ttl_nanos, asked, now)
     return PlainLock(
         name=m.lock,
         owner=m.owner,
@@ -93,7 +88,7 @@ def plain_lock(m: plain_pb2.PlainLock, asked: int, now: int) -> PlainLock:
 
 
 def check_plain(name: str, owner: str, ttl: float | timedelta | None) -> int | None:
-    """Check what a caller gave, and return the TTL in nanoseconds."""
+    """Check the arguments, and return the TTL in nanoseconds."""
     check_name(name)
     if not check_text("owner", owner):
         raise InvalidError("owner must not be empty")

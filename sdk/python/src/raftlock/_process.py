@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 
-# The process that counted its fork last, and how many forks there are between it and the one that
-# started the interpreter.
+# The pid at the last fork hook, and the number of forks since the interpreter started.
 _counted = os.getpid(), 0
 _RANDOM = os.urandom(32)
 
@@ -21,7 +20,7 @@ os.register_at_fork(after_in_child=_count_fork)
 def this_process() -> tuple[int, int]:
     """Return a value that none of this process's ancestors has.
 
-    The process number is not enough. It is used again, so a worker of a daemon can get that of the
+    The pid is not enough. Pids are reused, so a worker of a daemon can get the pid of the
     process that started the daemon. The number of forks is not enough either: servers such as uWSGI
     fork in C, and then Python's hooks do not run.
     """
@@ -30,7 +29,7 @@ def this_process() -> tuple[int, int]:
 
 
 def process_key() -> bytes:
-    """Return what identifies this process to an agent whose kernel does not.
+    """Return a key that identifies this process to the agent, for kernels that cannot identify it.
 
     A forked child has another key. Under gevent it inherits the threads of its parent's sessions, and
     they must not resume these sessions.

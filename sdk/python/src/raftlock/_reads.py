@@ -22,10 +22,10 @@ class Holder:
     agent: str  # the agent to which the session is attached
     token: int
     permit: int | None = None  # the number of the permit; None if the lock has no permits
-    # The others are only known if people=True was given to get or locks.
-    waits_for: str = ""  # a lock for which the holder waits itself, or ""
+    # The following fields are set only if people=True was given to get or locks.
+    waits_for: str = ""  # another lock that this holder is waiting for, or ""
     waits_for_owner: str = ""  # who holds that lock
-    # Whether the holder's process lives: "running", "silent" if it does not answer its agent,
+    # The state of the holder's process: "running", "silent" if it does not answer its agent,
     # "unreachable" if the cluster does not hear from that agent, or "gone" if nobody holds the lock
     # any more, and it stays taken for the rest of its minimum time. "" if that is not known.
     process: str = ""
@@ -41,8 +41,7 @@ class Waiter:
     agent: str
     priority: int
     shared: bool  # it wants to share the lock
-    # An estimate of how many seconds it takes until this waiter gets the lock, made from how long
-    # the lock was held lately. None if there is no estimate.
+    # Estimated seconds until this waiter gets the lock, from recent hold times. None if unknown.
     expected_wait: float | None = None
 
 
@@ -58,7 +57,7 @@ class LockInfo:
     held: bool
     holder: Holder | None
     waiters: int
-    revoked: bool  # an administrator takes the lock away, but it is still held
+    revoked: bool  # an administrator has revoked the lock, but it is still held
     metadata: dict[str, str]
     ttl: float  # seconds; the TTL of the holder's session
     # How many seconds the holder's lease lasts if it is not renewed. None in stale reads,
@@ -66,9 +65,9 @@ class LockInfo:
     lease_left: float | None
     shared: bool = False  # others can share the lock
     holders: int = 0  # how many hold the lock; `holder` is one of them
-    # The holder is gone, and the lock stays taken for so many seconds at most (hold_at_least).
+    # If the holder is gone: the most seconds for which the lock stays taken (hold_at_least).
     kept: float = 0.0
-    # All holders, and who waits in the order in which they are served. There are 1000 of each at
+    # All holders, and the waiters in queue order. There are 1000 of each at
     # most from get, and 10 from locks. They are empty unless people=True was given.
     held_by: tuple[Holder, ...] = ()
     queue: tuple[Waiter, ...] = ()
@@ -83,16 +82,15 @@ class Node:
     address: str
     role: str  # "voter", "standby", "forwarder", "fresh" or "unknown"
     leader: bool
-    # The other agents hear from it by gossip. A voter must also be in contact with the
-    # leader.
+    # Gossip reports the agent as alive. A voter must also be in contact with the leader.
     alive: bool
-    zone: str = ""  # where the host stands (--zone); empty if the leader does not know it
+    zone: str = ""  # the host's failure domain (--zone); empty if the leader does not know it
     version: str = ""  # of the agent's software; empty if the leader does not know it
 
 
 @dataclass(frozen=True)
 class Key:
-    """One of the keys by which the agents recognize each other."""
+    """One of the cluster keys with which agents authenticate each other."""
 
     id: str  # the first 8 hex digits of a hash of the key
     missing: tuple[str, ...]  # names of the agents that do not have it
@@ -122,14 +120,13 @@ class Status:
     behind: int = 0  # how many log entries a voter still lacks while it catches up
     # An administrator is draining the agent: it accepts no new sessions and locks.
     draining: bool = False
-    # What the leader is going to change in the cluster, and what keeps it from that. Each
-    # element is a sentence for people.
+    # The membership changes that the leader plans, and what blocks them, as sentences for display.
     outlook: tuple[str, ...] = ()
     cluster_version: int = 0  # which commands the cluster uses; 0 if not known
     # The newest version that all voters know. If it is higher, an upgrade is not finished.
     cluster_version_possible: int = 0
-    voters_wanted: int = 0  # how many voters the cluster is to have; 0 if not known
-    # First come the keys of this agent, in the order of its key file.
+    voters_wanted: int = 0  # the target number of voters; 0 if not known
+    # This agent's keys come first, in the order of its key file.
     keys: tuple[Key, ...] = ()
     plaintext: bool = False  # this agent also accepts agents without a key
     certificate_expires: datetime | None = None  # None if this agent has no certificate

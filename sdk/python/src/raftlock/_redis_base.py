@@ -59,9 +59,9 @@ _WAIT_MAX = 24 * 3600.0
 # If such a request may wait, the agent raises its TTL to at least this.
 _WAIT_TTL_MIN = 1.0
 # The timeout for reaching an agent and a leader. It does not cover the wait for the lock.
-_ANSWER = 10.0
+_AGENT_TIMEOUT = 10.0
 # The timeout for releasing a lock that a failed acquire may have taken.
-_UNDO = 1.0
+_UNDO_TIMEOUT = 1.0
 # Errors that mean that somebody else may hold the lock now.
 _NOT_OWNED = (
     LostError,
@@ -90,7 +90,7 @@ class Hold(bytes):
 
 
 class Attempt:
-    """One call of acquire. With a timeout, nobody renews the lock, so it needs no session."""
+    """One call of acquire. With a timeout, the lock is not renewed, so it needs no session."""
 
     def __init__(
         self,
@@ -112,7 +112,7 @@ class Attempt:
 
     @property
     def endless(self) -> bool:
-        """Whether it would wait for ever for a holder that has no timeout either."""
+        """Whether the acquire blocks without a limit, for a lock without a timeout."""
         return bool(self._blocking) and self._limit is None and not self.ttl
 
     @contextlib.contextmanager
@@ -125,10 +125,10 @@ class Attempt:
                 raise
 
     def take_renewed(self, client: Client | AsyncClient) -> Any:
-        """Return what the client's method lock returns."""
+        """Take the lock in a session. Return the result of client.lock or client.try_lock."""
         if self._blocking:
             return client.lock(self._name, timeout=self._limit, metadata=self._metadata)
-        return client.try_lock(self._name, timeout=_ANSWER, metadata=self._metadata)
+        return client.try_lock(self._name, timeout=_AGENT_TIMEOUT, metadata=self._metadata)
 
     def take_plain(self, client: Client, abort: Abort | None = None) -> PlainLock:
         for request in self._requests():
@@ -146,7 +146,7 @@ class Attempt:
     def _requests(self) -> Iterator[dict[str, Any]]:
         """Yield the arguments of one request after another, until the caller's time is up."""
         request = {"name": self._name, "owner": self._owner, "ttl": self.ttl, "metadata": self._metadata}
-        request["timeout"] = _ANSWER
+        request["timeout"] = _AGENT_TIMEOUT
         limit = self._limit if self._blocking else 0.0
         if limit == 0 or self.ttl < _WAIT_TTL_MIN:
             yield request
@@ -157,7 +157,7 @@ class Attempt:
     def undo(self, client: Client) -> None:
         """Release the lock in case it was granted: only this call knows the owner's name."""
         with contextlib.suppress(RaftLockError):
-            client.release(self._name, self._owner, timeout=_UNDO)
+            client.release(self._name, self._owner, timeout=_UNDO_TIMEOUT)
 
 
 class BaseLock(Generic[C]):
@@ -194,7 +194,7 @@ class BaseLock(Generic[C]):
         """The fencing token. Send it with each write to whatever the lock protects.
 
         Raises LockError if the lock is not held. This compares the clock with the lock's deadline,
-        and asks nobody.
+        without a request to the agent.
         """
         hold = self._hold("use")
         if not hold.valid():
@@ -207,7 +207,7 @@ class BaseLock(Generic[C]):
 
     @property
     def _holds(self) -> Holds[Hold]:
-        """What acquire took, in this thread if thread_local."""
+        """The holds of this object; with thread_local, only those of this thread."""
         state = vars(self.local)
         holds: Holds[Hold] = state.get("holds") or state.setdefault("holds", Holds())
         return holds
@@ -263,7 +263,7 @@ class BaseLock(Generic[C]):
 
     @contextlib.contextmanager
     def _releasing(self, caller: Caller) -> Iterator[bytes]:
-        """Give the block the token to release. Forget the hold, unless the release can be tried again."""
+        """Yield the token to release. Then forget the hold, unless the release can be tried again."""
         token: Any = self._holds.of(caller)
         if token is None:
             token = getattr(self.local, "token", None)  # the program may have assigned one
@@ -319,7 +319,7 @@ class BaseLock(Generic[C]):
         left = 0.0 if replace_ttl else _left(hold.grant)
         if (left + more) * SECOND > TTL_MAX:
             raise InvalidError(
-                f"additional_time must leave a timeout of 24 h at most, got {additional_time!r}"
+                f"additional_time must not extend the timeout beyond 24 h, got {additional_time!r}"
             )
         return self._renew("extend", hold, left + more)
 

@@ -25,8 +25,7 @@ from raftlock._abort import Abort
 from raftlock._socket import connect, disconnect, send_with_pidfd
 
 SERVICE = "/raftlock.v1.RaftLock/"
-# The longest answer is that to a Reconcile: it names every wait and every held lock of a
-# session.
+# The largest response is Reconciled, which lists every wait and held lock of a session.
 MESSAGE_BYTES_MAX = 16 << 20
 READ_BYTES = 64 << 10
 
@@ -61,8 +60,7 @@ class Rpc:
         """Connect and begin the call.
 
         Raises PermissionError if this user may not open the socket, and RpcError for all
-        other errors. They are separate because trying again does not help against the
-        first.
+        other errors. They are separate because retrying does not fix a PermissionError.
         """
         self._http = H2Connection(H2Configuration(client_side=True, header_encoding=None))
         self._http.initiate_connection()
@@ -157,7 +155,7 @@ class Rpc:
         while self._requests:
             room = min(self._http.local_flow_control_window(_STREAM), self._http.max_outbound_frame_size)
             if room <= 0:
-                break  # the agent will say when it accepts more
+                break  # wait for a flow-control window update
             part = bytes(self._requests[:room])
             del self._requests[:room]
             self._http.send_data(_STREAM, part, end_stream=self._last and not self._requests)
@@ -194,7 +192,7 @@ class Rpc:
                     for event in self._http.receive_data(frame):
                         self._handle(event)
         except (H2Error, ValueError) as err:
-            self._end = RpcError(UNAVAILABLE, f"what answers does not speak HTTP/2 as an agent does: {err}")
+            self._end = RpcError(UNAVAILABLE, f"the server on this socket sent invalid HTTP/2: {err}")
 
     def _handle(self, event: object) -> None:
         if isinstance(event, DataReceived):
@@ -207,21 +205,24 @@ class Rpc:
                 self._end = self._outcome()
             elif isinstance(event, StreamReset):
                 self._end = RpcError(
-                    UNAVAILABLE, f"the agent broke the call off (HTTP/2 error {event.error_code})"
+                    UNAVAILABLE, f"the agent reset the stream (HTTP/2 error {event.error_code})"
                 )
 
     def _outcome(self) -> RpcError:
         """Make the RpcError that says how the call ended."""
         if b"grpc-status" not in self._headers:
             http = self._headers.get(b":status", b"?").decode(errors="replace")
-            return RpcError(UNAVAILABLE, f"what answers is no agent (HTTP status {http}, no gRPC status)")
+            return RpcError(
+                UNAVAILABLE,
+                f"the server on this socket is not a RaftLock agent (HTTP status {http}, no gRPC status)",
+            )
         try:
             status = int(self._headers[b"grpc-status"])
         except ValueError:
             status = UNKNOWN
         text = urllib.parse.unquote(self._headers.get(b"grpc-message", b"").decode(errors="replace"))
         details = self._headers.get(b"grpc-status-details-bin", b"").decode(errors="replace")
-        return RpcError(status, text or ("the agent ended it" if status == OK else ""), details)
+        return RpcError(status, text or ("the agent ended the call" if status == OK else ""), details)
 
     def _complete_answers(self) -> list[bytes]:
         answers = []
@@ -229,7 +230,11 @@ class Rpc:
             compressed, size = _PREFIX.unpack_from(self._answers)
             if compressed or size > MESSAGE_BYTES_MAX:
                 self._answers.clear()
-                self._end = RpcError(UNAVAILABLE, "an answer is compressed, or longer than an agent's can be")
+                problem = "is compressed" if compressed else f"has {size} bytes"
+                self._end = RpcError(
+                    UNAVAILABLE,
+                    f"a response {problem}; expected at most {MESSAGE_BYTES_MAX} bytes, uncompressed",
+                )
                 break
             if len(self._answers) < _PREFIX.size + size:
                 break

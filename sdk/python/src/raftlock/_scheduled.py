@@ -1,4 +1,4 @@
-"""Jobs that a scheduler starts on many hosts, and that are to run on one of them."""
+"""Jobs that a scheduler starts on many hosts, but that must run on only one."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from typing import Any, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from raftlock._aio import AsyncClient
 from raftlock._aio_lock import _Block
+from raftlock._checks import check_flags, check_name
 from raftlock._client import Client
 from raftlock._clock import to_seconds
-from raftlock._core.checks import check_flags, check_name
 from raftlock._deferred import is_async, is_deferred, may_defer
 from raftlock._errors import HeldError, InvalidError, RaftLockError
 from raftlock._lock import Lock
@@ -74,9 +74,9 @@ def scheduled(
 
     name: the name of a lock. The job holds it while it runs.
 
-    at_least: in seconds, or a timedelta; a day at most. The lock stays taken for so long after the
+    at_least: in seconds, or a timedelta; a day at most. The lock stays taken for this long after the
     job has begun, even if the job takes only a second. Choose a time that is longer than the
-    difference between the hosts' clocks, and shorter than the pause between two runs.
+    clock skew between the hosts, and shorter than the interval between two runs.
 
     timeout: how long to wait for an agent and a leader. After that, the call raises a
     TimeoutError, and the job does not run. Other errors are those of Client.try_lock.
@@ -174,7 +174,7 @@ class _Run:
             raise
 
     def follow(self, work: Any) -> Any:
-        """Return what the caller gets instead of the work that the job has returned."""
+        """Wrap the future, coroutine or generator that the job returned, to hold the lock until it ends."""
         if isinstance(work, asyncio.Future | concurrent.futures.Future):
             work.add_done_callback(lambda _: self._future_done(work))
             return work

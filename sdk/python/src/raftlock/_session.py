@@ -2,7 +2,7 @@
 
 The thread "run" communicates with the agent: it connects, handles what the agent sends, and
 sends requests, heartbeats first. The thread "watch" notices locks whose deadline has passed,
-and sets their events. Core decides everything.
+and sets their events. raftlock._core makes all decisions.
 
 Both are daemon threads, so they never keep a process alive. stop ends them. When the interpreter
 exits, they just disappear. The kernel then tells the agent that the process is gone, and that
@@ -24,7 +24,7 @@ from raftlock._core.core import Core, StreamOver
 from raftlock._errors import RaftLockError, SessionEndedError
 from raftlock._event import Event
 from raftlock._log import log
-from raftlock._mutex import new_mutex, to_take
+from raftlock._mutex import new_mutex, non_reentrant
 from raftlock._proto import session_pb2 as pb
 from raftlock._rpc import Rpc, RpcError
 from raftlock._rpc_errors import socket_denied
@@ -39,7 +39,7 @@ def _with_hint(why: str) -> str:
 
 
 class Session:
-    """See the module. dial opens a stream to the agent, and where names that agent in errors."""
+    """Runs a Core. dial opens a stream to the agent, and where names that agent in errors."""
 
     def __init__(
         self, dial: Callable[[], Rpc], *, ttl: int, clock: Clock, lease_on_exit: bool, where: str
@@ -72,9 +72,9 @@ class Session:
     def mutex(self) -> threading.RLock:
         """The mutex, for a with statement. Every use of `core` needs it, except reading `id` and events.
 
-        Nothing blocks while a thread has it. Raises RuntimeError if this thread already has it.
+        Nothing blocks while a thread holds it. Raises RuntimeError if this thread already holds it.
         """
-        return to_take(self._mutex)
+        return non_reentrant(self._mutex)
 
     def wait(self, event: Event, timeout: float | None) -> bool:
         """Wait for an event of `core`. Tests replace this, to wait on virtual time."""
@@ -95,16 +95,15 @@ class Session:
         with self.mutex:
             self.core.close()
 
-    def close(self, timeout: float | None) -> bool:
-        """End the session and stop its threads. Return whether the agent has confirmed the end.
+    def close(self, timeout: float | None) -> None:
+        """End the session and stop its threads.
 
         If the agent never answered the session's Open, the session holds nothing, as far as
         this process knows. Then this does not wait for the agent.
         """
         self.start_close()
-        confirmed = self.wait(self.core.ended, timeout if self.core.opened.is_set() else 0)
+        self.wait(self.core.ended, timeout if self.core.opened.is_set() else 0)
         self.stop(SessionEndedError("closed"))
-        return confirmed
 
     def stop(self, cause: BaseException) -> None:
         """End the session in this process, then its stream and, a moment later, its threads."""
@@ -117,7 +116,7 @@ class Session:
 
     def _run(self) -> None:
         pause = 0
-        waits = False  # for an agent that was not there yet
+        warned = False  # that there is no agent yet
         try:
             while True:
                 with self.mutex:
@@ -129,10 +128,10 @@ class Session:
                         return
                     pause = self.core.stream_closed(_with_hint(why), random.random())
                     opened = self.core.opened.is_set()
-                if not opened and not waits:
-                    waits = True
+                if not opened and not warned:
+                    warned = True
                     log.warning("no connection to %s yet: %s", self._where, _with_hint(why))
-                log.debug("session stream broken: %s; next in %d ms", why, pause // 1_000_000)
+                log.debug("session stream broken: %s; reconnecting in %d ms", why, pause // 1_000_000)
         finally:
             with self.mutex:
                 self._sender.close()
@@ -143,7 +142,7 @@ class Session:
     def _use_stream(self) -> str:
         """Open a stream and use it until it breaks. Return why it broke."""
         stream: Rpc | None = None
-        why = "the session is over"
+        why = "the session has ended"
         try:
             with self.mutex:
                 self._sender.open()
@@ -167,12 +166,12 @@ class Session:
         except OSError as err:
             why = err.strerror or str(err)
         except DecodeError:
-            why = "an answer that cannot be read"
+            why = "the agent sent a response that cannot be decoded"
         except Exception as err:
             # No error on a stream may end this thread, not even a bug. If nothing works
-            # any more, V still ends the locks in time.
+            # any more, the holder deadline still ends the locks in time.
             why = repr(err)
-            log.warning("session stream given up", exc_info=True)
+            log.warning("unexpected error on the session's stream; reconnecting", exc_info=True)
         finally:
             # Do this before the stream is closed. If the session is bound to its stream,
             # other clients may be granted its locks from then on.
@@ -206,7 +205,7 @@ class Session:
         while True:
             with self.mutex:
                 over = self._has_ended()
-                pause, lost = self.core.overdue()
+                pause, lost = self.core.check_deadlines()
                 if not lost and not over:
                     self._watcher.wait(pause / SECOND)
             for hold in lost:
@@ -218,4 +217,4 @@ class Session:
                 abandoned_at = abandoned_at or self.core.clock()
                 if self.core.clock() > abandoned_at + self.core.ttls.current:
                     # The agent has not confirmed the end for a whole TTL.
-                    self.stop(SessionEndedError("its client is gone"))
+                    self.stop(SessionEndedError("its client was garbage-collected"))

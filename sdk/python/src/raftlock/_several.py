@@ -9,10 +9,10 @@ from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING
 
-from raftlock._core.checks import check_name
+from raftlock._checks import check_name
 from raftlock._errors import HeldError, InvalidError, LostError, RaftLockError
 from raftlock._event import Event
-from raftlock._lock import GRACE, Lock, Steps, enter, refuse_decorating
+from raftlock._lock import GRACE, BaseHandle, Lock, Steps, enter, refuse_async_with, refuse_decorating
 from raftlock._timeouts import is_timeout, time_limit
 from raftlock._trace import ACQUIRE, Span, finishing, start_span
 
@@ -20,19 +20,19 @@ from raftlock._trace import ACQUIRE, Span, finishing, start_span
 # one at a time. The value is far below UNANSWERED_MAX, so that many callers do not reach that limit.
 TRIES_MAX = 64
 
-# For how many seconds at most lock_all keeps locks the first time that it waits for another one.
-PATIENCE = 0.5
+# The initial limit, in seconds, on how long lock_all keeps its locks while it waits for another.
+KEEP_TIME = 0.5
 
 
-class Taking:
-    """One call of lock_all. The Go SDK uses the same method.
+class MultiAcquire:
+    """One call of lock_all. The Go SDK uses the same algorithm.
 
     The call queues for one lock and then tries the others, many at a time. If one of those is held, it
     keeps the locks that come before it in sorted order, and queues for it. So it gets its turn at each
-    lock, and callers of lock_all do not wait for each other in a circle.
+    lock, and callers of lock_all do not wait for each other in a cycle.
 
     Others may nest the locks in another order. So the call keeps its locks only for a limited time, which
-    doubles whenever it has passed. Then it gives them back, and stays in the queue.
+    doubles each time it expires. On expiry the call gives its locks back, but stays in the queue.
 
     After any exception, also Ctrl-C, the caller must call give_back.
     """
@@ -44,7 +44,7 @@ class Taking:
         request: Callable[[Lock, Span, bool], None],
         left: Callable[[], float | None],
     ) -> None:
-        """request sends the acquire of a handle, as a try or not. left says what is left of the timeout."""
+        """request(lock, span, try_) sends an acquire. left returns the seconds left of the timeout."""
         self._names = _distinct(names)
         self._order = sorted(self._names)
         self._new_handle = new_handle
@@ -60,9 +60,9 @@ class Taking:
         while name is not None:
             self._give_back(self._order[self._order.index(name) :])
             self._send(name, try_=False)
-            patience, left = PATIENCE * 2**expired * random.uniform(0.5, 1), self._left()
-            limited = self._held and (left is None or patience < left)
-            if limited and not (yield self.last._hold.decided, patience):
+            keep_time, left = KEEP_TIME * 2**expired * random.uniform(0.5, 1), self._left()
+            limited = self._held and (left is None or keep_time < left)
+            if limited and not (yield self.last._hold.decided, keep_time):
                 self._give_back(list(self._held))
                 expired += 1
                 if expired > 1:
@@ -114,7 +114,7 @@ class Taking:
     def all(self, at_most: int) -> list[Lock]:
         """Return all locks, in the order of the names. Raises LostError if one was lost meanwhile.
 
-        Their maximum time (at_most, in nanoseconds) begins now, so that the wait has not used it up.
+        hold_at_most (at_most, in nanoseconds) counts from now, so that the wait does not use it up.
         """
         for name, lock in self._held.items():
             try:
@@ -155,8 +155,8 @@ def _distinct(names: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(listed))
 
 
-def start_releases(locks: Iterable[Lock]) -> None:
-    """Request the releases of several locks at once, so that nobody waits for one after another."""
+def start_releases(locks: Iterable[BaseHandle]) -> None:
+    """Send all releases before waiting for any of them."""
     for lock in locks:
         lock.start_release()
 
@@ -194,6 +194,11 @@ class Locks(tuple[Lock, ...]):
 
         def __call__(self, function):
             refuse_decorating(self)
+
+        async def __aenter__(self):
+            refuse_async_with(self)
+
+        __aexit__ = None
 
     def __exit__(
         self,

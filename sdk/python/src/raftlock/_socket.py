@@ -45,7 +45,7 @@ def checked_path(given: str | os.PathLike[str] | None) -> str | None:
         raise TypeError(f"socket must be a str or a path, got {given!r:.80}") from None
     path = socket_path(text)
     if "\0" in path:
-        raise InvalidError(f"socket path {path!r} has a NUL character")
+        raise InvalidError(f"socket path must not contain a NUL character, got {path!r}")
     if len(os.fsencode(os.path.abspath(path))) > SOCKET_PATH_MAX:
         raise InvalidError(f"socket path {path!r} is longer than {SOCKET_PATH_MAX} bytes")
     return text

@@ -1,13 +1,13 @@
-"""What callers say about how a lock is held: alone or not, and for how long."""
+"""The checked options of an acquire: the lock's mode, its hold times, and the rest."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import timedelta
 
+from raftlock._checks import check_flags, check_int, check_metadata, check_priority, ttl_nanos
 from raftlock._clock import SECOND, to_seconds
-from raftlock._core.checks import check_flags, check_int, check_metadata, check_priority
-from raftlock._core.ttls import NEVER, ttl_nanos
+from raftlock._core.ttls import NEVER
 from raftlock._errors import InvalidError
 from raftlock._proto import session_pb2 as pb
 from raftlock._timeouts import time_limit
@@ -22,7 +22,7 @@ class Terms:
     """The terms of one acquire."""
 
     message: pb.Terms | None = None  # for the cluster; None for an ordinary exclusive lock
-    at_most: int = 0  # the maximum time of the hold in nanoseconds, which only this process knows; 0: none
+    at_most: int = 0  # hold_at_most in nanoseconds, which only the client enforces; 0: none
 
 
 def make_terms(
@@ -31,7 +31,7 @@ def make_terms(
     hold_at_least: float | timedelta,
     hold_at_most: float | timedelta | None = None,
 ) -> Terms:
-    """Make the terms from the parameters of Client.lock. Raises InvalidError if they cannot be met."""
+    """Make the terms from the parameters of Client.lock. Raises InvalidError if they are invalid."""
     check_flags(shared=shared)
     if permits is not None:
         permits = check_int("permits", permits, 1, PERMITS_MAX)

@@ -50,6 +50,6 @@ def time_left(timeout: float | timedelta | None, clock: Clock) -> Callable[[], f
 
 
 def end_time(timeout: float | timedelta | None) -> float:
-    """Return what time.monotonic() reads when the timeout has passed. No limit: 30 years."""
+    """Return the time.monotonic() value at which the timeout ends. No limit: 30 years."""
     limit = time_limit(timeout)
     return time.monotonic() + (1e9 if limit is None else limit)

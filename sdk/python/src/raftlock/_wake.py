@@ -39,7 +39,7 @@ class Wake(threading.Condition):
     def clear(self) -> None:
         """Make fd unreadable again. Call this first, then look for work, and then wait.
 
-        In this order no wake-up is missed: a notify_all that comes after the look for
+        In this order no wake-up is missed: a notify_all that comes after the check for
         work makes fd readable again.
         """
         with contextlib.suppress(BlockingIOError):

@@ -1,4 +1,4 @@
-"""Changes of locks, as Client.watch tells them.
+"""Changes of locks, as Client.watch reports them.
 
 Client and AsyncClient share the function follow. It yields changes, and also what to wait for, because
 only the waiting differs between the two.
@@ -30,8 +30,8 @@ from raftlock._rpc import OK, Rpc, RpcError
 from raftlock._rpc_errors import call_error, socket_denied, why_unreachable
 from raftlock._trace import current_metadata
 
-# How many seconds a watch waits before it looks whether its client was closed.
-LOOK = 1.0
+# How often, in seconds, a watch checks whether its client was closed.
+CLOSE_POLL = 1.0
 
 
 @dataclass(frozen=True)
@@ -50,9 +50,9 @@ class Change:
 
     Two words are about the watch itself, and name no lock:
 
-    - "current": everything that is held now was told. What follows happens from now on.
-    - "missed": some changes were not told, because the watcher was too slow or began too long
-      ago. Forget what you know: everything that is held now follows, and then "current".
+    - "current": all held locks have been listed. Later changes are live.
+    - "missed": some changes were skipped, because the watcher was too slow or its position too
+      old. Discard your state: all held locks are listed again, followed by "current".
     """
 
     what: str
@@ -60,7 +60,7 @@ class Change:
     holder: Holder | None = None
     shared: bool = False  # others can share the lock
     reason: str = ""  # why it was freed, for example "RELEASED" or "EXPIRED"
-    # Names the change. Give it to watch as `after` to go on after this change. It is empty if
+    # Identifies the change. Pass it to watch as `after` to resume after this change. It is empty if
     # the lock was held already when the watch began.
     position: str = ""
 
@@ -83,8 +83,8 @@ def follow(
 ) -> Generator[Change | Wait, None, None]:
     """Yield the changes, and each Wait where the caller has to wait.
 
-    path_now returns the path of the agent's socket. If the connection breaks, this goes on
-    where it was, on a new one.
+    path_now returns the path of the agent's socket. If the connection breaks, the watch
+    resumes on a new one.
     """
     end = None if timeout is None else time.monotonic() + timeout
     position = _parse(after)
@@ -96,13 +96,13 @@ def follow(
         path = path_now()
         try:
             if begun and position is None:
-                yield Change("missed")  # the connection broke while it told what is held
+                yield Change("missed")  # the connection broke during the initial listing
             request = read_pb2.WatchRequest(prefix=prefix, pattern=pattern, after=position)
             with Rpc(path, "Watch", current_metadata()) as rpc:
                 rpc.send(request, last=True)
                 while True:
                     if this_process() != process:
-                        raise ForkedError(f"this watch was begun by process {process[0]}")
+                        raise ForkedError(f"this watch was started by process {process[0]}")
                     answers = rpc.answers()
                     for text in answers:
                         answer = read_pb2.WatchResponse.FromString(text)
@@ -119,7 +119,7 @@ def follow(
                             yield Change("current", position=_text(position))
                     if closed():
                         raise ClosedError()
-                    left = LOOK if end is None else min(LOOK, end - time.monotonic())
+                    left = CLOSE_POLL if end is None else min(CLOSE_POLL, end - time.monotonic())
                     if left <= 0:
                         if no_leader is not None:
                             raise no_leader

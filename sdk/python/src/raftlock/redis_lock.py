@@ -9,14 +9,14 @@ parameters, the methods and the exceptions are those of redis-py:
         store.write(report, token=lock.fencing_token)  # the store refuses lower tokens
 
 redis-py need not be installed. If it is, LockError and LockNotOwnedError are its own classes, so
-your except clauses go on working. For code that uses redis.asyncio, take the Lock from
+your except clauses keep working. For code that uses redis.asyncio, take the Lock from
 raftlock.redis_lock_asyncio.
 
 What is different:
 
 - Each grant of the lock has a fencing token, which is higher than the one before.
 - Without a timeout, the lock is renewed for as long as the process lives, and is free when the
-  process ends. In Redis, such a lock stays taken for ever. In a forked child, release does nothing.
+  process ends. In Redis, such a lock stays taken forever. In a forked child, release does nothing.
 - With a timeout, the lock is not renewed: it ends after that time, as in Redis, even if your code
   still works. It does not end earlier if your process dies. So if you gave a timeout only because
   a process may die, leave it out.
@@ -25,11 +25,11 @@ What is different:
 - extend and reacquire never make the time shorter. If the lock was once given 60 s, each later call
   gives it at least 60 s from then.
 - Callers who wait get the lock in the order in which they came. `sleep` has no effect.
-- The token that you give to acquire, and `local.token`, are only text for people: `raftlock get` shows
+- The token that you give to acquire, and `local.token`, are only labels: `raftlock get` shows
   it in the lock's metadata. Another object or process cannot release the lock with it.
 - Threads and tasks can share a Lock. One whose lock has expired never releases or extends the lock
   that another one has taken since, and never gets its fencing token.
-- A nested with block that could only wait for ever raises LockError.
+- A nested with block that could only wait forever raises LockError.
 - A name in bytes is read as UTF-8. Bytes that are not printable become escapes, such as \\xff.
 - If the agent or the cluster does not answer, methods raise a RaftLockError, such as WaitTimeout.
   redis-py raises its ConnectionError.
@@ -38,7 +38,6 @@ What is different:
 from __future__ import annotations
 
 import threading
-from types import TracebackType
 from typing import Literal
 
 from raftlock._adapting import current_caller
@@ -51,7 +50,7 @@ __all__ = ["Lock", "LockError", "LockNotOwnedError"]
 class Lock(BaseLock[Client]):
     """A lock with the interface of redis.lock.Lock. See the module for what is different.
 
-    timeout: after so many seconds the lock ends, unless extend or reacquire was called.
+    timeout: after this many seconds the lock ends, unless extend or reacquire was called.
 
     blocking, blocking_timeout: whether acquire waits for the lock, and for how many seconds at
     most. acquire can be given other values.
@@ -71,12 +70,7 @@ class Lock(BaseLock[Client]):
         self._enter(caller, self.acquire())
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        exc: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, kind: object, exc: object, trace: object) -> None:
         with self._leaving(current_caller()):
             self.release()
 
@@ -120,7 +114,7 @@ class Lock(BaseLock[Client]):
         self._release(self._hold_with(expected_token))
 
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Literal[True]:
-        """Let the lock last for so many seconds more, or with replace_ttl for so many from now.
+        """Add this many seconds to the lock's time or, with replace_ttl, count them from now.
 
         If that leaves no time, nothing changes. Raises LockError if the lock has no timeout, or as
         release does.
@@ -128,5 +122,5 @@ class Lock(BaseLock[Client]):
         return self._extend(self._hold("extend"), additional_time, replace_ttl)
 
     def reacquire(self) -> Literal[True]:
-        """Let the lock last for its whole timeout again, from now. Raises the same errors as extend."""
+        """Reset the lock's time to its full timeout. Raises the same errors as extend."""
         return self._reacquire(self._hold("reacquire"))

@@ -16,7 +16,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Coroutine
 from functools import partial
-from types import TracebackType
 from typing import Any, Literal
 
 from raftlock._abort import in_own_thread
@@ -44,12 +43,7 @@ class Lock(BaseLock[AsyncClient]):
         self._enter(caller, await self.acquire())
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        exc: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, kind: object, exc: object, trace: object) -> None:
         with self._leaving(current_caller()):
             await self.release()
 
@@ -83,11 +77,11 @@ class Lock(BaseLock[AsyncClient]):
         await asyncio.shield(asyncio.to_thread(self._release, hold))
 
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Coroutine[Any, Any, Literal[True]]:
-        """Let the lock last for so many seconds more, or with replace_ttl for so many from now."""
+        """Add this many seconds to the lock's time or, with replace_ttl, count them from now."""
         return asyncio.to_thread(self._extend, self._hold("extend"), additional_time, replace_ttl)
 
     def reacquire(self) -> Coroutine[Any, Any, Literal[True]]:
-        """Let the lock last for its whole timeout again, from now."""
+        """Reset the lock's time to its full timeout."""
         return asyncio.to_thread(self._reacquire, self._hold("reacquire"))
 
     async def _acquire(self, caller: Caller, attempt: Attempt) -> bool:

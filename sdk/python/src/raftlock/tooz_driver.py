@@ -1,4 +1,4 @@
-"""A driver for tooz, the library by which OpenStack's services coordinate.
+"""A driver for tooz, OpenStack's coordination library.
 
     coordinator = tooz.coordination.get_coordinator("raftlock://", b"web-1")
     coordinator.start()
@@ -13,7 +13,7 @@ tooz finds the driver by itself when this package is installed. The URL is one o
 A time is a number of seconds, a timedelta, or text such as "30", "500ms" or "1m30s".
 
 What it offers: locks, exclusive and shared. They are renewed for as long as the process lives, so
-nobody need call heartbeat. A lock's fencing_token protects what the lock is for. If the lock was
+you need not call heartbeat. Send a lock's fencing_token with each write. If the lock was
 lost during a with block, the end of the block raises ToozError.
 
 What it does not offer: groups, their members and leaders. These methods raise tooz.NotImplemented.
@@ -49,9 +49,9 @@ from raftlock._lock import Lock as Handle
 
 Time = float | timedelta | str
 
-# How many seconds to wait for an agent and a leader, if not for the lock.
-_ANSWER = 10.0
-# How many seconds break_ pauses between two looks at the lock.
+# The timeout for reaching an agent and a leader. It does not cover the wait for the lock.
+_AGENT_TIMEOUT = 10.0
+# How often, in seconds, break_ polls the lock.
 _POLL = 0.1
 _UNITS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 _PART = r"(\d+(?:\.\d*)?|\.\d+)(ns|us|ms|s|m|h)"
@@ -116,7 +116,7 @@ class Lock(locking.Lock):
                 if blocking:
                     held = client.lock(self._text, shared=shared, timeout=limit)
                 else:
-                    held = client.try_lock(self._text, shared=shared, timeout=_ANSWER)
+                    held = client.try_lock(self._text, shared=shared, timeout=_AGENT_TIMEOUT)
             except RaftLockError as err:
                 if isinstance(err, HeldError) or err.queued:
                     return False
@@ -140,17 +140,17 @@ class Lock(locking.Lock):
     def break_(self) -> bool:
         """Take the lock away from whoever holds it. Return False if nobody does.
 
-        The host's policy must allow force-release to this user. The call returns when the holder
-        can no longer believe that it has the lock: when it releases it, or after its TTL at most.
+        The host's policy must allow force-release to this user. The call returns when the holder's
+        handle is no longer valid: when it releases it, or after its TTL at most.
         """
         client = self._coordinator.client
         with _errors_of_tooz():
-            if not client.force_release(self._text, "tooz: break_", timeout=_ANSWER):
+            if not client.force_release(self._text, "tooz: break_", timeout=_AGENT_TIMEOUT):
                 return False
             own = self._holds.of(current_caller())
             if own is not None and own.valid():
                 self.release()  # the caller itself is told at once
-            while client.get(self._text, timeout=_ANSWER).revoked:
+            while client.get(self._text, timeout=_AGENT_TIMEOUT).revoked:
                 time.sleep(_POLL)
         return True
 
@@ -196,7 +196,7 @@ class Driver(coordination.CoordinationDriver):
         return Lock(self, name)
 
     def _no_groups(self, group_id: bytes, callback: object) -> NoReturn:
-        raise tooz.NotImplemented("the driver for RaftLock has locks, and no groups")
+        raise tooz.NotImplemented("the RaftLock driver supports locks, but not groups")
 
     # tooz's own versions of these would remember the callback, and never call it.
     watch_join_group = watch_leave_group = watch_elected_as_leader = _no_groups
@@ -208,10 +208,10 @@ class Driver(coordination.CoordinationDriver):
     def _start(self) -> None:
         if self._url.netloc:
             raise coordination.ToozConnectionError(
-                f"{self._url.netloc!r} in the URL: the agent is always on this host, so the URL names no host"
+                f"the URL must not name a host, because the agent is always local; got {self._url.netloc!r}"
             )
         with _errors_of_tooz():
-            self.client.status(timeout=_ANSWER)
+            self.client.status(timeout=_AGENT_TIMEOUT)
 
     def _stop(self) -> None:
         self.client.close()

@@ -11,25 +11,25 @@ The client sends the token of its lock with each write:
 
 A refused request never reaches the application. These are the answers:
 
-    400  the token is no number above 0, or there are several
+    400  the token is not a positive number, or there are several
     412  the token is stale: somebody else has held the lock since, so the client must stop
     428  the request has no token
-    503  the guard cannot tell: its file failed, or it was closed
+    503  the token cannot be checked: the guard's file failed, or the guard was closed
 
-The resource is a text, or a function that names what a request writes to. It gets the environ of
-WSGI or the scope of ASGI, and returns None for a request that needs no token. With a text, all
-requests need one but those of the methods GET, HEAD, OPTIONS and TRACE. Use one resource for one
+The resource is a string, or a function that names what a request writes to. It gets the environ of
+WSGI or the scope of ASGI, and returns None for a request that needs no token. With a string, all
+requests need one except GET, HEAD, OPTIONS and TRACE. Use one resource for one
 lock: tokens of different locks cannot be compared.
 
 While the application works on a request, all other writes to the same resource wait. So no write
 with an older token can come in between. It also means that a client that sends its request slowly
-keeps the others waiting: let your server limit the time.
+keeps the others waiting: set a request timeout in your server.
 
 What this does not promise:
 
 - Other processes do not wait. If the server has several, two writes can overlap, also if the
   processes share the file of the guard. Then let the store compare the tokens (see Guard).
-- The guard believes the token. A client that invents a very high one shuts all others out.
+- The guard trusts the token. A client that invents a very high one locks all others out.
 - WebSockets pass without a token.
 """
 
@@ -103,7 +103,7 @@ class ASGIGuard:
 
         app.add_middleware(ASGIGuard, guard=raftlock.Guard(path), resource="nightly-report")
 
-    It needs asyncio. The requests that pass one ASGIGuard take turns. Threads that use the same Guard
+    It needs asyncio. One ASGIGuard serializes writes to a resource. Threads that use the same Guard
     in other ways do not wait for them.
     """
 
@@ -162,7 +162,9 @@ def _token(sent: list[str]) -> int:
     if not sent:
         raise _NoTokenError(f"the request needs the token of its lock, in the header {HEADER}")
     if len(sent) > 1 or not re.fullmatch("[0-9]{1,20}", sent[0]):
-        raise InvalidError(f"the header {HEADER} must have one number")
+        raise InvalidError(
+            f"the header {HEADER} must be a single decimal number, got {', '.join(sent)!r:.80}"
+        )
     return int(sent[0])
 
 

@@ -1,25 +1,32 @@
-"""The state machine of one session with the agent. It only decides, and never communicates itself.
+"""The lease logic: the state machine of one session. It decides, and does no I/O.
 
-    core.py       Core: the life of the session, from Open to End. It composes the others.
-    locking.py    Locking: what callers do with locks (acquire, cancel, release), and the answers
-    converting.py Converting: changes of held locks (shared or exclusive, and their metadata)
-    holds.py      Holds: the session's locks and their deadlines, and what the agent says of them
-    requests.py   Requests: what the agent has not answered yet, what must be given back, and
-                  which of it must still be sent
-    stream.py     Stream: the phase of the connection, and why calls are not answered
-    records.py    the records that these keep: Hold, Request, Conversion, GiveBack
-    ttls.py       which TTL may be in force, and which deadlines are safe to believe
-    acks.py       which answers the agent may forget
-    checks.py     the bounds of names, priorities, metadata and terms
+Nothing outside this package moves a deadline, or decides that a lock is held or lost. A lock is held
+until its holder deadline, a time on this host's CLOCK_BOOTTIME. The leader grants the lock to nobody
+else before that time (docs/design.md, section 5). To audit this, read:
 
-Nothing here opens a socket, starts a thread or a task, waits, or reads a clock but the one that
-it was given. So tests can step a session message by message, on virtual time. The core
-sets events (raftlock._event) for which callers wait.
+    holder deadline  records.Hold.deadline; Holds.renew and Holds.update move it, after
+                     TTLs.safe_deadline has limited what the agent sent
+    loss             Holds.lose_expired, which runs before every check (Locking.token) and renewal
+    heartbeats       Core.next_message
+    resume           Core.attach, Core._attached and Core._reconciled
 
-The core has no mutex. Whoever calls it must have the one of raftlock._session.Session.
+The modules:
 
-Ctrl-C can interrupt the main thread at every call of a function, also in here. So a method that
-callers use must leave a state from which calling it again (or Locking.undo) completes the work.
-But it must not set the same event again: if Ctrl-C interrupted threading.Event.set, the event's
-own lock may be taken for ever, and the second call would wait for it.
+    core.py        the session's lifecycle, from Open to End; it composes the others
+    holds.py       the session's locks, their deadlines, and the agent's updates of them
+    ttls.py        which TTL may be in force, and how that limits deadlines
+    locking.py     acquire, cancel and release, and their answers
+    converting.py  upgrade, downgrade and changes of metadata
+    requests.py    unanswered requests, and locks that must be given back
+    stream.py      the state of the connection
+    records.py     Hold, Request, Conversion, GiveBack
+    acks.py        which answers the agent may forget
+
+Nothing here opens a socket, starts a thread, waits, or reads a clock other than the one passed in. So
+tests can step a session message by message, on virtual time. raftlock._session.Session does the I/O,
+and callers must hold its mutex.
+
+Ctrl-C can interrupt the main thread at any function call. So after an interrupted method, calling it
+again (or Locking.undo) must complete the work. It must not set the same event again: an interrupted
+threading.Event.set can leave the event's own lock held, and the second call would block forever.
 """

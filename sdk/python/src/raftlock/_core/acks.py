@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import bisect
 
-# The most sequences above the mark that one request carries. Later requests carry the
-# others, when the mark has moved up.
+# The maximum number of sequence numbers above the mark in one request. Later requests carry the rest.
 ABOVE_MAX = 1024
 
 

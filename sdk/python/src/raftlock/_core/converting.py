@@ -1,4 +1,4 @@
-"""Changes of a lock that is held: of how it is held, and of its metadata."""
+"""Changes to a held lock: its mode (shared or exclusive) and its metadata."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from raftlock._proto import session_pb2 as pb
 
 
 class Converting:
-    """See the module."""
+    """Requests changes to held locks, one at a time for each lock, and handles their answers."""
 
     def __init__(self, stream: Stream, requests: Requests, holds: Holds, locking: Locking) -> None:
         self._stream = stream
@@ -29,7 +29,9 @@ class Converting:
         mode = pb.MODE_SHARED if shared else pb.MODE_EXCLUSIVE
         token = self._locking.token(hold, entry)
         if shared and not hold.shared and len(hold.entries) > 1:
-            raise InvalidError(f"lock {hold.name!r} has another handle, whose owner relies on being alone")
+            raise InvalidError(
+                f"cannot downgrade lock {hold.name!r}: another handle (reentrant) holds it exclusively"
+            )
         convert = pb.Convert(hold=hold.seq, token=token, mode=mode)
         return self._change(hold, pb.SessionRequest(convert=convert))
 
@@ -40,14 +42,14 @@ class Converting:
         return self._change(hold, pb.SessionRequest(describe=describe))
 
     def _change(self, hold: Hold, message: pb.SessionRequest) -> tuple[Conversion, bool]:
-        self._stream.refuse_if_ignored()
+        self._stream.check_supported()
         earlier = self._requests.conversions.get(hold.seq)
         if earlier is not None:
             return earlier, False
         return self._requests.convert(hold.seq, message), True
 
-    def refuse_ignored(self) -> None:
-        """End all changes that the agent would ignore, because it is too old."""
+    def fail_unsupported(self) -> None:
+        """Fail all pending changes, because the agent is too old and would ignore them."""
         for seq, conversion in list(self._requests.conversions.items()):
             applied = "unknown" if conversion.stream else "no"
             self._requests.end_conversion(seq, UnsupportedError(OLD_AGENT, applied=applied))
@@ -59,7 +61,7 @@ class Converting:
         nobody waits for it, or when the next change of the lock is under way. An agent of an older release
         does not say which change it answers.
 
-        The standing in it is what the cluster has now, so it always counts, also after a refusal.
+        The answer's Standing is the lock's current state, so it is applied even if the change was refused.
         """
         hold, standing = self._requests.holds.get(converted.hold), converted.standing
         if hold is None or hold.state is not State.HELD:

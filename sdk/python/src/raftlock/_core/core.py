@@ -1,4 +1,4 @@
-"""The life of one session: it is opened, resumed on each new stream, and ended."""
+"""The lifecycle of one session: it is opened, resumed on each new stream, and ended."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from raftlock._core.holds import Holds
 from raftlock._core.locking import Locking
 from raftlock._core.records import Hold, Request
 from raftlock._core.requests import Requests
-from raftlock._core.stream import NOBODY_ANSWERS, Phase, Stream
+from raftlock._core.stream import CLUSTER_UNAVAILABLE, Phase, Stream
 from raftlock._core.ttls import TTLs, holders_share
 from raftlock._errors import (
     ClockError,
@@ -24,19 +24,17 @@ from raftlock._event import Event
 from raftlock._process import process_key
 from raftlock._proto import session_pb2 as pb
 
-# The session sends nine heartbeats per TTL. The agent has the session renewed only while
-# the last heartbeat is younger than TTL/3.
-BEAT_SHARE = 9
+# The agent renews a session only while its last heartbeat is less than TTL/3 old.
+HEARTBEATS_PER_TTL = 9
 REDIAL_MIN = SECOND // 100
-REDIAL_MAX = SECOND // 4  # no longer, because a restarted agent is back within about that time
+REDIAL_MAX = SECOND // 4  # about as long as an agent takes to restart
 
 # Reasons for which an Open or Resume is tried again on a new stream.
 _TRY_AGAIN = (
     pb.REASON_NO_LEADER, pb.REASON_NO_QUORUM, pb.REASON_QUEUE_FULL, pb.REASON_RATE_LIMITED,
     pb.REASON_UNSPECIFIED,
 )  # fmt: skip
-# Reasons against an Open that mean: this session was opened before, by an Open of ours
-# whose stream or agent is gone. Then the session can be resumed.
+# If Open is refused with one of these, our own earlier Open succeeded, so the session can be resumed.
 _OPENED_BEFORE = (pb.REASON_EXISTS, pb.REASON_SUPERSEDED, pb.REASON_USED_UP)
 
 
@@ -48,8 +46,8 @@ class Core:
     """One session. See the package's docstring for the rules of its use.
 
     wake_sender is called when there is something to send, or when the session has ended.
-    wake_watcher is called when overdue would be called too late, when there is a loss to log, or
-    when the session has ended.
+    wake_watcher is called when check_deadlines must run sooner than planned, when there is a loss to
+    log, or when the session has ended.
     """
 
     def __init__(
@@ -79,14 +77,14 @@ class Core:
         self.ended = Event()  # set when the session has ended; err is set before
         self.err: BaseException | None = None  # why the session has ended
         self.attach_seq = 0  # the sequence of the last Open or Resume
-        self.last_beat = 0  # what the clock read at the last heartbeat
+        self.last_heartbeat = 0  # when the last heartbeat was sent
 
         self._secret = secret
         self._opening_ttl = ttl
         self._lease_on_exit = lease_on_exit
         self._wake_sender = wake_sender
         self._wake_watcher = wake_watcher
-        self._attach_time = 0  # what the clock read when Open or Resume was sent
+        self._attach_time = 0  # when Open or Resume was sent
         self._attempts = 0  # how many streams have failed since the last Attached
         self._resume = False  # Open was answered, so the next stream begins with Resume
         self._stream_bound = False  # the session ends when its stream ends
@@ -100,14 +98,14 @@ class Core:
 
         Open keeps its sequence number until it is answered. Resume gets a new one on each
         stream. An old Resume may still be answered, but that answer is about a stream that is
-        gone. So the old sequence is given up, which means that it is acknowledged.
+        gone. So the old sequence number is acknowledged without its answer.
         """
         self.stream.start()
-        now = self._attach_time = self.last_beat = self.clock()
+        now = self._attach_time = self.last_heartbeat = self.clock()
         if self._resume:
             self.requests.acks.add(self.attach_seq)
         if self._resume or not self.attach_seq:
-            self.attach_seq = self.requests.use_number()
+            self.attach_seq = self.requests.next_seq()
         if self._resume:
             resume = pb.Resume(
                 session=self.id,
@@ -137,21 +135,21 @@ class Core:
 
         A heartbeat that is due comes first.
         The clock is read here, and the heartbeat must be sent at once. If it waited in a queue,
-        the process could be stopped meanwhile, and the heartbeat would still vouch for it.
+        the process could be stopped meanwhile, and the heartbeat would still claim that it is running.
         """
         now = self.clock()
-        due = self.last_beat + self._beat_pause() - now
+        due = self.last_heartbeat + self._heartbeat_interval() - now
         if due <= 0:
-            self.last_beat = now
+            self.last_heartbeat = now
             return self._with_acks(pb.SessionRequest(beat=pb.Beat(clock_nanos=now))), 0
         message = self.stream.first.pop(0) if self.stream.first else None
         if message is None and self.stream.phase is Phase.READY:
             message = self.requests.next_message()
         return (None, due) if message is None else (self._with_acks(message), 0)
 
-    def _beat_pause(self) -> int:
+    def _heartbeat_interval(self) -> int:
         """Return the nanoseconds between two heartbeats."""
-        return self.ttls.low() // BEAT_SHARE
+        return self.ttls.low() // HEARTBEATS_PER_TTL
 
     def _with_acks(self, template: pb.SessionRequest) -> pb.SessionRequest:
         message = pb.SessionRequest()
@@ -179,12 +177,12 @@ class Core:
         """Note why the stream ended, and return the nanoseconds to wait before the next one.
 
         When the agent is back, little of the lease may be left. So the wait is never longer
-        than the pause between two heartbeats. jitter is a random number from [0, 1).
+        than the heartbeat interval. jitter is a random number from [0, 1).
         """
         self.stream.enter(Phase.DOWN)
         self.stream.why_down = why
-        self.requests.note_nobody_answers()
-        upper = max(REDIAL_MIN, min(REDIAL_MAX, self._beat_pause()))
+        self.requests.note_unavailable()
+        upper = max(REDIAL_MIN, min(REDIAL_MAX, self._heartbeat_interval()))
         if self._attempts < 7:
             upper = min(upper, REDIAL_MIN << self._attempts)
         self._attempts += 1
@@ -227,8 +225,8 @@ class Core:
         """Let the stream carry requests or, if the session is closed, End."""
         if self.requests.refusal is None:
             if self.stream.old_agent:
-                self.locking.refuse_ignored()
-                self.converting.refuse_ignored()
+                self.locking.fail_unsupported()
+                self.converting.fail_unsupported()
             self.stream.enter(Phase.READY)
         else:
             self.stream.enter(Phase.ENDING, *self.requests.cancels(), pb.SessionRequest(end=pb.End()))
@@ -258,19 +256,19 @@ class Core:
         self._wake_sender()
         self._wake_watcher()
 
-    def overdue(self) -> tuple[int, list[Hold]]:
-        """Lose the locks whose V has passed. Return when to call this again, and what was lost.
+    def check_deadlines(self) -> tuple[int, list[Hold]]:
+        """Mark the locks past their holder deadline as lost.
 
-        The first value is in nanoseconds from now. The second has all holds that were
-        lost since the last call. The pause is at most the one between two heartbeats,
-        because a timer stops while the host is suspended, but the clock does not.
+        Return the nanoseconds until the next check, and the holds lost since the last one. The
+        next check is at most a heartbeat interval away, because timers stop while the host is
+        suspended, but the clock does not.
         """
         now = self.clock()
         self.holds.lose_expired(now)
         lost, self.holds.newly_lost = self.holds.newly_lost, []
-        pause = min(self._beat_pause(), self.holds.soonest - now)
-        self.holds.recent_stall(now)  # it notes a stall, which only the old next_look shows
-        self.holds.next_look = now + pause
+        pause = min(self._heartbeat_interval(), self.holds.soonest - now)
+        self.holds.recent_stall(now)  # record a stall before next_check is overwritten
+        self.holds.next_check = now + pause
         return pause, lost
 
     # What the agent sends.
@@ -280,8 +278,7 @@ class Core:
         now = self.clock()
         if self.err is not None:
             raise StreamOver(str(self.err))
-        # First lose the locks whose old V has passed. A renewal in this response must
-        # not bring them back.
+        # Check the old deadlines first: a renewal in this response must not revive an expired lock.
         self.holds.lose_expired(now)
         if any(st.state == pb.Standing.STATE_HELD and not st.token for st in _standings(response)):
             raise StreamOver("the agent reported a held lock without a fencing token")
@@ -293,18 +290,17 @@ class Core:
         elif kind == "update":
             self.holds.update(response.update.standing, now)
         elif kind == "lease":
-            # If its clock reading is in the future, the agent reads another clock. Then its
-            # deadline means nothing here.
+            # A reading in the future means that the agent uses another clock, so ignore its deadline.
             if response.lease.clock_nanos <= now:
-                self.holds.renew(self.ttls.believed(response.lease.deadline_nanos))
+                self.holds.renew(self.ttls.safe_deadline(response.lease.deadline_nanos))
         elif kind == "reconciled":
             self._reconciled(response.reconciled, now)
         elif kind == "converted":
             self.converting.answered(response.converted, now)
         elif kind == "reach":
             self.stream.reach = response.reach.reason
-            if self.stream.reach in NOBODY_ANSWERS:
-                self.requests.note_nobody_answers()
+            if self.stream.reach in CLUSTER_UNAVAILABLE:
+                self.requests.note_unavailable()
         elif kind == "ended":
             reason = response.ended.reason
             if reason in (pb.REASON_OK, pb.REASON_UNSPECIFIED):
@@ -327,20 +323,20 @@ class Core:
         self._attempts, self.stream.why_down = 0, ""
         opening = not self._resume
         self._resume, self._stream_bound = True, attached.stream_bound
-        # Every release that knows more than ordinary locks has long lists too.
+        # Only 0.1.0 lacks long lists, and it supports only exclusive locks.
         self.stream.old_agent = not attached.long_lists
         self.ttls.confirm(attached.ttl_nanos)
         if not self._attach_time <= attached.clock_nanos <= now:
             err = ClockError(
-                f"asked at {self._attach_time}, answered at {attached.clock_nanos} by the agent's clock,"
-                f" {now} by ours"
+                f"the agent's clock read {attached.clock_nanos} ns, expected {self._attach_time} to {now};"
+                " run the process and the agent in the same time namespace"
             )
             if self.opened.is_set():
                 self.finish(err)
                 raise StreamOver(str(err))
-            # The session is open in spite of this, so it must be ended. It holds nothing yet.
+            # The cluster has opened the session anyway, so it must be ended. It holds nothing yet.
             self._refuse_requests(err)
-        deadline = self.ttls.believed(attached.deadline_nanos)
+        deadline = self.ttls.safe_deadline(attached.deadline_nanos)
         self.holds.session_deadline = max(self.holds.session_deadline, deadline)
         self.opened.set()
         if opening:
@@ -379,7 +375,7 @@ class Core:
         else:
             err = error_for(answer.reason, answer.detail, applied="unknown" if answer.unknown else "no")
             if answer.unknown:
-                self.ttls.doubt()
+                self.ttls.note_unknown_outcome()
             else:
                 self.wanted_ttl = self._former_ttl
         self.ttls.requested = 0
@@ -389,9 +385,8 @@ class Core:
     def _reconciled(self, reconciled: pb.Reconciled, now: int) -> None:
         """Handle the answer to Reconcile.
 
-        It has the state of everything that Reconcile named and that the cluster knows.
-        What it does not mention, the cluster does not have. A long answer comes in several
-        messages.
+        It has the state of each acquire that Reconcile named. An acquire that it does not mention is
+        unknown to the cluster. A long answer comes in several messages.
         """
         if self.stream.phase is not Phase.RECONCILING:
             return

@@ -1,4 +1,4 @@
-"""The locks of a session: until when each is held, what the agent says of them, and how they end."""
+"""The locks of a session: their holder deadlines, the agent's updates, and how they end."""
 
 from __future__ import annotations
 
@@ -14,30 +14,29 @@ from raftlock._proto import session_pb2 as pb
 
 
 class Holds:
-    """See the module. The records themselves are in Requests.holds."""
+    """Decides whether each lock is still held. The records themselves are in Requests.holds."""
 
     def __init__(
         self, requests: Requests, ttls: TTLs, stream: Stream, wake_watcher: Callable[[], None]
     ) -> None:
-        self.session_deadline = 0  # the latest deadline V that the agent sent for the session
+        self.session_deadline = 0  # the latest holder deadline that the agent sent for the session
         self.soonest = NEVER  # no held lock has an earlier deadline than this
-        self.next_look = 0  # when the watcher looks for lost locks again
+        self.next_check = 0  # when the watcher thread next checks the deadlines
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
-        self._stall = self._stall_end = 0  # for how long the process last stood still, and until when
+        self._stall = self._stall_end = 0  # the length and the end of this process's last stall
         self._renewals = Renewals(0)
         self._requests = requests
         self._ttls = ttls
         self._stream = stream
-        self._wake_watcher = wake_watcher  # call it if the watcher would look too late
+        self._wake_watcher = wake_watcher  # call it if the next check would be too late
 
     # Deadlines.
 
     def lose_expired(self, now: int) -> None:
-        """Lose every lock whose deadline V has passed.
+        """Mark every lock whose holder deadline has passed as lost.
 
-        Every method that looks at a held lock, or changes a V, must call this first, with
-        a fresh reading of the clock. This makes a loss final: a late renewal cannot bring
-        back a lock whose V has already passed.
+        Every method that reads a held lock or moves a deadline must call this first, with a fresh
+        reading of the clock. This makes a loss final: a late renewal cannot revive an expired lock.
         """
         if now < self.soonest:
             return
@@ -66,41 +65,41 @@ class Holds:
         return LostError(self._stream.obstacle("its deadline passed"))
 
     def recent_stall(self, now: int) -> str:
-        """Say for how long this process stood still, if it did so within the last TTL. Else return "".
+        """Describe a stall of this process within the last TTL, or return "" if there was none.
 
-        It stood still if the watcher is late by a third of the TTL. That is when the agent stops renewing.
+        A stall is a deadline check that runs more than TTL/3 late: after that, the agent stops renewing.
         """
-        ttl, late = self._ttls.low(), now - self.next_look
-        if self.next_look and late > ttl // 3:
+        ttl, late = self._ttls.low(), now - self.next_check
+        if self.next_check and late > ttl // 3:
             self._stall, self._stall_end = late, now
         if not self._stall or now - self._stall_end > ttl:
             return ""
         return (
-            f"this process stood still for at least {self._stall / SECOND:.1f} s, with a TTL of"
-            f" {ttl / SECOND:g} s (a call kept the GIL, or the process or its host was paused)"
+            f"this process stalled for at least {self._stall / SECOND:.1f} s, with a TTL of"
+            f" {ttl / SECOND:g} s (a call held the GIL, or the process or its host was paused)"
         )
 
-    def shorten(self, v: int) -> None:
-        """Shorten every deadline that is later than v to v."""
-        self.session_deadline = min(self.session_deadline, v)
+    def shorten(self, deadline: int) -> None:
+        """Cap every deadline at this time."""
+        self.session_deadline = min(self.session_deadline, deadline)
         # The next lock that is granted gets these renewals, even if no lock has them now.
-        self._renewals.deadline = min(self._renewals.deadline, v)
+        self._renewals.deadline = min(self._renewals.deadline, deadline)
         for hold in self._held():
-            hold.own_deadline = min(hold.own_deadline, v)
+            hold.own_deadline = min(hold.own_deadline, deadline)
             if hold.renewals is not None:
-                hold.renewals.deadline = min(hold.renewals.deadline, v)
-        self.soonest = min(self.soonest, v)
+                hold.renewals.deadline = min(hold.renewals.deadline, deadline)
+        self.soonest = min(self.soonest, deadline)
         self._wake_watcher()
 
-    def renew(self, v: int) -> None:
+    def renew(self, deadline: int) -> None:
         """Move forward the deadlines of the session, and of locks mentioned on this stream.
 
-        A lock that the agent has not mentioned on this stream keeps its V: it may have been
+        A lock that the agent has not mentioned on this stream keeps its deadline: it may have been
         revoked or lost while there was no stream.
         """
-        self.session_deadline = max(self.session_deadline, v)
+        self.session_deadline = max(self.session_deadline, deadline)
         renewals = self._current_renewals()
-        renewals.deadline = max(renewals.deadline, v)
+        renewals.deadline = max(renewals.deadline, deadline)
 
     def _current_renewals(self) -> Renewals:
         """Return the renewals of this stream."""
@@ -112,20 +111,17 @@ class Holds:
         return [hold for hold in self._requests.holds.values() if hold.state is State.HELD]
 
     def limit(self, hold: Hold, at_most: int, now: int) -> None:
-        """Let a held lock be lost at_most nanoseconds from now."""
+        """Apply hold_at_most: the lock is lost at_most nanoseconds from now."""
         hold.stop_at = now + at_most
-        self._expect(hold.deadline)
+        self._schedule_check(hold.deadline)
 
-    def _expect(self, v: int) -> None:
-        """Note that a lock has the deadline v, which is new or earlier than before.
-
-        This wakes the watcher only if it would look too late.
-        """
-        self.soonest = min(self.soonest, v)
-        if v < self.next_look:
+    def _schedule_check(self, deadline: int) -> None:
+        """Record a new or earlier deadline, and wake the watcher if its next check would be too late."""
+        self.soonest = min(self.soonest, deadline)
+        if deadline < self.next_check:
             self._wake_watcher()
 
-    # The ends of holds.
+    # How holds end.
 
     def end(self, hold: Hold, err: BaseException | None) -> None:
         """End a hold. err says why, or is None if the lock was released."""
@@ -163,7 +159,7 @@ class Holds:
     def cancel_unused(self) -> None:
         """Cancel the acquires with a minimum time whose callers have not got the handle."""
         for hold in list(self._requests.holds.values()):
-            if hold.has_least_time and not hold.handed_over and hold.seq not in self._requests.give_backs:
+            if hold.has_minimum_time and not hold.handed_over and hold.seq not in self._requests.give_backs:
                 self._requests.give_back(hold.seq, unanswered=hold.seq in self._requests.unanswered)
 
     def lose_all(self, err: BaseException) -> None:
@@ -174,7 +170,7 @@ class Holds:
         """
         for hold in list(self._requests.holds.values()):
             if hold.state is State.HELD:
-                lost = LostError(f"its session is over ({err})")
+                lost = LostError(f"its session ended ({err})")
                 lost.__cause__ = err
                 self.lose(hold, lost)
             else:
@@ -183,7 +179,7 @@ class Holds:
         for request in list(self._requests.unanswered.values()):
             self._requests.drop(request, maybe_applied(err) if request.stream else err)
 
-    # What the agent says.
+    # Updates from the agent.
 
     def update(self, standing: pb.Standing, now: int) -> None:
         """Handle the state of one acquire. The agent may send the same state twice."""
@@ -214,12 +210,12 @@ class Holds:
             self._requests.answered(request, err)
 
     def _is_held(self, hold: Hold, standing: pb.Standing, now: int) -> None:
-        """Handle a grant, or news about a lock that is held already.
+        """Handle a grant, or an update of a lock that is held already.
 
-        The deadline of a held lock is the one sent for that lock. News can only move it
+        The deadline of a held lock is the one sent for that lock. An update can only move it
         forward, unless the lock is revoked.
         """
-        deadline = self._ttls.believed(standing.deadline_nanos)
+        deadline = self._ttls.safe_deadline(standing.deadline_nanos)
         _note_terms(hold, standing)
         if hold.state in (State.ASKED, State.WAITING):
             self._granted(hold, standing.token, deadline, now)
@@ -227,7 +223,13 @@ class Holds:
             # A conversion changes the token. Its answer brings the new one.
             if standing.token != hold.token and hold.seq not in self._requests.conversions:
                 self._requests.give_back(hold.seq)
-                self.lose(hold, lost_error(pb.REASON_STALE_TOKEN, "the agent names another token"))
+                self.lose(
+                    hold,
+                    lost_error(
+                        pb.REASON_STALE_TOKEN,
+                        f"the agent reported token {standing.token}, expected {hold.token}",
+                    ),
+                )
                 return
             hold.stop_renewals()
             if not standing.revoked and not hold.revoked.is_set():
@@ -238,7 +240,7 @@ class Holds:
             if deadline:
                 hold.own_deadline = min(hold.own_deadline, deadline)
             hold.revoked.set()
-            self._expect(hold.own_deadline)
+            self._schedule_check(hold.own_deadline)
         elif not hold.revoked.is_set():
             hold.renewals = self._current_renewals()
 
@@ -247,14 +249,14 @@ class Holds:
         hold.state, hold.token, hold.own_deadline = State.HELD, token, deadline
         if hold.at_most:
             hold.stop_at = now + hold.at_most
-        # If the grant arrives after its own V, lose_expired loses the lock here and gives it
-        # back. The caller never gets the handle.
-        self._expect(hold.deadline)
+        # If the grant arrives after its own deadline, lose_expired gives the lock back, and the caller
+        # never gets the handle.
+        self._schedule_check(hold.deadline)
         self.lose_expired(now)
         hold.decided.set()
 
     def _is_gone(self, hold: Hold, standing: pb.Standing) -> None:
-        """Handle the news that the cluster has neither a lock nor a wait of this acquire."""
+        """Handle an acquire that no longer holds the lock or waits for it."""
         hold.gone = standing.reason or pb.REASON_LOST
         if standing.by:
             hold.wanted = (standing.by, standing.why)
@@ -274,9 +276,9 @@ class Holds:
             return
         if hold.state is State.WAITING:
             self._requests.give_back(seq)
-            self.end(hold, error_for(pb.REASON_NOT_WAITING, "the cluster does not know the wait"))
+            self.end(hold, error_for(pb.REASON_NOT_WAITING, "the request is no longer in the lock's queue"))
         elif hold.state is State.HELD:
-            why = LostError("the cluster does not know the hold")
+            why = LostError("the cluster no longer lists this session as a holder")
             why.__cause__ = error_for(pb.REASON_NOT_HELD)
             self.lose_and_give_back(hold, why)
 

@@ -1,4 +1,4 @@
-"""What callers do with locks, acquire, cancel and release, and how the agent answers that.
+"""Acquire, cancel and release, and the agent's answers to them.
 
 Callers use the methods in this order: acquire; then obtained, when the acquire is decided or the
 caller's time is up; then release. Instead of the last two, undo ends an acquire at any time.
@@ -10,7 +10,7 @@ from raftlock._clock import Clock
 from raftlock._core.holds import Holds
 from raftlock._core.records import Hold, Request, State
 from raftlock._core.requests import Requests
-from raftlock._core.stream import NOBODY_ANSWERS, Phase, Stream
+from raftlock._core.stream import CLUSTER_UNAVAILABLE, Phase, Stream
 from raftlock._errors import (
     OLD_AGENT,
     InvalidError,
@@ -25,7 +25,7 @@ from raftlock._errors import (
 )
 from raftlock._proto import session_pb2 as pb
 
-# Reasons against a release that mean: the lock was not held any more.
+# If a release is refused with one of these, the lock was no longer held.
 _GONE_BEFORE = (
     pb.REASON_NOT_HELD, pb.REASON_NOT_FOUND, pb.REASON_NOT_OWNER, pb.REASON_STALE_TOKEN,
     pb.REASON_LOST, pb.REASON_REVOKED, pb.REASON_EXPIRED, pb.REASON_CANCELLED,
@@ -37,7 +37,7 @@ _ENDS_HOLDS = (pb.REASON_LOST, pb.REASON_REVOKED, pb.REASON_RELEASED, pb.REASON_
 
 
 class Locking:
-    """See the module."""
+    """The operations that handles and clients call. The module's docstring gives their order."""
 
     def __init__(self, clock: Clock, stream: Stream, requests: Requests, holds: Holds) -> None:
         self._clock = clock
@@ -65,7 +65,7 @@ class Locking:
         self._holds.lose_expired(self._clock())
         self._requests.check_open()
         if terms is not None:
-            self._stream.refuse_if_ignored()
+            self._stream.check_supported()
         self._requests.check_room()
 
         def make_message(seq: int) -> pb.SessionRequest:
@@ -76,9 +76,9 @@ class Locking:
             acquire.terms.CopyFrom(terms)
             return pb.SessionRequest(take=pb.Take(acquire=acquire), trace=trace)
 
-        hold.has_least_time = terms is not None and terms.least_nanos > 0
+        hold.has_minimum_time = terms is not None and terms.least_nanos > 0
         hold.at_most = at_most
-        if self._stream.phase is Phase.READY and self._stream.reach in NOBODY_ANSWERS:
+        if self._stream.phase is Phase.READY and self._stream.reach in CLUSTER_UNAVAILABLE:
             hold.tried.set()
         self._requests.add(make_message, hold)
 
@@ -133,7 +133,7 @@ class Locking:
             self.obtained(hold)
         except RaftLockError:
             return
-        if hold.has_least_time:
+        if hold.has_minimum_time:
             self.discard(hold)
         else:
             self.release(hold)
@@ -146,7 +146,7 @@ class Locking:
             self._holds.end(hold, None)
 
     def _is_last(self, hold: Hold, entry: object) -> bool:
-        """Remove an entry, and return whether none is left. Only then the lock is given up."""
+        """Remove an entry, and return whether none is left. Only then is the lock released."""
         hold.entries = tuple(other for other in hold.entries if other is not entry)
         hold.blocks.pop(entry, None)
         return not hold.entries
@@ -163,7 +163,7 @@ class Locking:
     def enter_again(self, hold: Hold, entry: object, mode: int) -> None:
         """Add an entry to a held lock. It is released when all its entries were released.
 
-        mode says how the lock is wanted now. Raises InvalidError if the hold is not enough for that.
+        mode says how the lock is wanted now. Raises InvalidError if the held mode does not cover it.
         """
         change = self._requests.conversions.get(hold.seq)
         shared = hold.shared or (change is not None and change.message.convert.mode == pb.MODE_SHARED)
@@ -171,12 +171,12 @@ class Locking:
         if mode != held and (held, mode) != (pb.MODE_EXCLUSIVE, pb.MODE_SHARED):
             wanted, is_held = (pb.Mode.Name(m)[len("MODE_") :].lower() for m in (mode, held))
             raise InvalidError(
-                f"lock {hold.name!r} is wanted as {wanted}, and this caller holds it as {is_held}"
+                f"cannot re-enter lock {hold.name!r} as {wanted}: this caller holds it as {is_held}"
             )
         hold.entries = (*hold.entries, entry)
 
     def token(self, hold: Hold, entry: object = None) -> int:
-        """Return the token if the lock is held now, else raise why not. Compares the clock with V."""
+        """Return the token if the lock is held and its holder deadline has not passed, else raise why not."""
         self._holds.lose_expired(self._clock())
         if hold.state is State.HELD and entry in hold.entries:
             return hold.token
@@ -185,12 +185,12 @@ class Locking:
         raise ReleasedError(f"this handle no longer holds lock {hold.name!r}")
 
     def deadline(self, hold: Hold) -> int:
-        """Return the deadline V of the hold, in nanoseconds of the clock."""
+        """Return the holder deadline of the hold, in nanoseconds of the clock."""
         self._holds.lose_expired(self._clock())
         return hold.deadline
 
     def left(self, hold: Hold, entry: object = None) -> int:
-        """Return the nanoseconds from now until V, or 0 if the lock is not held."""
+        """Return the nanoseconds from now until the holder deadline, or 0 if the lock is not held."""
         now = self._clock()
         self._holds.lose_expired(now)
         return hold.deadline - now if hold.state is State.HELD and entry in hold.entries else 0
@@ -228,17 +228,14 @@ class Locking:
 
     # Answers.
 
-    def refuse_ignored(self) -> None:
-        """End all acquires that the agent would ignore, because it is too old.
-
-        Without this, their callers would wait for ever.
-        """
+    def fail_unsupported(self) -> None:
+        """Fail the acquires that an old agent would ignore, so that their callers do not wait forever."""
         for request in list(self._requests.unanswered.values()):
             hold = request.hold
             if hold is None or not request.message.HasField("take"):
                 continue
             err = UnsupportedError(OLD_AGENT)
-            if request.stream:  # a newer agent ran here before, and has it
+            if request.stream:  # it was sent to a newer agent that ran here before
                 err.applied, err.undone = "unknown", True
                 self._requests.give_back(request.seq, unanswered=True)
             else:
@@ -271,9 +268,8 @@ class Locking:
         """
         err: RaftLockError | None = None
         if answer.reason in _GONE_BEFORE:
-            # The lock is gone. If it went by a release, that was this release, sent
-            # before on another stream, so it succeeded. Otherwise the lock was lost
-            # before.
+            # The lock is gone. If it was released, this request had succeeded on an earlier stream.
+            # Otherwise the lock was lost.
             if hold.revoked.is_set() and hold.gone != pb.REASON_RELEASED:
                 err = lost_error(hold.gone, hold.revocation())
             elif hold.gone != pb.REASON_RELEASED:

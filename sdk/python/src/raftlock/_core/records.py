@@ -21,11 +21,11 @@ class State(enum.Enum):
 
 
 class Renewals:
-    """What the leases of one stream say. All holds that the agent has mentioned there share it."""
+    """The lease renewals of one stream, shared by all holds that the agent has confirmed on it."""
 
     def __init__(self, stream: int) -> None:
         self.stream = stream  # the number of the stream
-        self.deadline = 0  # the latest deadline V that a lease brought
+        self.deadline = 0  # the latest holder deadline from a Lease message
 
 
 class Hold:
@@ -33,12 +33,10 @@ class Hold:
 
     def __init__(self, name: str, client: object = None) -> None:
         self.name = name  # the lock's name
-        # The session keeps its holds, and this reference keeps the client. So a lock that is
-        # held keeps its client, and with it the session, even if the program has dropped both.
+        # Keeps the client, and so its session, from being garbage-collected while the lock is held.
         self.client = client
         self.decided = Event()  # the lock was granted, or the acquire failed
-        # The agent answered the acquire (a place in the queue is an answer too), or it is
-        # known that nobody can answer now.
+        # The acquire was answered or queued, or the agent, a leader or a quorum is known to be missing.
         self.tried = Event()
         self.lost = Event()
         self.revoked = Event()  # from then on no lease extends the deadline
@@ -47,14 +45,16 @@ class Hold:
         self.state = State.ASKED
         self.seq = 0  # the sequence number of the acquire; 0 until it is requested
         self.token = 0
-        self.own_deadline = 0  # V without the renewals and stop_at, in nanoseconds of the session's clock
-        self.renewals: Renewals | None = None  # those that prolong the lease now; None if none do
-        self.at_most = 0  # how many nanoseconds the program may hold the lock at most; 0: no limit
-        self.stop_at = NEVER  # when that time has passed; V is never later
-        self.gone: int = pb.REASON_UNSPECIFIED  # why the cluster no longer has it, once it said so
+        self.own_deadline = 0  # the holder deadline without renewals and stop_at, in nanoseconds
+        self.renewals: Renewals | None = None  # None while renewals do not extend this hold
+        self.at_most = 0  # hold_at_most in nanoseconds; 0: no limit
+        self.stop_at = NEVER  # when hold_at_most ends
+        self.gone: int = (
+            pb.REASON_UNSPECIFIED
+        )  # why the cluster ended the hold, if the agent has reported that
         self.shared = False  # others can share the lock
         self.permit: int | None = None  # the number of the permit, if the lock has permits
-        self.has_least_time = False  # the lock may stay taken after its release
+        self.has_minimum_time = False  # the lock may stay taken after its release
         self.handed_over = False  # the caller has got the handle, so it may have begun its work
         self.wanted: tuple[str, str] | None = None  # who asked for the lock or revoked it last, and why
 
@@ -75,11 +75,11 @@ class Hold:
 
     @property
     def deadline(self) -> int:
-        """The deadline V. It is the end of the lease, or of the maximum time if that is earlier."""
+        """The holder deadline: the end of the lease, or of hold_at_most if that is earlier."""
         return min(self.lease_end, self.stop_at)
 
     def revocation(self) -> str:
-        """Say who took the lock away, and why, as far as the agent has told."""
+        """Describe who revoked the lock and why, if the agent reported that."""
         by, why = self.wanted or ("", "")
         return f"revoked by {by or 'an administrator'}" + (f": {why}" if why else "")
 
@@ -110,7 +110,7 @@ class Conversion:
 
     def __init__(self, message: pb.SessionRequest, number: int) -> None:
         self.message = message
-        self.number = number  # names it in its answer
+        self.number = number  # matches the answer to this change
         self.stream = 0  # number of the last stream on which it was sent, so 0 if no agent can have it
         self.done = Event()  # set when the change has ended; err is set before
         self.err: BaseException | None = None
@@ -131,9 +131,8 @@ class GiveBack:
         # The acquire itself is not answered yet. Its sequence is acknowledged only when
         # that answer has come, or when nothing is left to give back.
         self.unanswered = unanswered
-        # The name of the lock, if it has a minimum time and the acquire is to be cancelled. A
-        # Reconcile must name it. Otherwise the cluster would take it for released before the
-        # cancel arrives, and keep the lock taken for its minimum time.
+        # The lock's name, if it has a minimum time and the acquire is to be cancelled. Reconcile must
+        # name such a lock, or the cluster would release it and keep it taken for its minimum time.
         self.named = named
         self.done = Event()  # the agent has said that nothing is left
         self.stream = 0  # number of the last stream on which its message was sent

@@ -1,4 +1,4 @@
-"""Everything in a session that has a sequence number, until the cluster and the client are done with it."""
+"""A session's requests: their sequence numbers, the order of sending, and resending on a new stream."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from raftlock._core.stream import Stream
 from raftlock._errors import QueueFullError, copy_of
 from raftlock._proto import session_pb2 as pb
 
-# The most unanswered requests and GiveBacks that a session may have when it makes a new
-# acquire. Releases are never refused for this: there are no more of them than held locks.
+# A new acquire is refused at this many unanswered requests and GiveBacks. Releases are never
+# refused: the number of held locks limits them.
 UNANSWERED_MAX = 1024
 
 # How many entries of a long list one Reconcile has. The agent accepts messages of 4 MiB, and an
@@ -21,7 +21,7 @@ LIST_PART_MAX = 4096
 
 
 class Requests:
-    """The requests without an answer, the holds that came of acquires, and what must be given back."""
+    """The unanswered requests, the holds, and the locks and waits that must be given back."""
 
     def __init__(self, stream: Stream, wake_sender: Callable[[], None]) -> None:
         self.last_seq = 0  # the sequence number that was used last
@@ -32,8 +32,7 @@ class Requests:
         self.give_backs: dict[int, GiveBack] = {}  # also by the sequence of their acquire
         self.conversions: dict[int, Conversion] = {}  # the unanswered ones, also by that sequence
         self._changes = 0  # how many conversions were started
-        # The sequences of the GiveBacks that are not sent yet on the stream with this number.
-        # It may also have some that need not be sent any more.
+        # The GiveBacks still to be sent on stream _to_give_back_stream. Some entries may be obsolete.
         self._to_give_back: deque[int] = deque()
         self._to_give_back_stream = 0
         self.refusal: BaseException | None = None  # why the session accepts no more requests
@@ -48,9 +47,9 @@ class Requests:
     def check_room(self) -> None:
         """Raise QueueFullError if there are too many requests for one more acquire."""
         if len(self.unanswered) + len(self.give_backs) >= UNANSWERED_MAX:
-            raise QueueFullError(f"{UNANSWERED_MAX} requests are unanswered")
+            raise QueueFullError(f"this session has {UNANSWERED_MAX} unanswered requests, which is the limit")
 
-    def use_number(self) -> int:
+    def next_seq(self) -> int:
         """Return the next sequence number, for an Open or a Resume."""
         self.last_seq += 1
         return self.last_seq
@@ -103,8 +102,8 @@ class Requests:
             conversion.err = err
             conversion.done.set()
 
-    def note_nobody_answers(self) -> None:
-        """Note for each unanswered acquire that nobody can answer it now."""
+    def note_unavailable(self) -> None:
+        """Mark each unanswered acquire as tried, because the agent, a leader or a quorum is missing."""
         for request in self.unanswered.values():
             if request.is_acquire and request.hold is not None:
                 request.hold.tried.set()
@@ -115,7 +114,7 @@ class Requests:
         Call this before the hold ends.
         """
         hold = self.holds.get(seq)
-        named = hold.name if hold is not None and hold.has_least_time and not token else ""
+        named = hold.name if hold is not None and hold.has_minimum_time and not token else ""
         self._to_give_back.append(seq)
         self.give_backs[seq] = GiveBack(seq, token, unanswered, named)
         self._wake_sender()
@@ -123,7 +122,7 @@ class Requests:
     def cancels(self) -> list[pb.SessionRequest]:
         """Return the cancels that must come before the end of the session.
 
-        Otherwise it would release those locks, and they would stay taken for their minimum time.
+        Otherwise End would release those locks, and they would stay taken for their minimum time.
         """
         return [give_back.message() for give_back in self.give_backs.values() if give_back.named]
 

@@ -14,8 +14,8 @@ from raftlock._errors import (
 )
 from raftlock._proto import session_pb2 as pb
 
-# The values of Stream.reach that mean: nobody can answer requests now.
-NOBODY_ANSWERS = (pb.REASON_NO_LEADER, pb.REASON_NO_QUORUM)
+# The values of Stream.reach with which the cluster cannot answer requests.
+CLUSTER_UNAVAILABLE = (pb.REASON_NO_LEADER, pb.REASON_NO_QUORUM)
 
 
 class Phase(enum.Enum):
@@ -33,13 +33,12 @@ class Stream:
 
     def __init__(self, where: str) -> None:
         self.phase = Phase.DOWN
-        self.first: list[pb.SessionRequest] = []  # what begins this phase and is not sent yet
+        self.first: list[pb.SessionRequest] = []  # the unsent messages that begin this phase
         self.number = 0  # the first stream has number 1
         self.why_down = ""  # why there is no stream
-        # What the agent last said on this stream about its cluster: whether it finds a
-        # leader and a quorum.
+        # Whether the agent can reach a leader and a quorum, as last reported on this stream.
         self.reach: int = pb.REASON_UNSPECIFIED
-        # The agent's release knows only ordinary locks. It ignores other requests.
+        # The agent is 0.1.0: it supports only exclusive locks, and ignores other requests.
         self.old_agent = False
         self._where = where
 
@@ -53,13 +52,13 @@ class Stream:
         """Enter a phase, which may begin with messages."""
         self.phase, self.first = phase, list(first)
 
-    def refuse_if_ignored(self) -> None:
+    def check_supported(self) -> None:
         """Raise UnsupportedError if the agent would ignore a request for anything but an ordinary lock."""
         if self.phase is Phase.READY and self.old_agent:
             raise UnsupportedError(OLD_AGENT)
 
     def obstacle(self, doing: str) -> str:
-        """Return doing and, if there is no connection to the agent, why not."""
+        """Return the text `doing`, followed by the connection error if the agent is not connected."""
         if self.phase in (Phase.READY, Phase.ENDING):
             return doing
         return f"{doing}: no connection to {self._where}: {self.why_down or 'no answer yet'}"

@@ -1,4 +1,4 @@
-"""The deadline V: a lock is valid until then, and never again after it."""
+"""The holder deadline: a lock is valid until then, and never again after it."""
 
 import pytest
 from fake import HELD, OK, TTL, holders_share, pb, story, want_lost

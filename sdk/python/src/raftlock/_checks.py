@@ -1,4 +1,4 @@
-"""The types and the cluster's bounds of what callers pass.
+"""Validation of arguments: their types, and the cluster's limits.
 
 A wrong type is a TypeError, and a wrong value an InvalidError. Both name the parameter and the value.
 """
@@ -6,7 +6,10 @@ A wrong type is a TypeError, and a wrong value an InvalidError. Both name the pa
 from __future__ import annotations
 
 import operator
+from datetime import timedelta
 
+from raftlock._clock import SECOND, to_seconds
+from raftlock._core.ttls import TTL_MAX, TTL_MIN
 from raftlock._errors import InvalidError
 
 NAME_BYTES_MAX = 512
@@ -24,7 +27,7 @@ def check_text(parameter: str, text: str) -> int:
 
 
 def check_filters(**filters: str | None) -> None:
-    """Check strings that may be left out."""
+    """Check optional strings."""
     for parameter, text in filters.items():
         if text is not None:
             check_text(parameter, text)
@@ -49,7 +52,7 @@ def check_int(parameter: str, given: int, low: int, high: int) -> int:
 
 
 def check_name(name: str, parameter: str = "name") -> None:
-    """Raise an error if no lock can have this name."""
+    """Raise an error if this is not a valid lock name."""
     size = check_text(parameter, name)
     if not 1 <= size <= NAME_BYTES_MAX:
         raise InvalidError(f"{parameter} must have 1 to {NAME_BYTES_MAX} bytes, got {size}: {name!r:.80}")
@@ -63,14 +66,22 @@ def check_priority(priority: int) -> int:
 
 
 def check_ask(name: str, why: str) -> None:
-    """Raise an error if a request for the lock could not be sent with this reason."""
+    """Check the arguments of ask_release and force_release."""
     check_name(name)
     check_text("why", why)
 
 
 def check_token(token: int) -> int:
-    """Return the token, or raise an error if no lock can have it."""
+    """Return the token, or raise an error if it does not fit into 64 bits."""
     return check_int("token", token, 0, (1 << 64) - 1)
+
+
+def ttl_nanos(ttl: float | timedelta) -> int:
+    """Convert a caller's TTL to nanoseconds. Raises InvalidError if it is out of range."""
+    nanos = to_seconds("ttl", ttl) * SECOND
+    if not TTL_MIN <= nanos <= TTL_MAX:  # also refuses NaN
+        raise InvalidError(f"ttl must be {TTL_MIN / SECOND} to {TTL_MAX // SECOND} seconds, got {ttl!r}")
+    return round(nanos)
 
 
 def check_metadata(metadata: dict[str, str] | None) -> dict[str, str]:
