@@ -25,6 +25,7 @@ from raftlock._errors import RaftLockError, SessionEndedError
 from raftlock._event import Event
 from raftlock._log import log
 from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._process import process_key
 from raftlock._proto import session_pb2 as pb
 from raftlock._rpc import Rpc, RpcError
 from raftlock._rpc_errors import socket_denied
@@ -149,7 +150,7 @@ class Session:
             stream = self._dial()
             stream.also_wait_for(self._sender.fd)
             with self.mutex:
-                message = self.core.attach()
+                message = self.core.attach(process_key())
             stream.send(message)
             while self._send_or_wait(stream):
                 for answer in stream.answers():

@@ -21,7 +21,6 @@ from raftlock._errors import (
     session_ended,
 )
 from raftlock._event import Event
-from raftlock._process import process_key
 from raftlock._proto import session_pb2 as pb
 
 # The agent renews a session only while its last heartbeat is less than TTL/3 old.
@@ -93,7 +92,7 @@ class Core:
 
     # Sending.
 
-    def attach(self) -> pb.SessionRequest:
+    def attach(self, process_key: bytes = b"") -> pb.SessionRequest:
         """Make the first request of a new stream: Open or Resume.
 
         Open keeps its sequence number until it is answered. Resume gets a new one on each
@@ -115,7 +114,7 @@ class Core:
                 ttl_nanos=self.ttls.low(),
                 deadline_nanos=self.holds.session_deadline,
                 long_lists=True,
-                process_key=process_key(),
+                process_key=process_key,
             )
             return self._with_acks(pb.SessionRequest(resume=resume))
         open_ = pb.Open(
@@ -126,7 +125,7 @@ class Core:
             lease_on_exit=self._lease_on_exit,
             clock_nanos=now,
             long_lists=True,
-            process_key=process_key(),
+            process_key=process_key,
         )
         return self._with_acks(pb.SessionRequest(open=open_))
 
