@@ -1,5 +1,6 @@
 """An exception such as KeyboardInterrupt in the middle of a call leaves no lock held."""
 
+import gc
 import sys
 import threading
 from pathlib import Path
@@ -50,12 +51,14 @@ class InterruptAt:
             sys.setprofile(self.step if self.left > 0 else None)
 
     def __enter__(self):
+        gc.disable()  # it could close a generator of an earlier round, where an interrupt is swallowed
         self.session.wait = self.waiting
         sys.setprofile(self.step)
 
     def __exit__(self, *_):
         sys.setprofile(None)
         self.session.wait = self.wait
+        gc.enable()
 
 
 def nothing_stays(c):
