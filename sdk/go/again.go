@@ -70,7 +70,7 @@ func (l *Lock) hold() *Lock {
 
 // handles returns how many handles of a hold are not unlocked.
 func (l *Lock) handles() int {
-	if l.left {
+	if l.unlocked {
 		return len(l.entered)
 	}
 	return len(l.entered) + 1
@@ -81,11 +81,11 @@ func (l *Lock) handles() int {
 func (l *Lock) leave() (last bool) {
 	h := l.hold()
 	released := refused(raftlockv1.Reason_REASON_RELEASED, "")
-	l.left = true
+	l.unlocked = true
 	l.cancel(l.named(released))
 	h.entered = slices.DeleteFunc(h.entered, func(again *Lock) bool { return again == l })
 	if h.handles() > 0 {
-		l.leftEarly = true
+		l.unlockedEarly = true
 		return false
 	}
 	h.endConversion(released.maybeApplied())

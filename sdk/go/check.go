@@ -15,7 +15,7 @@ const (
 	nameBytesMax     = 512
 	metadataBytesMax = 4 << 10
 	permitsMax       = 4096
-	leastMax         = 24 * time.Hour
+	minimumTimeMax   = 24 * time.Hour
 )
 
 // checkName does not repeat the name in its errors, because its callers put the name in front.
@@ -74,7 +74,7 @@ func checkPermits(parameter string, n int) error {
 }
 
 func checkMinimumTime(parameter string, d time.Duration) error {
-	if d < 0 || d > leastMax {
+	if d < 0 || d > minimumTimeMax {
 		return invalid("%s must be 0 to 24h, got %v", parameter, d)
 	}
 	return nil

@@ -29,7 +29,7 @@ func TestValidUntilV(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.with(func() { f.silent = true })
 		l := mustLock(t, s, "a")
-		v := holdersShare(DefaultTTL)
+		v := holderShare(DefaultTTL)
 		time.Sleep(v - 1)
 		if !l.Valid() || closed(l.Lost()) {
 			t.Error("lost before V")
@@ -47,7 +47,7 @@ func TestLeftAndDeadlineFollowV(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.with(func() { f.silent = true })
 		l := mustLock(t, s, "a")
-		v := holdersShare(DefaultTTL)
+		v := holderShare(DefaultTTL)
 		at := f.host.now() + v
 		time.Sleep(time.Second)
 		if left := l.Left(); left != v-time.Second || l.Deadline() != at {
@@ -73,7 +73,7 @@ func TestLeaseMovesV(t *testing.T) {
 		if !l.Valid() {
 			t.Error("lost under leases")
 		}
-		if s.Deadline() <= f.host.now() || s.Deadline() > f.host.now()+holdersShare(DefaultTTL) {
+		if s.Deadline() <= f.host.now() || s.Deadline() > f.host.now()+holderShare(DefaultTTL) {
 			t.Errorf("deadline %v at %v", s.Deadline(), f.host.now())
 		}
 	})
@@ -108,7 +108,7 @@ func TestVNeverComesBack(t *testing.T) {
 			bubble(t, func(t *testing.T, f *fake, s *Session) {
 				l := mustLock(t, s, "a")
 				synctest.Wait()
-				f.host.jump(holdersShare(DefaultTTL))
+				f.host.jump(holderShare(DefaultTTL))
 				news(f)
 				synctest.Wait()
 				wantLost(t, l)
@@ -138,7 +138,7 @@ func TestEveryCheckLooksAtTheClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, f *fake, s *Session) {
 				l := mustLock(t, s, "a")
-				f.host.jump(holdersShare(DefaultTTL)) // no timer ran
+				f.host.jump(holderShare(DefaultTTL)) // no timer ran
 				if err := check(l); !errors.Is(err, ErrLost) {
 					t.Errorf("%v", err)
 				}
@@ -167,7 +167,7 @@ func TestLostIsGivenBackBeforeTheLockIsTakenAnew(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
 		synctest.Wait()
-		f.host.jump(holdersShare(DefaultTTL))
+		f.host.jump(holderShare(DefaultTTL))
 		// The call of Lock itself notices that the old hold is lost.
 		anew := mustLock(t, s, "a")
 		wantLost(t, l)
@@ -186,7 +186,7 @@ func TestLostIsGivenBackOverStreams(t *testing.T) {
 		mustLock(t, s, "a")
 		f.with(func() { f.deaf = true })
 		synctest.Wait()
-		f.host.jump(holdersShare(DefaultTTL))
+		f.host.jump(holderShare(DefaultTTL))
 		time.Sleep(DefaultTTL)
 		for range 2 {
 			f.breakStream()
@@ -217,7 +217,7 @@ func TestLostWhileReconciling(t *testing.T) {
 			f.onRequest = func(m *raftlockv1.SessionRequest) {
 				if m.GetReconcile() != nil {
 					f.onRequest = nil
-					f.host.jump(holdersShare(DefaultTTL))
+					f.host.jump(holderShare(DefaultTTL))
 				}
 			}
 		})
@@ -333,7 +333,7 @@ func TestOnlyWhatTheStreamSpokeOfMoves(t *testing.T) {
 		f.with(func() { f.deaf = true }) // it attaches, but does not reconcile
 		f.breakStream()
 		time.Sleep(100 * time.Millisecond)
-		f.tellLease(f.host.now() + holdersShare(DefaultTTL))
+		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
 		if s.Deadline() <= v || vOf(s, 2) != v || !l.Valid() {
 			t.Errorf("session %v, hold %v, was %v", s.Deadline(), vOf(s, 2), v)
@@ -362,21 +362,21 @@ func TestSmallerTTLCountsFirst(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- s.SetTTL(context.Background(), time.Second) }()
 		synctest.Wait()
-		want := f.host.now() + holdersShare(time.Second)
+		want := f.host.now() + holderShare(time.Second)
 		if vOf(s, 2) != want || s.Deadline() != want {
 			t.Errorf("%v and %v, want %v", vOf(s, 2), s.Deadline(), want)
 		}
 		// This lease was computed from the larger TTL and was already on its way.
-		f.tellLease(f.host.now() + holdersShare(DefaultTTL))
+		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
 		if vOf(s, 2) != want {
 			t.Errorf("%v, want %v", vOf(s, 2), want)
 		}
 		// A later lease of the larger TTL counts only as much as one of the smaller TTL.
 		time.Sleep(100 * time.Millisecond)
-		f.tellLease(f.host.now() + holdersShare(DefaultTTL))
+		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
-		if want = f.host.now() + holdersShare(time.Second); vOf(s, 2) != want {
+		if want = f.host.now() + holderShare(time.Second); vOf(s, 2) != want {
 			t.Errorf("%v, want %v", vOf(s, 2), want)
 		}
 		f.with(func() { f.silent, f.deaf = false, false })
@@ -407,7 +407,7 @@ func TestGrantWhileASmallerTTLIsRequestedAgain(t *testing.T) {
 		})
 		f.breakStream()
 		time.Sleep(100 * time.Millisecond)
-		f.with(func() { f.v = f.host.now() + holdersShare(time.Second) })
+		f.with(func() { f.v = f.host.now() + holderShare(time.Second) })
 		f.strangerLeaves("a")
 		if err := <-errs; err != nil {
 			t.Error(err)
@@ -442,8 +442,8 @@ func TestSetTTLOfUnknownOutcome(t *testing.T) {
 		if err := s.SetTTL(t.Context(), time.Second); !errors.Is(err, ErrNoQuorum) {
 			t.Errorf("%v", err)
 		}
-		want := f.host.now() + holdersShare(time.Second)
-		f.tellLease(f.host.now() + holdersShare(DefaultTTL))
+		want := f.host.now() + holderShare(time.Second)
+		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
 		if vOf(s, 2) != want {
 			t.Errorf("%v, want %v: the smaller may be in force", vOf(s, 2), want)
@@ -484,7 +484,7 @@ func TestBeats(t *testing.T) {
 		f.with(func() { f.log = nil })
 		time.Sleep(DefaultTTL)
 		f.with(func() {
-			if n := len(f.log); n != beatShare {
+			if n := len(f.log); n != heartbeatsPerTTL {
 				t.Errorf("%d beats a TTL", n)
 			}
 			for _, m := range f.log {

@@ -289,3 +289,12 @@ func sessionEndedError(cause error) *Error {
 	}
 	return &Error{Reason: raftlockv1.Reason_REASON_SESSION_ENDED, Applied: AppliedNo, cause: cause}
 }
+
+// errorThatAlsoMatches has the text of one error, but errors.Is and errors.As find a
+// second one too.
+type errorThatAlsoMatches struct {
+	error
+	also error
+}
+
+func (e *errorThatAlsoMatches) Unwrap() []error { return []error{e.error, e.also} }

@@ -416,7 +416,7 @@ func (f *fake) attached(st *fakeStream, seq uint64, sent time.Duration) {
 	if f.shy {
 		return
 	}
-	f.v = max(f.v, sent+holdersShare(f.ttl))
+	f.v = max(f.v, sent+holderShare(f.ttl))
 	a := &raftlockv1.Attached{Seq: seq, Reason: ok, DeadlineNanos: uint64(f.v),
 		TtlNanos: uint64(f.ttl), ClockNanos: uint64(f.now()), LongLists: true}
 	if f.ended != 0 {
@@ -431,7 +431,7 @@ func (f *fake) attached(st *fakeStream, seq uint64, sent time.Duration) {
 
 func (f *fake) beat(st *fakeStream, clock time.Duration) {
 	if f.opened && !f.silent {
-		f.lease(st, clock+holdersShare(f.ttl))
+		f.lease(st, clock+holderShare(f.ttl))
 	}
 }
 
@@ -674,7 +674,7 @@ func (f *fake) setTTL(st *fakeStream, r *raftlockv1.SetTTL) {
 	rec := f.seqs[r.Seq]
 	if rec.answer == nil {
 		f.ttl = toDuration(r.TtlNanos)
-		v := f.now() + holdersShare(f.ttl)
+		v := f.now() + holderShare(f.ttl)
 		f.v = min(f.v, v)
 		for seq, old := range f.promised {
 			f.promised[seq] = min(old, v)

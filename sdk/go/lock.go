@@ -2,7 +2,6 @@ package raftlock
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -14,7 +13,7 @@ import (
 type lockState uint8
 
 const (
-	lockAsked     lockState = iota // no answer yet
+	lockRequested lockState = iota // no answer yet
 	lockWaiting                    // in the queue
 	lockHeld                       // granted
 	lockReleasing                  // unlocked, not answered yet
@@ -38,23 +37,23 @@ type Lock struct {
 	atLeast bool          // it was asked for with a minimum time (WithHoldAtLeast)
 
 	// The session's mutex guards these.
-	state     lockState
-	token     uint64
-	deadline  time.Duration     // V; see leaseOf
-	granted   time.Duration     // when this process got the grant
-	stream    uint64            // the last stream on which the agent mentioned this lock
-	isRevoked bool              // revoked: renewals no longer move the deadline
-	terms     terms             // how it is held
-	isAsked   bool              // asked is closed
-	wanted    Wanted            // who asked for it
-	convert   *conversion       // not answered yet
-	returned  bool              // the caller of Lock has it, and may have begun to work
-	left      bool              // this handle was unlocked
-	leftEarly bool              // it was not the last handle of its hold, so it did not release it
-	entered   []*Lock           // the handles from LockAgain that are not unlocked
-	gone      raftlockv1.Reason // why the cluster no longer has it
-	release   *request
-	err       error // why the handle has ended; nil if it was unlocked
+	state         lockState
+	token         uint64
+	deadline      time.Duration     // V; see holderDeadline
+	granted       time.Duration     // when this process got the grant
+	stream        uint64            // the last stream on which the agent mentioned this lock
+	isRevoked     bool              // revoked: renewals no longer move the deadline
+	terms         terms             // how it is held
+	isAsked       bool              // asked is closed
+	wanted        Wanted            // who asked for it
+	convert       *conversion       // not answered yet
+	returned      bool              // the caller of Lock has it, and may have begun to work
+	unlocked      bool              // this handle was unlocked
+	unlockedEarly bool              // it was not the last handle of its hold, so it did not release it
+	entered       []*Lock           // the handles from LockAgain that are not unlocked
+	gone          raftlockv1.Reason // why the cluster no longer has it
+	release       *request
+	err           error // why the handle has ended; nil if it was unlocked
 }
 
 // Lock takes the lock. It waits for its turn until ctx ends. It keeps its place in the
@@ -82,7 +81,7 @@ func (s *Session) acquire(ctx context.Context, a *raftlockv1.Acquire, opts []Loc
 	if s.forked() {
 		return nil, ErrForked
 	}
-	return s.startAcquire(ctx, a, opts).wait(ctx)
+	return s.startAcquire(ctx, newLockRequest(a, opts)).wait(ctx)
 }
 
 // pendingAcquire is a call that has requested a lock. Its method wait must be called once.
@@ -94,15 +93,15 @@ type pendingAcquire struct {
 }
 
 // startAcquire requests a lock, and does not wait.
-func (s *Session) startAcquire(ctx context.Context, a *raftlockv1.Acquire, opts []LockOption) pendingAcquire {
-	atMost, err := applyOptions(a, opts)
+func (s *Session) startAcquire(ctx context.Context, r lockRequest) pendingAcquire {
+	a, err := r.acquire, r.err
 	span, t := s.startSpan(ctx, spanAcquire)
 	if span.IsRecording() {
 		span.SetAttributes(attrLock.String(a.Lock), attrTry.Bool(a.Try))
 	}
 	var l *Lock
 	if err == nil {
-		l, err = s.requestLock(ctx, a, atMost, t)
+		l, err = s.requestLock(ctx, a, r.atMost, t)
 	}
 	return pendingAcquire{span: span, name: a.Lock, lock: l, err: err}
 }
@@ -183,7 +182,7 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
 		// The cluster had answered, and the request was in the queue. So the reason is
 		// not what the agent can or cannot reach now.
 		err = cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown,
-			fmt.Errorf("%s: %w", s.holderOf(l.name), s.withObstacleLocked(ctx.Err())))
+			fmt.Errorf("%s: %w", s.holderOf(l.name), s.withConnectionErrorLocked(ctx.Err())))
 	case !r.sent:
 		err.Applied = AppliedNo
 	}
@@ -239,42 +238,6 @@ func (l *Lock) Revoked() <-chan struct{} { return l.revoked }
 // when the lock is lost or this handle is unlocked; context.Cause tells which.
 func (l *Lock) Context() context.Context { return l.ctx }
 
-// Valid reports whether the lock is held now. Each call compares the clock with the
-// deadline.
-func (l *Lock) Valid() bool {
-	_, err := l.Token()
-	return err == nil
-}
-
-// Token returns the fencing token of the grant if the lock is held now. Each call
-// compares the clock with the deadline. Errors: ErrLost, ErrReleased, ErrForked.
-func (l *Lock) Token() (uint64, error) {
-	s := l.session
-	if s.forked() {
-		return 0, ErrForked
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.loseExpired(s.cfg.clock())
-	if err := l.notHeld(); err != nil {
-		return 0, l.named(err)
-	}
-	return l.hold().token, nil
-}
-
-// notHeld returns nil if the lock is held, and otherwise why not. The caller has called
-// loseExpired.
-func (l *Lock) notHeld() error {
-	h := l.hold()
-	switch {
-	case h.state == lockEnded && h.err != nil && !l.leftEarly:
-		return h.err
-	case h.state != lockHeld || l.left:
-		return refused(raftlockv1.Reason_REASON_RELEASED, "")
-	}
-	return nil
-}
-
 // named returns err with the lock's name in its text.
 func (l *Lock) named(err error) error {
 	e, ok := err.(*Error)
@@ -286,50 +249,12 @@ func (l *Lock) named(err error) error {
 	return &named
 }
 
-// Deadline returns the time until which the lock is held, as far as the agent has
-// confirmed it. It is a reading of the host's clock (CLOCK_BOOTTIME). Renewals move it,
-// but not after the lock was revoked, and not beyond the time of WithHoldAtMost. If the lock is no longer held, Deadline returns the
-// last deadline that it had. That can be in the future, for example after Unlock, so use
-// Valid to find out whether the lock is held.
-func (l *Lock) Deadline() time.Duration {
-	s := l.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.loseExpired(s.cfg.clock())
-	return s.deadlineOf(l.hold())
-}
-
-// Left returns how long the lock stays held if no more renewals come: the deadline minus
-// a clock reading taken in this call. It returns 0 if the lock is not held.
-func (l *Lock) Left() time.Duration {
-	s := l.session
-	if s.forked() {
-		return 0
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.cfg.clock()
-	s.loseExpired(now)
-	if l.notHeld() != nil {
-		return 0
-	}
-	return s.deadlineOf(l.hold()) - now
-}
-
-// markRevoked marks a hold as revoked, so that renewals no longer move its deadline.
-func (l *Lock) markRevoked() {
-	if !l.isRevoked {
-		l.isRevoked = true
-		close(l.revoked)
-	}
-}
-
 // endLock puts a handle into its final state. err is nil if the handle was unlocked.
 func (s *Session) endLock(l *Lock, err error) {
 	if l.state == lockEnded {
 		return
 	}
-	s.fixDeadline(l)
+	s.freezeDeadline(l)
 	l.state, l.err = lockEnded, err
 	l.endConversion(err)
 	delete(s.locks, l.seq)
@@ -344,40 +269,4 @@ func (s *Session) endLock(l *Lock, err error) {
 func (s *Session) failAcquire(l *Lock, err error) {
 	s.endLock(l, err)
 	close(l.decided)
-}
-
-// lose ends a handle in any state; err says why.
-func (s *Session) lose(l *Lock, err error) {
-	switch l.state {
-	case lockAsked, lockWaiting:
-		s.failAcquire(l, err)
-		return
-	case lockReleasing, lockEnded:
-		s.endLock(l, err)
-		return
-	}
-	var e *Error
-	if !l.returned && errors.As(err, &e) {
-		err = e.maybeApplied() // granted, but lost before Lock could return it
-	}
-	select {
-	case <-l.decided:
-		s.endLock(l, err)
-		close(l.lost)
-		s.newlyLost = append(s.newlyLost, l)
-		signal(s.wakeWatcher)
-	default:
-		s.failAcquire(l, err)
-	}
-}
-
-// loseAndGiveBack marks a hold as lost that the cluster still has. It was our own
-// decision, so the SDK must also release the hold there.
-func (s *Session) loseAndGiveBack(l *Lock, err error) {
-	s.lose(l, err)
-	if !l.returned {
-		s.startGiveBack(undo(l))
-		return
-	}
-	s.startGiveBack(&giveBack{seq: l.seq, token: l.token})
 }

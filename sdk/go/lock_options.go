@@ -79,7 +79,7 @@ func WithHoldAtMost(d time.Duration) LockOption {
 	if d <= 0 {
 		return invalidOption(invalid("WithHoldAtMost: the duration must be positive, got %v", d))
 	}
-	return localOption(func(o *localOptions) { o.atMost = d })
+	return func(a *raftlockv1.Acquire) { requestOf(a).atMost = d }
 }
 
 func termsOf(a *raftlockv1.Acquire) *raftlockv1.Terms {
@@ -89,42 +89,47 @@ func termsOf(a *raftlockv1.Acquire) *raftlockv1.Terms {
 	return a.Terms
 }
 
-// localOptions are the results of LockOptions that are not sent to the agent.
-type localOptions struct {
-	atMost time.Duration // 0: no limit
-	err    error         // of the first option whose value is not allowed
-}
-
-// applying holds the *localOptions of each request while applyOptions runs. The type LockOption
-// cannot change, and its only argument, the request, has no fields for them.
-var applying sync.Map
-
-func localOption(set func(*localOptions)) LockOption {
-	return func(a *raftlockv1.Acquire) {
-		if local, ok := applying.Load(a); ok {
-			set(local.(*localOptions))
-		}
-	}
-}
-
 func invalidOption(err error) LockOption {
-	return localOption(func(o *localOptions) { o.err = cmp.Or(o.err, err) })
+	return func(a *raftlockv1.Acquire) {
+		r := requestOf(a)
+		r.err = cmp.Or(r.err, err)
+	}
 }
 
-// applyOptions applies the options to a request and checks the result. It returns the time of
-// WithHoldAtMost.
-func applyOptions(a *raftlockv1.Acquire, opts []LockOption) (atMost time.Duration, err error) {
-	if len(opts) == 0 {
-		return 0, checkName(a.Lock)
+// lockRequest is a request for a lock, with its options applied.
+type lockRequest struct {
+	acquire *raftlockv1.Acquire // the part that is sent to the agent
+	atMost  time.Duration       // WithHoldAtMost; 0 means no limit
+	err     error               // why the request is invalid
+}
+
+// requestsInProgress maps an Acquire to its *lockRequest while newLockRequest applies the options.
+// The released type LockOption gives an option only the Acquire, which has no field for an error
+// or for WithHoldAtMost.
+var requestsInProgress sync.Map
+
+// requestOf returns the lockRequest that a belongs to.
+func requestOf(a *raftlockv1.Acquire) *lockRequest {
+	if r, ok := requestsInProgress.Load(a); ok {
+		return r.(*lockRequest)
 	}
-	var local localOptions
-	applying.Store(a, &local)
-	defer applying.Delete(a)
+	return &lockRequest{} // the application calls an option on an Acquire of its own
+}
+
+// newLockRequest applies the options to a, and validates the result.
+func newLockRequest(a *raftlockv1.Acquire, opts []LockOption) lockRequest {
+	if len(opts) == 0 {
+		return lockRequest{acquire: a, err: checkName(a.Lock)}
+	}
+	r := &lockRequest{acquire: a}
+	requestsInProgress.Store(a, r)
+	defer requestsInProgress.Delete(a)
 	for i, o := range opts {
 		if o == nil {
-			return 0, invalid("option %d is nil", i+1)
+			return lockRequest{acquire: a, err: invalid("option %d is nil", i+1)}
 		}
 		o(a)
 	}
-	return local.atMost, cmp.Or(checkName(a.Lock), local.err, checkTerms(a.Terms), checkMetadata(a.Metadata))
+	r.err = cmp.Or(checkName(a.Lock), r.err, checkTerms(a.Terms), checkMetadata(a.Metadata))
+	return *r
 }

@@ -12,10 +12,10 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// unknownMin: if the agent says that it does not know the session, the member waits at
+// notFoundGrace: if the agent says that it does not know the session, the member waits at
 // least this long before it believes that. After a restart, the agent does not know the
 // session until the opener has resumed it, and an election may delay that.
-const unknownMin = 5 * time.Second
+const notFoundGrace = 5 * time.Second
 
 // Member is this process's part in a session that another process opened. The session
 // ends at once only when all of its processes are gone. After the opener's death, the
@@ -33,20 +33,20 @@ type Member struct {
 	stop       context.CancelFunc
 	goroutines sync.WaitGroup
 
-	mu         sync.Mutex // guards everything below; never held while something blocks
-	stream     uint64     // number of the current or last stream
-	attached   bool       // the session knows us on this stream
-	joinedOnce bool       // joined is closed
-	attempt    int        // dials since the last Attached
-	downErr    error      // why there is no stream
-	reach      raftlockv1.Reason
-	ttl        time.Duration
-	joinTime   time.Duration // the clock when Join was sent
-	lastBeat   time.Duration
-	// unknownSince is when the agent first said that it does not know the session. Each
+	mu            sync.Mutex // guards everything below; never held while something blocks
+	stream        uint64     // number of the current or last stream
+	attached      bool       // the session knows us on this stream
+	joinedOnce    bool       // joined is closed
+	attempt       int        // dials since the last Attached
+	downErr       error      // why there is no stream
+	reach         raftlockv1.Reason
+	ttl           time.Duration
+	joinTime      time.Duration // the clock when Join was sent
+	lastHeartbeat time.Duration
+	// notFoundSince is when the agent first said that it does not know the session. Each
 	// Attached sets it back to 0, which means that the agent has not said so.
-	unknownSince time.Duration
-	err          error
+	notFoundSince time.Duration
+	err           error
 }
 
 // Join adds this process to a session of this host, through the agent to which the
@@ -186,9 +186,9 @@ func (m *Member) transmit(ctx context.Context, st Stream, read <-chan struct{}) 
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		pause := m.untilBeat()
+		pause := m.untilHeartbeat()
 		if pause <= 0 {
-			if err := m.sendBeat(st); err != nil {
+			if err := m.sendHeartbeat(st); err != nil {
 				return err
 			}
 			continue
@@ -210,7 +210,7 @@ func (m *Member) join(st Stream) error {
 	m.stream++
 	m.attached, m.reach = false, raftlockv1.Reason_REASON_UNSPECIFIED
 	m.joinTime = m.cfg.clock()
-	m.lastBeat = m.joinTime
+	m.lastHeartbeat = m.joinTime
 	join := &raftlockv1.Join{Session: m.pass.id[:], Secret: m.pass.secret[:], ClockNanos: uint64(m.joinTime), ProcessKey: processKey()}
 	m.mu.Unlock()
 	if err := st.Send(&message{Request: &raftlockv1.SessionRequest_Join{Join: join}}); err != nil {
@@ -219,19 +219,19 @@ func (m *Member) join(st Stream) error {
 	return nil
 }
 
-func (m *Member) untilBeat() time.Duration {
+func (m *Member) untilHeartbeat() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.attached {
 		return time.Hour
 	}
-	return m.lastBeat + m.ttl/beatShare - m.cfg.clock()
+	return m.lastHeartbeat + m.ttl/heartbeatsPerTTL - m.cfg.clock()
 }
 
-func (m *Member) sendBeat(st Stream) error {
+func (m *Member) sendHeartbeat(st Stream) error {
 	m.mu.Lock()
-	m.lastBeat = m.cfg.clock()
-	beat := &raftlockv1.Beat{ClockNanos: uint64(m.lastBeat)}
+	m.lastHeartbeat = m.cfg.clock()
+	beat := &raftlockv1.Beat{ClockNanos: uint64(m.lastHeartbeat)}
 	m.mu.Unlock()
 	if err := st.Send(&message{Request: &raftlockv1.SessionRequest_Beat{Beat: beat}}); err != nil {
 		return fmt.Errorf("send: %w", err)
@@ -278,12 +278,11 @@ func (m *Member) handleAttached(a *raftlockv1.Attached) error {
 	if a.GetReason() != raftlockv1.Reason_REASON_OK {
 		return m.notAttached(a)
 	}
-	now := m.cfg.clock()
-	if clock := toDuration(a.GetClockNanos()); !m.attached && (clock < m.joinTime || clock > now) {
-		return m.endMembership(fmt.Errorf("%w: asked at %v, answered at %v by the agent's, %v by ours", ErrClock, m.joinTime, clock, now))
+	if err := checkAgentClock(a, m.joinTime, m.cfg.clock()); err != nil && !m.attached {
+		return m.endMembership(err)
 	}
 	m.ttl = max(toDuration(a.GetTtlNanos()), TTLMin)
-	m.attached, m.attempt, m.downErr, m.unknownSince = true, 0, nil, 0
+	m.attached, m.attempt, m.downErr, m.notFoundSince = true, 0, nil, 0
 	if !m.joinedOnce {
 		m.joinedOnce = true
 		close(m.joined)
@@ -302,10 +301,10 @@ func (m *Member) notAttached(a *raftlockv1.Attached) error {
 		raftlockv1.Reason_REASON_UNSPECIFIED:
 		return err
 	case raftlockv1.Reason_REASON_NOT_FOUND:
-		if now := m.cfg.clock(); m.unknownSince == 0 {
-			m.unknownSince = now
+		if now := m.cfg.clock(); m.notFoundSince == 0 {
+			m.notFoundSince = now
 			return err
-		} else if now < m.unknownSince+max(unknownMin, 2*m.ttl) {
+		} else if now < m.notFoundSince+max(notFoundGrace, 2*m.ttl) {
 			return err
 		}
 	}

@@ -235,7 +235,7 @@ func TestJoinOfAnUnknownSessionEnds(t *testing.T) {
 		if !errors.Is(err, ErrNotFound) {
 			t.Errorf("%v", err)
 		}
-		if took := time.Since(start); took < unknownMin || took > unknownMin+2*redialMax {
+		if took := time.Since(start); took < notFoundGrace || took > notFoundGrace+2*redialMax {
 			t.Errorf("after %v", took)
 		}
 	})

@@ -96,17 +96,16 @@ type PlainAcquire struct {
 
 // terms returns how the lock is to be held, or nil for an ordinary exclusive lock.
 func (r PlainAcquire) terms() *raftlockv1.Terms {
-	a := &raftlockv1.Acquire{}
-	if r.Shared {
-		a.Terms = sharedTerms()
+	t := &raftlockv1.Terms{Permits: uint32(r.Permits), LeastNanos: uint64(r.HoldAtLeast)}
+	switch {
+	case r.Shared:
+		t.Mode = raftlockv1.Mode_MODE_SHARED
+	case r.Permits != 0:
+		t.Mode = raftlockv1.Mode_MODE_PERMIT
+	case r.HoldAtLeast == 0:
+		return nil
 	}
-	if r.Permits != 0 {
-		WithPermits(r.Permits)(a)
-	}
-	if r.HoldAtLeast != 0 {
-		WithHoldAtLeast(r.HoldAtLeast)(a)
-	}
-	return a.Terms
+	return t
 }
 
 // PlainRenew is a request to move the deadline of a lock without a session.
@@ -146,7 +145,7 @@ type PlainRelease struct {
 func (c *Client) Acquire(ctx context.Context, r PlainAcquire) (PlainLock, error) {
 	req := &raftlockv1.AcquireRequest{Lock: r.Lock, Owner: r.Owner, Priority: r.Priority, Metadata: r.Metadata, RequestId: r.RequestID}
 	var resp *raftlockv1.AcquireResponse
-	err := r.acquirable()
+	err := r.validate()
 	if err == nil && r.Wait > 0 && r.RequestID == "" {
 		req.RequestId, err = c.requestID()
 	}
@@ -177,9 +176,9 @@ func (c *Client) Acquire(ctx context.Context, r PlainAcquire) (PlainLock, error)
 	return c.heldPlainLock(resp.GetLock(), asked, before), err
 }
 
-// acquirable refuses requests that could not even be sent, and those that are known to be
+// validate refuses requests that could not even be sent, and those that are known to be
 // out of bounds. The agent checks the rest.
-func (r PlainAcquire) acquirable() error {
+func (r PlainAcquire) validate() error {
 	switch {
 	case r.Wait < 0:
 		return invalid("Wait must not be negative, got %v", r.Wait)
@@ -312,7 +311,7 @@ func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) Plai
 		Shared: l.GetMode() == raftlockv1.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetPermit())}
 	// V counts from a time that has passed. If the agent's V is later than that allows, this process
 	// reads another clock, as in a time namespace. V then counts from its own request.
-	if share := holdersShare(p.TTL); p.Deadline > c.cfg.clock()+share {
+	if share := holderShare(p.TTL); p.Deadline > c.cfg.clock()+share {
 		p.Deadline = asked + share
 	}
 	if at := l.GetExpiresUnixNanos(); at != 0 {

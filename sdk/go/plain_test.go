@@ -145,7 +145,7 @@ func TestPlainRequests(t *testing.T) {
 func TestPlainLockOfAnotherClock(t *testing.T) {
 	_, c := attend(t, nil, nil)
 	c.cfg.clock = func() time.Duration { return 10 * time.Second } // 30 s behind that of the agent
-	want := 10*time.Second + holdersShare(30*time.Second)
+	want := 10*time.Second + holderShare(30*time.Second)
 	if got, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me"}); err != nil || got.Deadline != want {
 		t.Errorf("acquired: %v, %v", got.Deadline, err)
 	}
@@ -306,7 +306,7 @@ func TestPlainRequestsAreBounded(t *testing.T) {
 		{"negative permits", PlainAcquire{Lock: "a", Owner: "me", Permits: -1}},
 		{"many permits", PlainAcquire{Lock: "a", Owner: "me", Permits: permitsMax + 1}},
 		{"a negative minimum time", PlainAcquire{Lock: "a", Owner: "me", HoldAtLeast: -1}},
-		{"a long minimum time", PlainAcquire{Lock: "a", Owner: "me", HoldAtLeast: leastMax + 1}},
+		{"a long minimum time", PlainAcquire{Lock: "a", Owner: "me", HoldAtLeast: minimumTimeMax + 1}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			if _, err := c.Acquire(soon(t), test.ask); !errors.Is(err, ErrInvalid) {

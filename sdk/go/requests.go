@@ -1,7 +1,6 @@
 package raftlock
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -147,49 +146,4 @@ func (s *Session) sendAll() {
 		}
 	}
 	signal(s.wakeSender)
-}
-
-// listPartMax is how many entries of a long list one Reconcile has. The agent accepts
-// messages of 4 MiB, and an entry can have 540 bytes.
-const listPartMax = 4096
-
-// reconcile makes the request that lists everything this session believes to have: its
-// requests, waits and holds. The cluster gives up what is not listed, and that is how
-// cancelled and lost ones end too. It does not touch sequences from next on, which belong
-// to requests that are made later. A long list takes several messages, if the agent can read
-// that.
-func (s *Session) reconcile(longLists bool) (queue []outgoing) {
-	var named []*raftlockv1.Belief
-	for seq, r := range s.unanswered {
-		b := &raftlockv1.Belief{Seq: seq}
-		if r.acquire {
-			b.Lock = r.lock.name
-		}
-		named = append(named, b)
-	}
-	for seq, l := range s.locks {
-		if l.state != lockAsked {
-			named = append(named, &raftlockv1.Belief{Seq: seq, Token: l.token, Lock: l.name})
-		}
-	}
-	for seq, g := range s.giveBacks {
-		if g.lock != "" {
-			named = append(named, &raftlockv1.Belief{Seq: seq, Lock: g.lock})
-		}
-	}
-	slices.SortFunc(named, func(a, b *raftlockv1.Belief) int { return cmp.Compare(a.Seq, b.Seq) })
-	s.named = map[uint64]bool{}
-	for _, b := range named {
-		s.named[b.Seq] = false
-	}
-	next := s.lastSeq + 1
-	add := func(r *raftlockv1.Reconcile) {
-		queue = append(queue, outgoing{message: &message{Request: &raftlockv1.SessionRequest_Reconcile{Reconcile: r}}})
-	}
-	for longLists && len(named) > s.cfg.listPart {
-		add(&raftlockv1.Reconcile{Next: next, Named: named[:s.cfg.listPart], More: true})
-		named = named[s.cfg.listPart:]
-	}
-	add(&raftlockv1.Reconcile{Next: next, Named: named})
-	return queue
 }

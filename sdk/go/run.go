@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -18,9 +17,6 @@ const (
 	// redialMax is short, because an agent that restarts may be away for less than a
 	// second, and because dialling a Unix socket costs next to nothing.
 	redialMax = 250 * time.Millisecond
-	// beatShare is the number of heartbeats per TTL. The agent confirms to the leader
-	// that the process is alive only while the last heartbeat is younger than TTL/3.
-	beatShare = 9
 )
 
 // run keeps one stream to the agent open until the session has ended.
@@ -77,7 +73,7 @@ func (s *Session) finishIfDenied(dial error) bool {
 // interval between two heartbeats, because little of the lease may be left when the agent
 // is back.
 func (c *config) redialPause(ttl time.Duration, attempt int) time.Duration {
-	upper := max(redialMin, min(redialMax, ttl/beatShare))
+	upper := max(redialMin, min(redialMax, ttl/heartbeatsPerTTL))
 	if attempt < 7 {
 		upper = min(upper, redialMin<<attempt)
 	}
@@ -91,46 +87,6 @@ func (c *config) jitter(upper time.Duration) time.Duration {
 		return upper
 	}
 	return time.Duration(binary.LittleEndian.Uint64(b[:]) % uint64(upper+1))
-}
-
-// sessionStream is the stream of a session. If the session ends with its stream
-// (StreamBound), endingStream marks the locks as lost before it closes the stream. The
-// order matters: once the stream is closed, somebody else may be granted the locks.
-type sessionStream struct {
-	Stream
-	session *Session
-}
-
-func (st *sessionStream) Recv() (*raftlockv1.SessionResponse, error) {
-	resp, err := st.Stream.Recv()
-	if err != nil {
-		st.session.streamClosing(err)
-	}
-	return resp, err
-}
-
-func (st *sessionStream) Send(msg *message) error {
-	err := st.Stream.Send(msg)
-	if err != nil {
-		st.session.streamClosing(err)
-	}
-	return err
-}
-
-func (st *sessionStream) Close() error {
-	st.session.streamClosing(errClosedHere)
-	return st.Stream.Close()
-}
-
-var errClosedHere = errors.New("closed here")
-
-// streamClosing ends the session if it cannot live without its stream.
-func (s *Session) streamClosing(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.streamBound && !s.closing {
-		s.finishLocked(fmt.Errorf("the connection to the agent closed, and this session cannot be resumed: %w", err))
-	}
 }
 
 // useStream runs transmit in this goroutine and read in another one, until the stream
@@ -187,46 +143,13 @@ func (s *Session) transmit(ctx context.Context, st Stream, read <-chan struct{})
 	}
 }
 
-// attachMessage returns the first request of a stream: Open, or later Resume.
-//
-// Open keeps its sequence number until it is answered. Resume gets a new one on each
-// stream. An old Resume may still be answered, but that answer is about an attachment
-// that no longer exists. So the old sequence is acknowledged, which means that we no
-// longer want its answer.
-func (s *Session) attachMessage() *message {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, l := range s.locks {
-		s.fixDeadline(l)
-	}
-	s.stream++
-	s.renewed = 0
-	s.phase, s.queue, s.named = phaseAttaching, nil, nil
-	s.reach = raftlockv1.Reason_REASON_UNSPECIFIED // the agent reports it first, if not OK
-	if !s.resume {
-		if s.attachSeq == 0 {
-			s.lastSeq++
-			s.attachSeq = s.lastSeq
-		}
-		return s.withAcks(&message{Request: &raftlockv1.SessionRequest_Open{Open: &raftlockv1.Open{
-			Session: s.id, Secret: s.secret, Seq: s.attachSeq, TtlNanos: uint64(s.cfg.ttl),
-			LeaseOnExit: s.cfg.leaseOnExit, LongLists: true, ProcessKey: processKey()}}})
-	}
-	s.acks.add(s.attachSeq)
-	s.lastSeq++
-	s.attachSeq = s.lastSeq
-	return s.withAcks(&message{Request: &raftlockv1.SessionRequest_Resume{Resume: &raftlockv1.Resume{
-		Session: s.id, Secret: s.secret, Seq: s.attachSeq,
-		TtlNanos: uint64(s.ttls.low()), DeadlineNanos: uint64(s.deadline), LongLists: true, ProcessKey: processKey()}}})
-}
-
 // nextMessage returns what to send now: a heartbeat if one is due, otherwise the oldest
 // request in the queue that still matters, or nil if there is none. It also returns the time
 // until the next heartbeat, and whether there is more to send at once.
 func (s *Session) nextMessage() (msg *message, due time.Duration, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due = s.lastBeat + s.ttls.low()/beatShare - s.cfg.clock()
+	due = s.lastHeartbeat + s.heartbeatInterval() - s.cfg.clock()
 	if due <= 0 {
 		return s.withAcks(&message{Request: &raftlockv1.SessionRequest_Beat{Beat: &raftlockv1.Beat{}}}), 0, true
 	}
@@ -251,35 +174,6 @@ func (s *Session) withAcks(msg *message) *message {
 	return msg
 }
 
-// send reads the clock right before it sends msg. If the reading were taken earlier and
-// then waited in a queue, it would claim that the process was alive at a time when it was
-// already stopped.
-func (s *Session) send(st Stream, msg *message) error {
-	var reading *uint64
-	switch r := msg.Request.(type) {
-	case *raftlockv1.SessionRequest_Open:
-		reading = &r.Open.ClockNanos
-	case *raftlockv1.SessionRequest_Resume:
-		reading = &r.Resume.ClockNanos
-	case *raftlockv1.SessionRequest_Beat:
-		reading = &r.Beat.ClockNanos
-	default:
-		return st.Send(msg)
-	}
-	now := s.cfg.clock()
-	*reading = uint64(now)
-	s.mu.Lock()
-	s.lastBeat = now
-	if msg.GetBeat() == nil {
-		s.attachTime = now
-	}
-	s.mu.Unlock()
-	if err := st.Send(msg); err != nil {
-		return fmt.Errorf("send: %w", err)
-	}
-	return nil
-}
-
 // read handles responses until the stream breaks, or until a response means that the
 // stream can no longer be used.
 func (s *Session) read(st Stream) error {
@@ -292,43 +186,4 @@ func (s *Session) read(st Stream) error {
 			return err
 		}
 	}
-}
-
-// watch marks holds as lost when their V passes, as exactly as a timer can, and logs the
-// losses.
-func (s *Session) watch(ctx context.Context) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		pause, lost := s.overdue()
-		for _, l := range lost {
-			s.log.Warn("lock lost", "lock", l.name, "token", l.token, "error", l.err)
-		}
-		timer.Reset(pause)
-		select {
-		case <-s.wakeWatcher:
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// overdue marks holds as lost whose V has passed. It returns how long to wait before the
-// next look, and the locks that were lost since the last one. While a lock is held, the
-// wait is at most the interval between two heartbeats: while the host is suspended, a
-// timer stops, but the clock goes on.
-func (s *Session) overdue() (time.Duration, []*Lock) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.cfg.clock()
-	s.loseExpired(now)
-	pause := time.Hour
-	if s.soonest != math.MaxInt64 {
-		pause = min(s.soonest-now, s.ttls.low()/beatShare)
-	}
-	s.nextLook = now + pause
-	lost := s.newlyLost
-	s.newlyLost = nil
-	return pause, lost
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"sync"
 	"syscall"
 	"time"
@@ -94,7 +93,9 @@ type Session struct {
 
 	// mu guards everything below and every Lock. It is never held while
 	// something blocks, sends or logs.
-	mu           sync.Mutex
+	mu         sync.Mutex
+	leaseState // see lease.go
+
 	phase        phase
 	stream       uint64            // number of the current or last stream, from 1
 	attempt      int               // dials since the last Attached
@@ -104,13 +105,7 @@ type Session struct {
 	streamBound  bool              // the end of the stream ends the session
 	oldAgent     bool              // the agent knows only ordinary locks, and ignores other requests
 	reach        raftlockv1.Reason // what this stream's agent reported last
-	attachTime   time.Duration     // the clock when the last Open or Resume was sent
 	attachSeq    uint64            // the sequence of the Open or Resume in flight
-	lastBeat     time.Duration
-	deadline     time.Duration // V, the session's deadline (design section 5)
-	soonest      time.Duration // the V of every hold is at this time or later
-	nextLook     time.Duration // when the watcher looks for lost holds again
-	renewed      time.Duration // the latest V that a Lease brought on this stream; see leaseOf
 
 	lastSeq     uint64 // the last sequence number that was used
 	conversions uint64 // how many were started
@@ -123,12 +118,9 @@ type Session struct {
 	named map[uint64]bool
 	queue []outgoing // to be sent on this stream
 
-	ttls      ttls
-	ttlChange *request
-	newlyLost []*Lock
-	closing   bool
-	refusal   error // why the session cannot be used although it was opened
-	err       error // why the session has ended
+	closing bool
+	refusal error // why the session cannot be used although it was opened
+	err     error // why the session has ended
 }
 
 // Session opens a session. It waits until the agent runs and the cluster answers, or
@@ -146,7 +138,7 @@ func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) 
 		opened: make(chan struct{}), done: make(chan struct{}),
 		wakeSender: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1),
 		unanswered: map[uint64]*request{}, locks: map[uint64]*Lock{}, giveBacks: map[uint64]*giveBack{},
-		ttls: ttls{current: cfg.ttl},
+		leaseState: leaseState{ttls: ttls{current: cfg.ttl}},
 	}
 	for _, secret := range [][]byte{s.id, s.secret} {
 		if _, err := io.ReadFull(cfg.rand, secret); err != nil {
@@ -170,7 +162,7 @@ func (s *Session) start(ctx context.Context) {
 	// values.
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.goroutines.Go(func() { s.run(ctx) })
-	s.goroutines.Go(func() { s.watch(ctx) })
+	s.goroutines.Go(func() { s.watchDeadlines(ctx) })
 }
 
 func (s *Session) awaitOpen(ctx context.Context) error {
@@ -204,15 +196,6 @@ func withoutSessionEnded(err error) error {
 	return err
 }
 
-// errorThatAlsoMatches has the text of one error, but errors.Is and errors.As find a
-// second one too.
-type errorThatAlsoMatches struct {
-	error
-	also error
-}
-
-func (e *errorThatAlsoMatches) Unwrap() []error { return []error{e.error, e.also} }
-
 func (s *Session) notOpenedInTime(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,14 +214,14 @@ func (s *Session) cancelledError(detail string, applied Applied, err error) erro
 }
 
 func (s *Session) cancelledErrorLocked(detail string, applied Applied, err error) *Error {
-	e := cancelledError(s.reach, applied, s.withObstacleLocked(err))
+	e := cancelledError(s.reach, applied, s.withConnectionErrorLocked(err))
 	e.Detail = detail
 	return e
 }
 
-// withObstacleLocked adds to a context's error why there is no connection, if there is
+// withConnectionErrorLocked adds to a context's error why there is no connection, if there is
 // none.
-func (s *Session) withObstacleLocked(err error) error {
+func (s *Session) withConnectionErrorLocked(err error) error {
 	if s.downErr == nil || s.phase == phaseReady {
 		return err
 	}
@@ -306,9 +289,9 @@ func (s *Session) Close(ctx context.Context) error {
 	now := s.cfg.clock()
 	s.loseExpired(now)
 	// If the agent is there, it gets time to answer even if V has passed.
-	until := now + s.ttls.low()/beatShare
+	until := now + s.heartbeatInterval()
 	for _, l := range s.locks {
-		until = max(until, s.leaseOf(l))
+		until = max(until, s.holderDeadline(l))
 	}
 	if !s.closing && s.err == nil {
 		for _, l := range s.locks {
@@ -330,7 +313,7 @@ func (s *Session) Close(ctx context.Context) error {
 	err := s.await(ctx, s.done, until)
 	switch {
 	case errors.Is(err, errLeaseEnded):
-		s.log.Warn("session closed without an answer: its lease has ended", "obstacle", s.obstacle())
+		s.log.Warn("session closed without an answer: its lease has ended", "obstacle", s.connectionError())
 		err = nil
 	case err != nil:
 		err = s.cancelledError("close session: it ends with its lease", AppliedUnknown, err)
@@ -374,11 +357,11 @@ func (s *Session) await(ctx context.Context, done <-chan struct{}, until time.Du
 func (s *Session) leaseLeft(until time.Duration) (left, beat time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(until, s.deadline) - s.cfg.clock(), s.ttls.low() / beatShare
+	return max(until, s.deadline) - s.cfg.clock(), s.heartbeatInterval()
 }
 
-// obstacle returns why there is no stream, or nil.
-func (s *Session) obstacle() error {
+// connectionError returns why there is no stream, or nil.
+func (s *Session) connectionError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.downErr
@@ -423,52 +406,11 @@ func (s *Session) finishLocked(cause error) {
 	s.stop()
 }
 
-// loseAll marks every hold as lost, and fails every wait and every request. A request
-// that was already sent may have had its effect before the session ended.
-func (s *Session) loseAll(err *Error) {
-	for _, l := range s.locks {
-		switch r := s.unanswered[l.seq]; {
-		case l.state == lockHeld:
-			s.lose(l, &Error{Reason: raftlockv1.Reason_REASON_LOST, Applied: AppliedNo, cause: err})
-		case r != nil && !r.sent:
-			s.lose(l, err)
-		default:
-			s.lose(l, err.maybeApplied())
-		}
-	}
-	for _, r := range s.unanswered {
-		if r.sent {
-			s.drop(r, err.maybeApplied())
-		} else {
-			s.drop(r, err)
-		}
-	}
-}
-
-// loseExpired marks every hold as lost whose V has passed. All code that looks at a hold
-// or moves a V must call loseExpired first, with a clock reading taken for that purpose.
-// Otherwise a later V could bring a lost hold back to life.
-func (s *Session) loseExpired(now time.Duration) {
-	if now < s.soonest {
-		return
-	}
-	s.soonest = math.MaxInt64
-	for _, l := range s.locks {
-		switch {
-		case l.state != lockHeld:
-		case now >= s.deadlineOf(l):
-			s.loseAndGiveBack(l, s.expiredError(l, now))
-		default:
-			s.soonest = min(s.soonest, s.deadlineOf(l))
-		}
-	}
-}
-
 // expiredError says why the deadline of a hold has passed, as far as this process knows.
 func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 	err := lostError(raftlockv1.Reason_REASON_LOST, "its deadline passed")
-	switch late := now - s.nextLook; {
-	case s.deadlineOf(l) < s.leaseOf(l):
+	switch late := now - s.nextCheck; {
+	case s.deadlineOf(l) < s.holderDeadline(l):
 		err.Detail = "it was held for as long as WithHoldAtMost allows"
 	case l.isRevoked:
 		err.Detail, err.cause = "", revokedCause(l.wanted, nil)
@@ -480,38 +422,6 @@ func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 		err.Detail += fmt.Sprintf(" while the cluster had %v", sentinel(s.reach))
 	}
 	return err
-}
-
-// deadlineOf returns when a lock is lost if nothing renews it: at its V, or before that if it may
-// not be held for longer (WithHoldAtMost).
-func (s *Session) deadlineOf(l *Lock) time.Duration {
-	v := s.leaseOf(l)
-	if l.atMost > 0 && v-l.granted > l.atMost {
-		return l.granted + l.atMost
-	}
-	return v
-}
-
-// leaseOf returns V of a lock. A Lease moves the V of all holds at once, because there can be
-// many. But it moves only those that the agent has mentioned on this stream: of the others it is
-// not known yet what happened to them while there was no stream.
-func (s *Session) leaseOf(l *Lock) time.Duration {
-	if l.state == lockHeld && l.stream == s.stream && !l.isRevoked {
-		return max(l.deadline, s.renewed)
-	}
-	return l.deadline
-}
-
-// fixDeadline makes V of a lock independent of the Leases that come on this stream.
-func (s *Session) fixDeadline(l *Lock) { l.deadline = s.leaseOf(l) }
-
-// noteDeadline notes that some hold has v as its V now. The hold is new, or its V was
-// later before. It wakes the watcher if that would look too late (see overdue).
-func (s *Session) noteDeadline(v, now time.Duration) {
-	s.soonest = min(s.soonest, v)
-	if s.nextLook > min(v, now+s.ttls.low()/beatShare) {
-		signal(s.wakeWatcher)
-	}
 }
 
 func signal(c chan struct{}) {

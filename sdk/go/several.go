@@ -15,8 +15,8 @@ import (
 // LockAll returns nil, which is never valid.
 type Locks []*Lock
 
-// firstPatience is how long LockAll keeps locks at first while it waits for another one.
-const firstPatience = 500 * time.Millisecond
+// initialKeepFor is how long LockAll keeps locks at first while it waits for another one.
+const initialKeepFor = 500 * time.Millisecond
 
 // LockAll takes several locks, all or none, and waits for them until ctx ends. The order of the
 // names does not matter, and a name that is given twice counts once. The options apply to each
@@ -37,15 +37,13 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	var atMost time.Duration
 	for _, name := range names {
-		var err error
-		if atMost, err = applyOptions(&raftlockv1.Acquire{Lock: name}, opts); err != nil {
-			return nil, fmt.Errorf("lock %q: %w", name, err)
+		r := newLockRequest(&raftlockv1.Acquire{Lock: name}, opts)
+		if r.err != nil {
+			return nil, fmt.Errorf("lock %q: %w", name, r.err)
 		}
+		atMost = r.atMost
 	}
-	if atMost > 0 { // finish starts that time
-		opts = append(slices.Clip(opts), localOption(func(o *localOptions) { o.atMost = 0 }))
-	}
-	c := &collector{session: s, opts: opts, order: slices.Clone(names), held: map[string]*Lock{}, patience: firstPatience}
+	c := &collector{session: s, opts: opts, order: slices.Clone(names), held: map[string]*Lock{}, keepFor: initialKeepFor}
 	err := c.collect(ctx)
 	if err == nil {
 		var locks Locks
@@ -62,9 +60,9 @@ type collector struct {
 	session *Session
 	opts    []LockOption
 	// order has all names. While the call waits for a lock, it holds only locks that come before it.
-	order    []string
-	held     map[string]*Lock
-	patience time.Duration
+	order   []string
+	held    map[string]*Lock
+	keepFor time.Duration
 }
 
 // collect returns nil when it has taken all locks.
@@ -87,23 +85,30 @@ func (c *collector) collect(ctx context.Context) error {
 	return nil
 }
 
+// start requests one of the locks.
+func (c *collector) start(ctx context.Context, a *raftlockv1.Acquire) pendingAcquire {
+	r := newLockRequest(a, c.opts)
+	r.atMost = 0 // finish starts the maximum time, for all locks at once
+	return c.session.startAcquire(ctx, r)
+}
+
 // waitFor takes one lock. If that takes too long, it gives the others back, and keeps its place in
 // the queue.
 func (c *collector) waitFor(ctx context.Context, name string) error {
-	call := c.session.startAcquire(ctx, &raftlockv1.Acquire{Lock: name}, c.opts)
+	call := c.start(ctx, &raftlockv1.Acquire{Lock: name})
 	if call.err == nil && len(c.held) > 0 {
 		select {
 		case <-call.lock.decided:
 		case <-ctx.Done():
-		case <-time.After(c.patience/2 + c.session.jitter(c.patience/2)):
+		case <-time.After(c.keepFor/2 + c.session.jitter(c.keepFor/2)):
 			c.giveBack(c.order)
-			if c.patience > firstPatience {
+			if c.keepFor > initialKeepFor {
 				// The holders of this lock may need the earlier ones, as nested calls of Lock do. Then no
 				// patience is enough, so take this lock first from now on. A single timeout does not
 				// change the order, because callers with the same order never wait for each other in a cycle.
 				c.order = slices.Insert(slices.DeleteFunc(c.order, func(other string) bool { return other == name }), 0, name)
 			}
-			c.patience *= 2
+			c.keepFor *= 2
 		}
 	}
 	l, err := call.wait(ctx)
@@ -124,7 +129,7 @@ func (c *collector) tryRest(ctx context.Context) (busy string, err error) {
 	rest := slices.DeleteFunc(slices.Clone(c.order), func(name string) bool { return c.held[name] != nil })
 	for len(rest) > 0 && busy == "" && err == nil {
 		var taken Locks
-		taken, busy, err = c.session.tryTogether(ctx, rest, c.opts)
+		taken, busy, err = c.tryTogether(ctx, rest)
 		for _, l := range taken {
 			c.held[l.name] = l
 		}
@@ -156,8 +161,7 @@ func (c *collector) finish(names []string, atMost time.Duration) (Locks, error) 
 		if err := l.notHeld(); err != nil {
 			return nil, fmt.Errorf("lock %q: lost while the other locks were taken: %w", name, err)
 		}
-		l.granted, l.atMost = now, atMost
-		s.noteDeadline(s.deadlineOf(l), now)
+		s.startMaximumTime(l, atMost, now)
 		locks = append(locks, l)
 	}
 	return locks, nil
@@ -176,13 +180,13 @@ func (s *Session) hasRoomForTries() bool {
 // tryTogether sends tries for as many names as there is room for, at least one, and then waits for the
 // answers. So the tries can share a commit. It returns the locks that it got, and what became of the first
 // one that it did not get: its name if somebody else holds it, or else the error.
-func (s *Session) tryTogether(ctx context.Context, names []string, opts []LockOption) (locks Locks, held string, err error) {
+func (c *collector) tryTogether(ctx context.Context, names []string) (locks Locks, held string, err error) {
 	var calls []pendingAcquire
 	for _, name := range names[:min(len(names), triesMax)] {
-		if len(calls) > 0 && !s.hasRoomForTries() {
+		if len(calls) > 0 && !c.session.hasRoomForTries() {
 			break
 		}
-		calls = append(calls, s.startAcquire(ctx, &raftlockv1.Acquire{Lock: name, Try: true}, opts))
+		calls = append(calls, c.start(ctx, &raftlockv1.Acquire{Lock: name, Try: true}))
 	}
 	for _, call := range calls {
 		switch l, failure := call.wait(ctx); {

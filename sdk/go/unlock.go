@@ -73,7 +73,7 @@ func (l *Lock) unlock(ctx context.Context, t *raftlockv1.Trace) error {
 func (s *Session) leaseEndedError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cause := s.withObstacleLocked(ErrExpired)
+	cause := s.withConnectionErrorLocked(ErrExpired)
 	if s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM {
 		cause = fmt.Errorf("%w: %w", sentinel(s.reach), cause)
 	}
@@ -97,7 +97,7 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 	defer s.mu.Unlock()
 	s.loseExpired(s.cfg.clock())
 	switch {
-	case l.leftEarly:
+	case l.unlockedEarly:
 		return nil, 0, nil
 	case h.release != nil:
 		return h.release, h.deadline, nil
@@ -106,7 +106,7 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 	case !l.leave():
 		return nil, 0, nil
 	}
-	s.fixDeadline(h)
+	s.freezeDeadline(h)
 	h.state = lockReleasing
 	h.release = s.newRequest(func(seq uint64) *message {
 		return &message{Trace: t, Request: &raftlockv1.SessionRequest_Release{

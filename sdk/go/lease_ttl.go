@@ -11,7 +11,7 @@ import (
 // is requested now, and the range of those that were requested with an unknown result. 0
 // means none.
 type ttls struct {
-	current, requested, doubtLow, doubtHigh time.Duration
+	current, requested, unknownLow, unknownHigh time.Duration
 	// safe is a V that is safe whichever of these TTLs is in force. It is the time of the
 	// request for the new TTL plus the holder's share of that TTL. It is safe because the
 	// leader counts from the moment when it applied the change, which is later.
@@ -21,7 +21,7 @@ type ttls struct {
 // low returns the shortest TTL that may be in force.
 func (t *ttls) low() time.Duration {
 	low := t.current
-	for _, d := range []time.Duration{t.requested, t.doubtLow} {
+	for _, d := range []time.Duration{t.requested, t.unknownLow} {
 		if d != 0 {
 			low = min(low, d)
 		}
@@ -31,7 +31,7 @@ func (t *ttls) low() time.Duration {
 
 // high returns the longest TTL from which the agent may have computed a deadline. A TTL
 // that is only requested does not count: it is not used before the request is answered.
-func (t *ttls) high() time.Duration { return max(t.current, t.doubtHigh) }
+func (t *ttls) high() time.Duration { return max(t.current, t.unknownHigh) }
 
 // confirm stores the TTL in force. It comes from an answer that is newer than every
 // request with an unknown result, so those no longer matter.
@@ -39,43 +39,43 @@ func (t *ttls) confirm(ttl time.Duration) {
 	if ttl != 0 {
 		t.current = max(ttl, TTLMin) // heartbeats depend on it, so never go below TTLMin
 	}
-	t.doubtLow, t.doubtHigh = 0, 0
+	t.unknownLow, t.unknownHigh = 0, 0
 }
 
 // request notes that a new TTL is requested now.
 func (t *ttls) request(ttl, now time.Duration) {
 	t.requested = ttl
-	safe := now + holdersShare(ttl)
-	if t.doubtLow == 0 || safe < t.safe {
+	safe := now + holderShare(ttl)
+	if t.unknownLow == 0 || safe < t.safe {
 		t.safe = safe
 	}
 }
 
-func (t *ttls) doubt() {
-	t.doubtHigh = max(t.doubtHigh, t.requested)
-	if t.doubtLow == 0 || t.requested < t.doubtLow {
-		t.doubtLow = t.requested
+func (t *ttls) markUnknown() {
+	t.unknownHigh = max(t.unknownHigh, t.requested)
+	if t.unknownLow == 0 || t.requested < t.unknownLow {
+		t.unknownLow = t.requested
 	}
 }
 
-// holdersShare returns how much of a TTL counts for V, the holder's deadline: 98% (design
+// holderShare returns how much of a TTL counts for V, the holder's deadline: 98% (design
 // section 5).
-func holdersShare(ttl time.Duration) time.Duration { return ttl / 100 * 98 }
+func holderShare(ttl time.Duration) time.Duration { return ttl / 100 * 98 }
 
-// believed returns the deadline that is safe to use when the agent has reported one.
+// safeDeadline returns the deadline that is safe to use when the agent has reported one.
 // While a smaller TTL is requested, a deadline that is already on its way may have been
 // computed from the larger TTL. It may then be later than what the leader promises. So
 // the difference is subtracted, but never more than it takes to get down to safe.
 //
 // For example, while the TTL changes from 10 s to 2 s, up to 7.84 s (98% of 8 s) are
 // subtracted.
-func (s *Session) believed(nanos uint64) time.Duration {
-	told := toDuration(nanos)
-	excess := holdersShare(s.ttls.high() - s.ttls.low())
+func (s *Session) safeDeadline(nanos uint64) time.Duration {
+	reported := toDuration(nanos)
+	excess := holderShare(s.ttls.high() - s.ttls.low())
 	if excess <= 0 {
-		return told
+		return reported
 	}
-	return max(told-excess, min(told, s.ttls.safe))
+	return max(reported-excess, min(reported, s.ttls.safe))
 }
 
 // SetTTL requests another TTL and returns when it is in force. A smaller TTL shortens the
@@ -131,7 +131,7 @@ func (s *Session) tryRequestTTL(ctx context.Context, ttl time.Duration) (r, busy
 		return nil, s.ttlChange, nil
 	}
 	s.ttls.request(ttl, now)
-	s.shortenDeadlines(now+holdersShare(ttl), now)
+	s.shortenDeadlines(now+holderShare(ttl), now)
 	r = s.newRequest(func(seq uint64) *message {
 		return &message{Request: &raftlockv1.SessionRequest_SetTtl{
 			SetTtl: &raftlockv1.SetTTL{Seq: seq, TtlNanos: uint64(ttl)}}}
@@ -141,16 +141,16 @@ func (s *Session) tryRequestTTL(ctx context.Context, ttl time.Duration) (r, busy
 	return r, nil, nil
 }
 
-// shortenDeadlines moves the V of the session and of every hold back to v, unless it is
+// shortenDeadlines moves the V of the session and of every hold back to deadline, unless it is
 // earlier already.
-func (s *Session) shortenDeadlines(v, now time.Duration) {
-	s.deadline, s.renewed = min(s.deadline, v), min(s.renewed, v)
+func (s *Session) shortenDeadlines(deadline, now time.Duration) {
+	s.deadline, s.renewed = min(s.deadline, deadline), min(s.renewed, deadline)
 	for _, l := range s.locks {
 		if l.state == lockHeld {
-			l.deadline = min(l.deadline, v)
+			l.deadline = min(l.deadline, deadline)
 		}
 	}
-	s.noteDeadline(v, now)
+	s.noteDeadline(deadline, now)
 }
 
 func (s *Session) ttlAnswered(r *request, a *raftlockv1.Answer) {
@@ -160,7 +160,7 @@ func (s *Session) ttlAnswered(r *request, a *raftlockv1.Answer) {
 		s.ttls.confirm(s.ttls.requested)
 		s.ttls.confirm(toDuration(a.GetTtlNanos()))
 	case a.GetUnknown():
-		s.ttls.doubt()
+		s.ttls.markUnknown()
 		err = &Error{Reason: a.GetReason(), Detail: a.GetDetail(), Applied: AppliedUnknown}
 	default:
 		err = refused(a.GetReason(), a.GetDetail())

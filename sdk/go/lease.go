@@ -1,0 +1,395 @@
+package raftlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// The lease logic of a session is in this file, lease_resume.go (opening and resuming) and
+// lease_ttl.go (TTL changes). No other file changes a deadline.
+//
+// The holder deadline is the time, on this host's clock, until which a lock counts as held. The
+// agent computes it, and the leader grants the lock to nobody else before it (design section 5).
+// The SDK has to keep these rules:
+//
+//  1. Every check compares the clock with the deadline, and relies on no timer (Token, loseExpired).
+//  2. A deadline is never later than one that the agent reported for that lock (nowHeld, renew).
+//  3. Expired locks are lost before any deadline is extended (receive), and stay lost (lose).
+//  4. A heartbeat has the clock reading of the moment when it is sent (send).
+//  5. After a reconnect, renewals extend only the locks that the agent has confirmed on the new
+//     stream (holderDeadline, attachMessage).
+//  6. A request for a smaller TTL shortens the deadlines before it is sent (tryRequestTTL,
+//     safeDeadline).
+
+// heartbeatsPerTTL is how often a process sends heartbeats. The agent renews a session only while
+// its last heartbeat is younger than TTL/3.
+const heartbeatsPerTTL = 9
+
+// leaseState is the part of a Session that tracks its lease. The session's mutex guards it. Times
+// are clock readings.
+type leaseState struct {
+	deadline      time.Duration // the session's holder deadline
+	renewed       time.Duration // the latest deadline that a renewal on this stream has reported
+	earliest      time.Duration // no held lock expires before this time
+	nextCheck     time.Duration // when watchDeadlines runs next
+	lastHeartbeat time.Duration // when the last Open, Resume or heartbeat was sent
+	attachTime    time.Duration // when the last Open or Resume was sent
+	ttls          ttls
+	ttlChange     *request // the unanswered SetTTL request, or nil
+	newlyLost     []*Lock  // lost locks that are not logged yet
+}
+
+// Valid reports whether the lock is held now. Each call compares the clock with the
+// deadline.
+func (l *Lock) Valid() bool {
+	_, err := l.Token()
+	return err == nil
+}
+
+// Token returns the fencing token of the grant if the lock is held now. Each call
+// compares the clock with the deadline. Errors: ErrLost, ErrReleased, ErrForked.
+func (l *Lock) Token() (uint64, error) {
+	s := l.session
+	if s.forked() {
+		return 0, ErrForked
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.loseExpired(s.cfg.clock())
+	if err := l.notHeld(); err != nil {
+		return 0, l.named(err)
+	}
+	return l.hold().token, nil
+}
+
+// Left returns how long the lock stays held if no more renewals come: the deadline minus
+// a clock reading taken in this call. It returns 0 if the lock is not held.
+func (l *Lock) Left() time.Duration {
+	s := l.session
+	if s.forked() {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.cfg.clock()
+	s.loseExpired(now)
+	if l.notHeld() != nil {
+		return 0
+	}
+	return s.deadlineOf(l.hold()) - now
+}
+
+// Deadline returns the time until which the lock is held, as far as the agent has
+// confirmed it. It is a reading of the host's clock (CLOCK_BOOTTIME). Renewals move it,
+// but not after the lock was revoked, and not beyond the time of WithHoldAtMost. If the lock is no longer held, Deadline returns the
+// last deadline that it had. That can be in the future, for example after Unlock, so use
+// Valid to find out whether the lock is held.
+func (l *Lock) Deadline() time.Duration {
+	s := l.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.loseExpired(s.cfg.clock())
+	return s.deadlineOf(l.hold())
+}
+
+// notHeld returns nil if the lock is held, and otherwise why not. The caller has called
+// loseExpired.
+func (l *Lock) notHeld() error {
+	h := l.hold()
+	switch {
+	case h.state == lockEnded && h.err != nil && !l.unlockedEarly:
+		return h.err
+	case h.state != lockHeld || l.unlocked:
+		return refused(raftlockv1.Reason_REASON_RELEASED, "")
+	}
+	return nil
+}
+
+// deadlineOf returns when a lock is lost if nothing renews it: at its V, or before that if it may
+// not be held for longer (WithHoldAtMost).
+func (s *Session) deadlineOf(l *Lock) time.Duration {
+	deadline := s.holderDeadline(l)
+	if l.atMost > 0 && deadline-l.granted > l.atMost {
+		return l.granted + l.atMost
+	}
+	return deadline
+}
+
+// holderDeadline returns V of a lock. A Lease moves the V of all holds at once, because there can be
+// many. But it moves only those that the agent has mentioned on this stream: of the others it is
+// not known yet what happened to them while there was no stream.
+func (s *Session) holderDeadline(l *Lock) time.Duration {
+	if l.state == lockHeld && l.stream == s.stream && !l.isRevoked {
+		return max(l.deadline, s.renewed)
+	}
+	return l.deadline
+}
+
+// freezeDeadline makes V of a lock independent of the Leases that come on this stream.
+func (s *Session) freezeDeadline(l *Lock) { l.deadline = s.holderDeadline(l) }
+
+// startMaximumTime limits a held lock to atMost, counted from now. 0 means no limit.
+func (s *Session) startMaximumTime(l *Lock, atMost, now time.Duration) {
+	l.granted, l.atMost = now, atMost
+	s.noteDeadline(s.deadlineOf(l), now)
+}
+
+// receive handles one response. If it returns an error, the stream can no longer be used.
+func (s *Session) receive(resp *raftlockv1.SessionResponse) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.cfg.clock()
+	if s.err != nil {
+		return s.err
+	}
+	// Compare the clock with the old V before the response can move it: a hold whose V
+	// has passed is lost, whatever the response says.
+	s.loseExpired(now)
+	for _, st := range allStandings(resp) {
+		if st.GetState() == raftlockv1.Standing_STATE_HELD && st.GetToken() == 0 {
+			return errNoToken
+		}
+	}
+	switch r := resp.Response.(type) {
+	case *raftlockv1.SessionResponse_Attached:
+		return s.handleAttached(r.Attached, now)
+	case *raftlockv1.SessionResponse_Answer:
+		s.handleAnswer(r.Answer, now)
+	case *raftlockv1.SessionResponse_Update:
+		s.updateLock(r.Update.GetStanding(), now)
+	case *raftlockv1.SessionResponse_Lease:
+		s.renew(r.Lease, now)
+	case *raftlockv1.SessionResponse_Reconciled:
+		s.handleReconciled(r.Reconciled, now)
+	case *raftlockv1.SessionResponse_Converted:
+		s.converted(r.Converted, now)
+	case *raftlockv1.SessionResponse_Reach:
+		s.reach = r.Reach.GetReason()
+	case *raftlockv1.SessionResponse_Ended:
+		s.finishLocked(endReasonError(r.Ended.GetReason()))
+		return s.err
+	}
+	return nil
+}
+
+// renew moves the V of the session and of its holds; see holderDeadline.
+func (s *Session) renew(lease *raftlockv1.Lease, now time.Duration) {
+	if toDuration(lease.GetClockNanos()) > now {
+		return // the agent reads another clock, so its deadline means nothing here
+	}
+	reported := s.safeDeadline(lease.GetDeadlineNanos())
+	s.deadline = max(s.deadline, reported)
+	s.renewed = max(s.renewed, reported)
+}
+
+// nowHeld handles a grant, or news of a hold. A grant sets the hold's deadline. Later
+// news can only move it forward or, if the hold is revoked, only back.
+func (s *Session) nowHeld(l *Lock, st *raftlockv1.Standing, now time.Duration) {
+	reported := s.safeDeadline(st.GetDeadlineNanos())
+	switch l.state {
+	case lockRequested, lockWaiting:
+		s.granted(l, st.GetToken(), reported, now)
+	case lockHeld:
+		if st.GetToken() != l.token && l.convert == nil {
+			s.lose(l, lostError(raftlockv1.Reason_REASON_STALE_TOKEN, "the agent names another token"))
+			s.startGiveBack(&giveBack{seq: l.seq})
+			return
+		}
+		s.freezeDeadline(l)
+		if !st.GetRevoked() && !l.isRevoked {
+			l.deadline = max(l.deadline, reported)
+		}
+	}
+	l.stream = s.stream
+	l.note(st)
+	if st.GetRevoked() && l.state == lockHeld {
+		if reported != 0 {
+			l.deadline = min(l.deadline, reported)
+		}
+		l.markRevoked()
+		s.noteDeadline(l.deadline, now)
+	}
+}
+
+func (s *Session) granted(l *Lock, token uint64, deadline, now time.Duration) {
+	if r := s.unanswered[l.seq]; r != nil {
+		s.answered(r, nil)
+	}
+	l.state, l.token, l.deadline, l.granted = lockHeld, token, deadline, now
+	// If the grant arrives after its V, loseExpired marks it as lost and gives it back
+	// like any other hold. The caller of Lock never had it.
+	s.noteDeadline(s.deadlineOf(l), now)
+	s.loseExpired(now)
+	if l.state == lockHeld {
+		close(l.decided)
+	}
+}
+
+// markRevoked marks a hold as revoked, so that renewals no longer move its deadline.
+func (l *Lock) markRevoked() {
+	if !l.isRevoked {
+		l.isRevoked = true
+		close(l.revoked)
+	}
+}
+
+func (s *Session) heartbeatInterval() time.Duration { return s.ttls.low() / heartbeatsPerTTL }
+
+// send reads the clock right before it sends msg. If the reading were taken earlier and
+// then waited in a queue, it would claim that the process was alive at a time when it was
+// already stopped.
+func (s *Session) send(st Stream, msg *message) error {
+	var reading *uint64
+	switch r := msg.Request.(type) {
+	case *raftlockv1.SessionRequest_Open:
+		reading = &r.Open.ClockNanos
+	case *raftlockv1.SessionRequest_Resume:
+		reading = &r.Resume.ClockNanos
+	case *raftlockv1.SessionRequest_Beat:
+		reading = &r.Beat.ClockNanos
+	default:
+		return st.Send(msg)
+	}
+	now := s.cfg.clock()
+	*reading = uint64(now)
+	s.mu.Lock()
+	s.lastHeartbeat = now
+	if msg.GetBeat() == nil {
+		s.attachTime = now
+	}
+	s.mu.Unlock()
+	if err := st.Send(msg); err != nil {
+		return fmt.Errorf("send: %w", err)
+	}
+	return nil
+}
+
+// loseExpired marks every hold as lost whose V has passed. All code that looks at a hold
+// or moves a V must call loseExpired first, with a clock reading taken for that purpose.
+// Otherwise a later V could bring a lost hold back to life.
+func (s *Session) loseExpired(now time.Duration) {
+	if now < s.earliest {
+		return
+	}
+	s.earliest = math.MaxInt64
+	for _, l := range s.locks {
+		switch {
+		case l.state != lockHeld:
+		case now >= s.deadlineOf(l):
+			s.loseAndGiveBack(l, s.expiredError(l, now))
+		default:
+			s.earliest = min(s.earliest, s.deadlineOf(l))
+		}
+	}
+}
+
+// lose ends a handle in any state; err says why.
+func (s *Session) lose(l *Lock, err error) {
+	switch l.state {
+	case lockRequested, lockWaiting:
+		s.failAcquire(l, err)
+		return
+	case lockReleasing, lockEnded:
+		s.endLock(l, err)
+		return
+	}
+	var e *Error
+	if !l.returned && errors.As(err, &e) {
+		err = e.maybeApplied() // granted, but lost before Lock could return it
+	}
+	select {
+	case <-l.decided:
+		s.endLock(l, err)
+		close(l.lost)
+		s.newlyLost = append(s.newlyLost, l)
+		signal(s.wakeWatcher)
+	default:
+		s.failAcquire(l, err)
+	}
+}
+
+// loseAndGiveBack marks a hold as lost that the cluster still has. It was our own
+// decision, so the SDK must also release the hold there.
+func (s *Session) loseAndGiveBack(l *Lock, err error) {
+	s.lose(l, err)
+	if !l.returned {
+		s.startGiveBack(undo(l))
+		return
+	}
+	s.startGiveBack(&giveBack{seq: l.seq, token: l.token})
+}
+
+// loseAll marks every hold as lost, and fails every wait and every request. A request
+// that was already sent may have had its effect before the session ended.
+func (s *Session) loseAll(err *Error) {
+	for _, l := range s.locks {
+		switch r := s.unanswered[l.seq]; {
+		case l.state == lockHeld:
+			s.lose(l, &Error{Reason: raftlockv1.Reason_REASON_LOST, Applied: AppliedNo, cause: err})
+		case r != nil && !r.sent:
+			s.lose(l, err)
+		default:
+			s.lose(l, err.maybeApplied())
+		}
+	}
+	for _, r := range s.unanswered {
+		if r.sent {
+			s.drop(r, err.maybeApplied())
+		} else {
+			s.drop(r, err)
+		}
+	}
+}
+
+// watch marks holds as lost when their V passes, as exactly as a timer can, and logs the
+// losses.
+func (s *Session) watchDeadlines(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		pause, lost := s.checkDeadlines()
+		for _, l := range lost {
+			s.log.Warn("lock lost", "lock", l.name, "token", l.token, "error", l.err)
+		}
+		timer.Reset(pause)
+		select {
+		case <-s.wakeWatcher:
+		case <-timer.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// checkDeadlines marks holds as lost whose V has passed. It returns how long to wait before the
+// next look, and the locks that were lost since the last one. While a lock is held, the
+// wait is at most the interval between two heartbeats: while the host is suspended, a
+// timer stops, but the clock goes on.
+func (s *Session) checkDeadlines() (time.Duration, []*Lock) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.cfg.clock()
+	s.loseExpired(now)
+	pause := time.Hour
+	if s.earliest != math.MaxInt64 {
+		pause = min(s.earliest-now, s.heartbeatInterval())
+	}
+	s.nextCheck = now + pause
+	lost := s.newlyLost
+	s.newlyLost = nil
+	return pause, lost
+}
+
+// noteDeadline notes that some hold has deadline as its V now. The hold is new, or its V was
+// later before. It wakes the watcher if that would look too late (see checkDeadlines).
+func (s *Session) noteDeadline(deadline, now time.Duration) {
+	s.earliest = min(s.earliest, deadline)
+	if s.nextCheck > min(deadline, now+s.heartbeatInterval()) {
+		signal(s.wakeWatcher)
+	}
+}
