@@ -161,7 +161,7 @@ func TestHoldFails(t *testing.T) {
 		{[]string{"--pid", "0", "a"}, 64, "give the id of a running process"},
 		{[]string{"--pid", "-1", "a"}, 64, "give the id of a running process"},
 		{[]string{"--pid", fmt.Sprint(gone.Process.Pid), "a"}, 64, "no such process; give the id of a running process, such as $$"},
-		{[]string{"--pid", self, "--owner=", "a"}, 64, "an owner's name is missing"},
+		{[]string{"--pid", self, "--owner=", "a"}, 64, "Owner must not be empty"},
 		{[]string{"--pid", self, "--wait", "-1s", "a"}, 64, "--wait -1s is negative"},
 		{[]string{"--pid", self, "--timeout", "50ms", "--socket", socket + "x", "a"}, 69, "is the agent running"},
 	} {

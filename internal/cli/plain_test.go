@@ -65,7 +65,7 @@ func TestPlainVerbs(t *testing.T) {
 			{"acquire a --owner me --timeout 0", 64, "", "--timeout 0s"},
 			{"renew a --owner me --token 0", 64, "", "no grant has the token 0"},
 			{"release a --owner me --token 0", 64, "", "no grant has the token 0"},
-			{"release a --owner=", 64, "", "an owner's name is missing"},
+			{"release a --owner=", 64, "", "Owner must not be empty"},
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

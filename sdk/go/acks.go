@@ -2,14 +2,14 @@ package raftlock
 
 import "slices"
 
-// ackAboveMax is how many sequences above the mark one request can acknowledge. The
-// others follow when the mark has moved up.
+// ackAboveMax is how many sequence numbers above the mark one request can acknowledge. The rest are
+// acknowledged when the mark has advanced.
 const ackAboveMax = 1024
 
-// acks holds the sequences that were answered: all up to mark, and those in above.
+// acks holds the sequence numbers that were answered: all up to mark, and those in above.
 type acks struct {
 	mark  uint64
-	above []uint64 // rising
+	above []uint64 // ascending
 }
 
 // add notes that no answer to seq is needed any more. Adding it twice is harmless.

@@ -11,19 +11,19 @@ import (
 // heldKey is the key of a *Lock in its own context, for LockAgain.
 type heldKey struct{ name string }
 
-// LockAgain is Lock for functions that call each other under the same lock. If ctx comes from
-// Lock.Context of a lock with this name and of this session, LockAgain does not wait: it
-// returns another handle for the same hold, with the same token, and ignores the options. The
-// lock is released when all of its handles are unlocked. To unlock one handle twice does no
-// harm. Without such a context, LockAgain is Lock.
+// LockAgain is a reentrant Lock, for functions that call each other under the same lock. If ctx
+// comes from Lock.Context of a lock with this name and of this session, LockAgain does not wait: it
+// returns another handle for the same hold, with the same token, and ignores the options. The lock
+// is released when all of its handles are unlocked. Unlocking a handle twice is harmless.
+// Without such a context, LockAgain is Lock.
 //
-// The context says who may enter again, because goroutines have no names. So give it only to
-// code that works for the holder.
+// Goroutines have no identity, so the context decides who may reenter. Pass it only to code that
+// works for the holder.
 //
 // If the handle of the context is lost or unlocked, LockAgain fails with ErrLost or ErrReleased,
-// even if another handle still holds the lock.
-// If the lock is shared or has permits, LockAgain fails with ErrInvalid, because its caller
-// relies on being alone. For the same reason, Downgrade fails while the lock has several handles.
+// even if another handle still holds the lock. If the lock is shared or has permits, LockAgain
+// fails with ErrInvalid, because its caller relies on exclusive access. For the same reason,
+// Downgrade fails while the lock has several handles.
 func (s *Session) LockAgain(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	h, ok := ctx.Value(heldKey{name}).(*Lock)
 	if !ok || h.session != s {
@@ -60,7 +60,7 @@ func (l *Lock) enter(ctx context.Context) (*Lock, error) {
 	return again, nil
 }
 
-// hold returns the handle that the session knows: l itself, or the one that LockAgain entered.
+// hold returns the original handle of the grant: l itself, unless l came from LockAgain.
 func (l *Lock) hold() *Lock {
 	if l.again != nil {
 		return l.again

@@ -16,7 +16,7 @@ func hostClock() (func() time.Duration, error) {
 	}
 	return func() time.Duration {
 		var ts unix.Timespec
-		// It worked above, and with this clock and this memory it cannot fail.
+		// The same call succeeded above, so it cannot fail.
 		_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts)
 		return time.Duration(ts.Nano())
 	}, nil

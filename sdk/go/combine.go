@@ -23,13 +23,13 @@ const (
 )
 
 // combiner combines the reads that several goroutines make at the same time into one request,
-// which needs much less processor time than a request for each of them.
+// which needs much less CPU time than a request for each of them.
 type combiner struct {
 	client *Client
 	stale  bool // whether the reads may be stale
 
 	mu   sync.Mutex // guards next, and what it points to
-	next *combined  // the request that is being put together; nil: none
+	next *combined  // the request that reads can still join, or nil
 }
 
 // combined is a combined request.
@@ -109,7 +109,7 @@ func (b *combiner) send(r *combined) {
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), r.timeout) // not that of one of the callers
+	ctx, cancel := context.WithTimeout(context.Background(), r.timeout) // outlives any single caller
 	defer cancel()
 	resp, err := agent.GetSeveral(ctx, &raftlockv1.GetSeveralRequest{Locks: r.locks, Stale: b.stale})
 	r.results = resp.GetResults()

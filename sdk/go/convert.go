@@ -12,7 +12,7 @@ import (
 // conversion is a change of how a lock is held, or of its metadata. It is sent again on every
 // new stream until it is answered. A lock has one at a time.
 type conversion struct {
-	number   uint64 // names it in its answer
+	number   uint64 // matches the answer to the request
 	mode     raftlockv1.Mode
 	describe bool // replace the metadata, and keep the mode
 	metadata map[string]string
@@ -140,8 +140,8 @@ func (s *Session) sendConversion(l *Lock) {
 	s.enqueue(outgoing{message: m})
 }
 
-// converted handles the answer to a conversion. The standing in it is news of the hold, even if
-// the conversion was refused or nobody waits for its answer.
+// converted handles the answer to a conversion. The lock status in the answer is applied even if
+// the conversion was refused or its caller has stopped waiting.
 func (s *Session) converted(a *raftlockv1.Converted, now time.Duration) {
 	l, st := s.locks[a.GetHold()], a.GetStanding()
 	if l == nil || l.state != lockHeld {

@@ -12,8 +12,8 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// vOf returns the deadline V of one hold.
-func vOf(s *Session, seq uint64) time.Duration {
+// lockDeadline returns the holder deadline of one hold.
+func lockDeadline(s *Session, seq uint64) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.deadlineOf(s.locks[seq])
@@ -32,7 +32,7 @@ func TestValidUntilV(t *testing.T) {
 		v := holderShare(DefaultTTL)
 		time.Sleep(v - 1)
 		if !l.Valid() || closed(l.Lost()) {
-			t.Error("lost before V")
+			t.Error("lost before the deadline")
 		}
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
@@ -55,7 +55,7 @@ func TestLeftAndDeadlineFollowV(t *testing.T) {
 		}
 		f.host.jump(v) // the clock went on, but no timer ran
 		if l.Left() != 0 || l.Deadline() != at {
-			t.Errorf("past V: left %v, deadline %v", l.Left(), l.Deadline())
+			t.Errorf("past the deadline: left %v, deadline %v", l.Left(), l.Deadline())
 		}
 		f.with(func() { f.silent = false })
 		time.Sleep(DefaultTTL)
@@ -86,14 +86,14 @@ func TestVMovesForwardOnly(t *testing.T) {
 		v := s.Deadline()
 		f.tellLease(v - time.Second)
 		synctest.Wait()
-		if s.Deadline() != v || vOf(s, 2) != v {
-			t.Errorf("%v and %v, want %v", s.Deadline(), vOf(s, 2), v)
+		if s.Deadline() != v || lockDeadline(s, 2) != v {
+			t.Errorf("%v and %v, want %v", s.Deadline(), lockDeadline(s, 2), v)
 		}
 	})
 }
 
 // After a pause, the clock has gone on, but no timer has run. The first news is a lease
-// that would move V ahead again. The lock must stay lost.
+// that would move the deadline ahead again. The lock must stay lost.
 func TestVNeverComesBack(t *testing.T) {
 	for name, news := range map[string]func(f *fake){
 		"lease": func(f *fake) { f.tellLease(f.host.now() + time.Second) },
@@ -247,7 +247,7 @@ func TestGrantPastItsDeadline(t *testing.T) {
 	})
 }
 
-// The grant came in time, but V passed before Lock could return.
+// The grant came in time, but the deadline passed before Lock could return.
 func TestGrantLostBeforeLockReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, suspend := newFake(t), atomic.Bool{}
@@ -297,7 +297,7 @@ func TestRevoked(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		revoked, other := mustLock(t, s, "a"), mustLock(t, s, "b")
 		time.Sleep(time.Second)
-		frozen := vOf(s, 2)
+		frozen := lockDeadline(s, 2)
 		f.with(func() {
 			f.seqs[2].standing.Revoked = true
 			f.update(f.stream, 2)
@@ -310,8 +310,8 @@ func TestRevoked(t *testing.T) {
 			f.breakStream() // a reconcile does not move it either
 			time.Sleep(time.Second)
 		}
-		if !revoked.Valid() || vOf(s, 2) != frozen {
-			t.Errorf("deadline %v, frozen at %v", vOf(s, 2), frozen)
+		if !revoked.Valid() || lockDeadline(s, 2) != frozen {
+			t.Errorf("deadline %v, frozen at %v", lockDeadline(s, 2), frozen)
 		}
 		time.Sleep(frozen - f.host.now())
 		wantLost(t, revoked)
@@ -328,15 +328,15 @@ func TestOnlyWhatTheStreamSpokeOfMoves(t *testing.T) {
 		l := mustLock(t, s, "a")
 		f.with(func() { f.silent = true })
 		synctest.Wait()
-		v := vOf(s, 2)
+		v := lockDeadline(s, 2)
 		time.Sleep(v - f.host.now() - time.Second)
 		f.with(func() { f.deaf = true }) // it attaches, but does not reconcile
 		f.breakStream()
 		time.Sleep(100 * time.Millisecond)
 		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
-		if s.Deadline() <= v || vOf(s, 2) != v || !l.Valid() {
-			t.Errorf("session %v, hold %v, was %v", s.Deadline(), vOf(s, 2), v)
+		if s.Deadline() <= v || lockDeadline(s, 2) != v || !l.Valid() {
+			t.Errorf("session %v, hold %v, was %v", s.Deadline(), lockDeadline(s, 2), v)
 		}
 		time.Sleep(time.Second)
 		wantLost(t, l)
@@ -363,21 +363,21 @@ func TestSmallerTTLCountsFirst(t *testing.T) {
 		go func() { done <- s.SetTTL(context.Background(), time.Second) }()
 		synctest.Wait()
 		want := f.host.now() + holderShare(time.Second)
-		if vOf(s, 2) != want || s.Deadline() != want {
-			t.Errorf("%v and %v, want %v", vOf(s, 2), s.Deadline(), want)
+		if lockDeadline(s, 2) != want || s.Deadline() != want {
+			t.Errorf("%v and %v, want %v", lockDeadline(s, 2), s.Deadline(), want)
 		}
 		// This lease was computed from the larger TTL and was already on its way.
 		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
-		if vOf(s, 2) != want {
-			t.Errorf("%v, want %v", vOf(s, 2), want)
+		if lockDeadline(s, 2) != want {
+			t.Errorf("%v, want %v", lockDeadline(s, 2), want)
 		}
 		// A later lease of the larger TTL counts only as much as one of the smaller TTL.
 		time.Sleep(100 * time.Millisecond)
 		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
-		if want = f.host.now() + holderShare(time.Second); vOf(s, 2) != want {
-			t.Errorf("%v, want %v", vOf(s, 2), want)
+		if want = f.host.now() + holderShare(time.Second); lockDeadline(s, 2) != want {
+			t.Errorf("%v, want %v", lockDeadline(s, 2), want)
 		}
 		f.with(func() { f.silent, f.deaf = false, false })
 		f.breakStream()
@@ -392,7 +392,7 @@ func TestSmallerTTLCountsFirst(t *testing.T) {
 }
 
 // The stream broke while a smaller TTL was requested. Until that is answered, the agent already
-// computes V from the smaller TTL. A lock that is granted then is not lost.
+// computes the deadline from the smaller TTL. A lock that is granted then is not lost.
 func TestGrantWhileASmallerTTLIsRequestedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.strangerTakes("a")
@@ -427,7 +427,7 @@ func TestLargerTTLCountsLater(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if s.Deadline() < f.host.now()+50*time.Second {
-			t.Errorf("V is %v at %v", s.Deadline(), f.host.now())
+			t.Errorf("the deadline is %v at %v", s.Deadline(), f.host.now())
 		}
 	})
 }
@@ -445,8 +445,8 @@ func TestSetTTLOfUnknownOutcome(t *testing.T) {
 		want := f.host.now() + holderShare(time.Second)
 		f.tellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
-		if vOf(s, 2) != want {
-			t.Errorf("%v, want %v: the smaller may be in force", vOf(s, 2), want)
+		if lockDeadline(s, 2) != want {
+			t.Errorf("%v, want %v: the smaller may be in force", lockDeadline(s, 2), want)
 		}
 		f.with(func() { f.silent = false })
 		if err := s.SetTTL(t.Context(), DefaultTTL); err != nil {

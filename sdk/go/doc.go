@@ -24,7 +24,7 @@
 // # What it does not promise
 //
 // A write that was already on its way to another system when the deadline passed
-// cannot be called back. Only the token protects such a write, if that system checks
+// cannot be recalled. Only the token protects such a write, if that system checks
 // it.
 //
 // Lock.Lost, Lock.Revoked and Lock.Context report a loss as soon as the scheduler
@@ -43,10 +43,10 @@
 // # Other kinds of locks
 //
 // Session.RLock takes a lock that others can share. These options change how a lock is held:
-// WithPermits (by several callers, each with a number of its own), WithHoldAtLeast (not free
-// before a certain time, for jobs that start on many hosts at once), and WithHoldAtMost (lost
-// after a certain time). Session.LockAll takes several locks. Client.Watch tells who takes and
-// frees locks. Package election elects a leader, and docs/kinds.md says when to use what.
+// WithPermits (by several callers, each with a number of its own), WithHoldAtLeast (not free before
+// a certain time, for jobs that start on many hosts at once), and WithHoldAtMost (lost after a
+// certain time). Session.LockAll takes several locks. Client.Watch reports who acquires and
+// releases locks. Package election elects a leader, and docs/kinds.md says when to use what.
 //
 // # Clocks
 //
@@ -57,15 +57,14 @@
 // # Goroutines
 //
 // A Session has three, and Close waits for all of them: run (dials, sends, sends
-// heartbeats), a reader for the current stream, and watch (marks locks as lost when their
+// heartbeats), a reader for the current stream, and watchDeadlines (marks locks as lost when their
 // deadline passes, and logs it). A Member has two: run and a reader. A Client has none of
 // its own; those of its shared connection belong to gRPC and end with Client.Close.
 //
 // The SDK calls your logger, your dialer and your tracer provider only while it holds no
 // mutex. It may hold one when it calls the functions of WithClock and WithRand, so these
 // must not call the SDK.
-//
-// # Reading, and joining
+// # Reads, and joining a session
 //
 // Client.Get, List, Locks and Status read. By default the answer is up to date
 // (linearizable), but it may be outdated by the time that you use it. To decide
@@ -76,10 +75,14 @@
 //
 // # Requests without a session
 //
-// Client.Acquire, Renew and Release are for programs that come and go. The lock
+// Client.Acquire, Renew and Release are for short-lived programs. The lock
 // belongs to an owner, a name that the caller chooses: two processes with the same
 // owner share it. If the holder dies, the lock stays held until its TTL has passed. A
 // program that runs as long as it holds the lock should use a Session.
 //
-// sdk/DUTIES.md lists what any SDK must do; each line names its test.
+// # Auditing the lease logic
+//
+// Holder deadlines, heartbeats, loss and resume are implemented in lease.go, which begins with
+// their rules, and in lease_resume.go and lease_ttl.go. sdk/DUTIES.md lists what any SDK must do,
+// with the test of each duty.
 package raftlock

@@ -29,11 +29,10 @@ var (
 	// ErrLost: this handle no longer holds the lock, and never will again. Stop the work
 	// that the lock protected. To go on, call Lock again.
 	ErrLost = errors.New("lock lost")
-	// ErrNotFound: the thing that the request names does not exist, for example the
+	// ErrNotFound: the object named in the request does not exist, for example the
 	// session to join.
 	ErrNotFound = errors.New("not found")
-	// ErrInvalid: a value in the request is not allowed. Repeating the request is
-	// useless.
+	// ErrInvalid: a value in the request is not allowed. Do not retry.
 	ErrInvalid = errors.New("invalid request")
 	// ErrQueueFull: too many requests are in progress, in this process or in the cluster.
 	// Nothing was done; retry later.
@@ -53,7 +52,7 @@ var (
 	// ErrSuperseded: the session has been resumed elsewhere, or this process has joined
 	// it again. It can no longer be used here.
 	ErrSuperseded = errors.New("superseded")
-	// ErrCancelled: the call was given up before it was answered, usually because its
+	// ErrCancelled: the call was cancelled before it was answered, usually because its
 	// context ended.
 	ErrCancelled = errors.New("cancelled")
 	// ErrReleased: the handle was unlocked earlier.
@@ -131,8 +130,8 @@ type Error struct {
 	Applied Applied
 
 	cause error
-	lock  string // if not empty, the text begins with this name
-	// undone: the SDK undoes the request if it had its effect, so the caller need do nothing.
+	lock  string // if not empty, the message begins with this lock name
+	// undone means that the SDK rolls the request back if it was applied, so the caller need not.
 	undone bool
 }
 
@@ -209,12 +208,12 @@ func FromStatus(err error) error {
 	if err == nil {
 		return nil
 	}
-	info, told := errorInfo(err)
+	info, fromAgent := errorInfo(err)
 	ended := ctxErrors[status.Code(err)]
 	switch {
-	case !told && ended != nil:
+	case !fromAgent && ended != nil:
 		return cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown, fmt.Errorf("%w: %w", ended, err))
-	case !told:
+	case !fromAgent:
 		return &Error{Applied: AppliedUnknown, cause: err}
 	}
 	e := &Error{Detail: status.Convert(err).Message(), Applied: AppliedUnknown, cause: ended}
@@ -248,8 +247,8 @@ func socketDenied(dial error) *Error {
 		"%w; join the group that owns the socket (ls -l shows it) and log in again, or run as root", dial)}
 }
 
-// maybeApplied returns a copy of the error for a request that had already been sent, so
-// that nobody knows whether it was applied.
+// maybeApplied returns a copy of the error for a request that had already been sent, and so may
+// have been applied.
 func (e *Error) maybeApplied() *Error {
 	out := *e
 	out.Applied = AppliedUnknown

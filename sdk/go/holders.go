@@ -15,9 +15,9 @@ import (
 )
 
 // CheckToken reports whether a lock is held with this token now. A resource that cannot remember
-// the highest token that it has seen can call CheckToken before each write. To remember the
-// token is safer (package guard), because the lock can be lost between the check and the write.
-// Errors are those of Get, and ErrUnsupported.
+// the highest token that it has seen can call CheckToken before each write. Remembering the token
+// is safer (package guard), because the lock can be lost between the check and the write. Errors
+// are those of Get, and ErrUnsupported.
 func (c *Client) CheckToken(ctx context.Context, lock string, token uint64) (bool, error) {
 	if err := checkName(lock); err != nil {
 		return false, fmt.Errorf("check token of %q: %w", lock, err)
@@ -31,9 +31,9 @@ func (c *Client) CheckToken(ctx context.Context, lock string, token uint64) (boo
 }
 
 // AskRelease asks the holders of a lock to give it up, and tells them why. They go on holding it
-// until they unlock it; see Lock.Asked. Holders without a session (Client.Acquire) cannot hear it.
-// AskRelease returns false if nobody holds the lock. Every user who may take a lock may ask for it.
-// It is safe to repeat. Errors are those of Get, and ErrUnsupported.
+// until they unlock it; see Lock.Asked. Holders without a session (Client.Acquire) are not
+// notified. AskRelease returns false if nobody holds the lock. Every user who may take a lock may
+// ask for it. It is safe to repeat. Errors are those of Get, and ErrUnsupported.
 func (c *Client) AskRelease(ctx context.Context, lock, why string) (bool, error) {
 	if err := checkWhy(lock, why); err != nil {
 		return false, fmt.Errorf("ask for %q: %w", lock, err)
@@ -58,14 +58,14 @@ func (c *Client) AskReleaseWithin(ctx context.Context, lock, why string, within 
 		return false, fmt.Errorf("ask for %q: %w", lock, err)
 	}
 	if within <= 0 {
-		return false, fmt.Errorf("ask for %q: %w", lock, invalid("within must be above 0, got %v", within))
+		return false, fmt.Errorf("ask for %q: %w", lock, invalid("within must be positive, got %v", within))
 	}
 	why = strings.TrimSpace(fmt.Sprintf("%s (within %v)", why, within))
 	limited, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer time.AfterFunc(within, func() { end(errTimeOver) }).Stop()
 	var asked map[heldBy]int // who was asked, and has not given the lock up yet
-	// A session can share the lock several times. So the value says how often.
+	// A session can hold a shared lock several times, so the value is a count.
 	holders, complete := map[heldBy]int{}, false
 	// As a pattern, a name matches itself, and others only if it has a "*" or "?".
 	for change, err := range c.Watch(limited, WatchFilter{Prefix: lock, Pattern: lock}) {
@@ -108,9 +108,9 @@ func (c *Client) AskReleaseWithin(ctx context.Context, lock, why string, within 
 	return false, ctx.Err() // not reached: a watch ends with an error
 }
 
-var errTimeOver = errors.New("the time to give the lock up is over")
+var errTimeOver = errors.New("timed out waiting for the holders to release the lock")
 
-// heldBy names a holder of a lock, also after a conversion, which changes the token.
+// heldBy identifies a holder. It has no token, because a conversion changes the token.
 type heldBy struct {
 	owner, session string
 	permit         int

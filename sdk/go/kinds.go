@@ -14,13 +14,13 @@ import (
 // terms say how a lock is held.
 type terms struct {
 	shared bool
-	permit int // -1: the lock has no permits
+	permit int // -1 if the lock has no permits
 }
 
-// RLock takes the lock together with everybody else who takes it with RLock. It waits as long
-// as somebody holds the lock with Lock. If somebody waits in Lock, later calls of RLock wait
-// behind that. All who share the lock at the same time have the same fencing token. In all
-// else RLock is like Lock.
+// RLock takes the lock together with everybody else who takes it with RLock. It waits as long as
+// somebody holds the lock with Lock. If somebody waits in Lock, later calls of RLock wait behind
+// that. All holders that share the lock at the same time have the same fencing token. Otherwise
+// RLock is like Lock.
 //
 // RLock fails with ErrUnsupported as long as this host's agent, or a voter of the cluster,
 // runs a release that does not know shared locks.
@@ -28,8 +28,8 @@ func (s *Session) RLock(ctx context.Context, name string, opts ...LockOption) (*
 	return s.acquire(ctx, &raftlockv1.Acquire{Lock: name, Terms: sharedTerms()}, opts)
 }
 
-// TryRLock takes the lock if it can be shared now, and otherwise fails with ErrHeld. In all
-// else it is like RLock.
+// TryRLock takes the lock if it can be shared now, and otherwise fails with ErrHeld. It is like
+// RLock in every other way.
 func (s *Session) TryRLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return s.acquire(ctx, &raftlockv1.Acquire{Lock: name, Try: true, Terms: sharedTerms()}, opts)
 }
@@ -42,8 +42,8 @@ func errOldAgent() *Error {
 	return refused(raftlockv1.Reason_REASON_UNSUPPORTED, "this host's agent runs an older release")
 }
 
-// refusalOfOldAgent names the reason if a call has failed because the agent's release does not
-// know it. Such an agent names no reason itself. Other errors stay as they are.
+// refusalOfOldAgent turns the gRPC status Unimplemented of an older agent into the reason
+// UNSUPPORTED. It returns other errors unchanged.
 func refusalOfOldAgent(err error) error {
 	if status.Code(err) != codes.Unimplemented {
 		return err
@@ -62,7 +62,7 @@ func (s *Session) refuseUnsupported() {
 		}
 		s.drop(r, errOldAgent())
 		s.failAcquire(r.lock, errOldAgent())
-		if r.sent { // to the agent that ran here before
+		if r.sent { // the previous agent may have applied it
 			s.startGiveBack(&giveBack{seq: seq, unanswered: true})
 		} else {
 			s.acks.add(seq)
@@ -107,7 +107,7 @@ func (l *Lock) Discard() {
 // AppliedUnknown.
 func (l *Lock) Shared() bool { return l.termsNow().shared }
 
-// Permit returns the number of the permit, from 0 on. It returns -1 if the lock was not taken
+// Permit returns the number of the permit, starting at 0. It returns -1 if the lock was not taken
 // with WithPermits.
 func (l *Lock) Permit() int { return l.termsNow().permit }
 

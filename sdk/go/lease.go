@@ -84,11 +84,11 @@ func (l *Lock) Left() time.Duration {
 	return s.deadlineOf(l.hold()) - now
 }
 
-// Deadline returns the time until which the lock is held, as far as the agent has
-// confirmed it. It is a reading of the host's clock (CLOCK_BOOTTIME). Renewals move it,
-// but not after the lock was revoked, and not beyond the time of WithHoldAtMost. If the lock is no longer held, Deadline returns the
-// last deadline that it had. That can be in the future, for example after Unlock, so use
-// Valid to find out whether the lock is held.
+// Deadline returns the holder deadline: the time until which the agent has confirmed that the lock
+// is held. It is a reading of the host's clock (CLOCK_BOOTTIME). Renewals extend it, but not after
+// the lock was revoked, and not beyond the limit of WithHoldAtMost. If the lock is no longer held,
+// Deadline returns its last deadline. That can be in the future, for example after Unlock, so use
+// Valid to check whether the lock is held.
 func (l *Lock) Deadline() time.Duration {
 	s := l.session
 	s.mu.Lock()
@@ -97,8 +97,7 @@ func (l *Lock) Deadline() time.Duration {
 	return s.deadlineOf(l.hold())
 }
 
-// notHeld returns nil if the lock is held, and otherwise why not. The caller has called
-// loseExpired.
+// notHeld returns nil if the lock is held, and otherwise why not. Call loseExpired first.
 func (l *Lock) notHeld() error {
 	h := l.hold()
 	switch {
@@ -110,8 +109,8 @@ func (l *Lock) notHeld() error {
 	return nil
 }
 
-// deadlineOf returns when a lock is lost if nothing renews it: at its V, or before that if it may
-// not be held for longer (WithHoldAtMost).
+// deadlineOf returns when a lock expires unless it is renewed: at its holder deadline, or earlier
+// if WithHoldAtMost limits it.
 func (s *Session) deadlineOf(l *Lock) time.Duration {
 	deadline := s.holderDeadline(l)
 	if l.atMost > 0 && deadline-l.granted > l.atMost {
@@ -120,9 +119,9 @@ func (s *Session) deadlineOf(l *Lock) time.Duration {
 	return deadline
 }
 
-// holderDeadline returns V of a lock. A Lease moves the V of all holds at once, because there can be
-// many. But it moves only those that the agent has mentioned on this stream: of the others it is
-// not known yet what happened to them while there was no stream.
+// holderDeadline returns a lock's holder deadline. A renewal extends all locks at once through
+// s.renewed, because there can be many. It applies only to locks that the agent has confirmed on
+// this stream: the others may have been revoked while the session was disconnected.
 func (s *Session) holderDeadline(l *Lock) time.Duration {
 	if l.state == lockHeld && l.stream == s.stream && !l.isRevoked {
 		return max(l.deadline, s.renewed)
@@ -130,7 +129,8 @@ func (s *Session) holderDeadline(l *Lock) time.Duration {
 	return l.deadline
 }
 
-// freezeDeadline makes V of a lock independent of the Leases that come on this stream.
+// freezeDeadline copies the renewals so far into l.deadline. Call it before they stop applying to
+// l.
 func (s *Session) freezeDeadline(l *Lock) { l.deadline = s.holderDeadline(l) }
 
 // startMaximumTime limits a held lock to atMost, counted from now. 0 means no limit.
@@ -147,8 +147,8 @@ func (s *Session) receive(resp *raftlockv1.SessionResponse) error {
 	if s.err != nil {
 		return s.err
 	}
-	// Compare the clock with the old V before the response can move it: a hold whose V
-	// has passed is lost, whatever the response says.
+	// Check the old deadlines before the response can extend them: a lock that has expired is lost,
+	// whatever the response says.
 	s.loseExpired(now)
 	for _, st := range allStandings(resp) {
 		if st.GetState() == raftlockv1.Standing_STATE_HELD && st.GetToken() == 0 {
@@ -177,7 +177,7 @@ func (s *Session) receive(resp *raftlockv1.SessionResponse) error {
 	return nil
 }
 
-// renew moves the V of the session and of its holds; see holderDeadline.
+// renew extends the holder deadline of the session and of its locks; see holderDeadline.
 func (s *Session) renew(lease *raftlockv1.Lease, now time.Duration) {
 	if toDuration(lease.GetClockNanos()) > now {
 		return // the agent reads another clock, so its deadline means nothing here
@@ -187,8 +187,8 @@ func (s *Session) renew(lease *raftlockv1.Lease, now time.Duration) {
 	s.renewed = max(s.renewed, reported)
 }
 
-// nowHeld handles a grant, or news of a hold. A grant sets the hold's deadline. Later
-// news can only move it forward or, if the hold is revoked, only back.
+// nowHeld handles a grant, or an update of a held lock. A grant sets the lock's deadline. An update
+// can only extend it or, if the lock is revoked, only shorten it.
 func (s *Session) nowHeld(l *Lock, st *raftlockv1.Standing, now time.Duration) {
 	reported := s.safeDeadline(st.GetDeadlineNanos())
 	switch l.state {
@@ -196,7 +196,7 @@ func (s *Session) nowHeld(l *Lock, st *raftlockv1.Standing, now time.Duration) {
 		s.granted(l, st.GetToken(), reported, now)
 	case lockHeld:
 		if st.GetToken() != l.token && l.convert == nil {
-			s.lose(l, lostError(raftlockv1.Reason_REASON_STALE_TOKEN, "the agent names another token"))
+			s.lose(l, lostError(raftlockv1.Reason_REASON_STALE_TOKEN, "the agent reported a different fencing token"))
 			s.startGiveBack(&giveBack{seq: l.seq})
 			return
 		}
@@ -221,8 +221,8 @@ func (s *Session) granted(l *Lock, token uint64, deadline, now time.Duration) {
 		s.answered(r, nil)
 	}
 	l.state, l.token, l.deadline, l.granted = lockHeld, token, deadline, now
-	// If the grant arrives after its V, loseExpired marks it as lost and gives it back
-	// like any other hold. The caller of Lock never had it.
+	// If the grant arrives after its deadline, loseExpired marks the lock as lost and releases it,
+	// and the caller of Lock gets an error.
 	s.noteDeadline(s.deadlineOf(l), now)
 	s.loseExpired(now)
 	if l.state == lockHeld {
@@ -230,7 +230,7 @@ func (s *Session) granted(l *Lock, token uint64, deadline, now time.Duration) {
 	}
 }
 
-// markRevoked marks a hold as revoked, so that renewals no longer move its deadline.
+// markRevoked marks a lock as revoked, so that renewals no longer extend its deadline.
 func (l *Lock) markRevoked() {
 	if !l.isRevoked {
 		l.isRevoked = true
@@ -240,9 +240,9 @@ func (l *Lock) markRevoked() {
 
 func (s *Session) heartbeatInterval() time.Duration { return s.ttls.low() / heartbeatsPerTTL }
 
-// send reads the clock right before it sends msg. If the reading were taken earlier and
-// then waited in a queue, it would claim that the process was alive at a time when it was
-// already stopped.
+// send sends msg. If msg renews the lease (Open, Resume, Beat), send adds a clock reading taken
+// just now. A reading that had waited in a queue could claim that the process was alive when it had
+// already been stopped.
 func (s *Session) send(st Stream, msg *message) error {
 	var reading *uint64
 	switch r := msg.Request.(type) {
@@ -269,9 +269,9 @@ func (s *Session) send(st Stream, msg *message) error {
 	return nil
 }
 
-// loseExpired marks every hold as lost whose V has passed. All code that looks at a hold
-// or moves a V must call loseExpired first, with a clock reading taken for that purpose.
-// Otherwise a later V could bring a lost hold back to life.
+// loseExpired marks every lock as lost whose deadline has passed. Call it, with a fresh clock
+// reading, before you check a lock or extend a deadline. Otherwise a renewal could make an expired
+// lock valid again.
 func (s *Session) loseExpired(now time.Duration) {
 	if now < s.earliest {
 		return
@@ -313,8 +313,8 @@ func (s *Session) lose(l *Lock, err error) {
 	}
 }
 
-// loseAndGiveBack marks a hold as lost that the cluster still has. It was our own
-// decision, so the SDK must also release the hold there.
+// loseAndGiveBack marks a lock as lost, and releases it in the cluster, which may still count it as
+// held.
 func (s *Session) loseAndGiveBack(l *Lock, err error) {
 	s.lose(l, err)
 	if !l.returned {
@@ -324,7 +324,7 @@ func (s *Session) loseAndGiveBack(l *Lock, err error) {
 	s.startGiveBack(&giveBack{seq: l.seq, token: l.token})
 }
 
-// loseAll marks every hold as lost, and fails every wait and every request. A request
+// loseAll marks every held lock as lost, and fails every wait and every request. A request
 // that was already sent may have had its effect before the session ended.
 func (s *Session) loseAll(err *Error) {
 	for _, l := range s.locks {
@@ -346,8 +346,8 @@ func (s *Session) loseAll(err *Error) {
 	}
 }
 
-// watch marks holds as lost when their V passes, as exactly as a timer can, and logs the
-// losses.
+// watchDeadlines marks locks as lost when their deadlines pass, as promptly as a timer can, and
+// logs the losses.
 func (s *Session) watchDeadlines(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -366,10 +366,9 @@ func (s *Session) watchDeadlines(ctx context.Context) {
 	}
 }
 
-// checkDeadlines marks holds as lost whose V has passed. It returns how long to wait before the
-// next look, and the locks that were lost since the last one. While a lock is held, the
-// wait is at most the interval between two heartbeats: while the host is suspended, a
-// timer stops, but the clock goes on.
+// checkDeadlines marks expired locks as lost. It returns the time until the next check, and the
+// locks that were lost since the last one. While a lock is held, that time is at most a heartbeat
+// interval, because timers stop while the host is suspended.
 func (s *Session) checkDeadlines() (time.Duration, []*Lock) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -385,8 +384,8 @@ func (s *Session) checkDeadlines() (time.Duration, []*Lock) {
 	return pause, lost
 }
 
-// noteDeadline notes that some hold has deadline as its V now. The hold is new, or its V was
-// later before. It wakes the watcher if that would look too late (see checkDeadlines).
+// noteDeadline records a new or shortened deadline, and wakes watchDeadlines if its next check
+// would be too late.
 func (s *Session) noteDeadline(deadline, now time.Duration) {
 	s.earliest = min(s.earliest, deadline)
 	if s.nextCheck > min(deadline, now+s.heartbeatInterval()) {

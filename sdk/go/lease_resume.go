@@ -12,10 +12,8 @@ import (
 
 // attachMessage returns the first request of a stream: Open, or later Resume.
 //
-// Open keeps its sequence number until it is answered. Resume gets a new one on each
-// stream. An old Resume may still be answered, but that answer is about an attachment
-// that no longer exists. So the old sequence is acknowledged, which means that we no
-// longer want its answer.
+// Open keeps its sequence number until it is answered. Resume gets a new one on each stream, and
+// acknowledges the previous one, whose answer no longer matters.
 func (s *Session) attachMessage() *message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,9 +41,8 @@ func (s *Session) attachMessage() *message {
 		TtlNanos: uint64(s.ttls.low()), DeadlineNanos: uint64(s.deadline), LongLists: true, ProcessKey: processKey()}}})
 }
 
-// handleAttached handles the answer to Open or Resume. The deadline in it moves the
-// session's V, but not that of any hold. A hold may have been revoked in the meantime,
-// and only Reconciled tells.
+// handleAttached handles the answer to Open or Resume. It extends the session's deadline, but not
+// that of any lock: a lock may have been revoked in the meantime, and only Reconciled reports that.
 func (s *Session) handleAttached(a *raftlockv1.Attached, now time.Duration) error {
 	if s.phase != phaseAttaching || a.GetSeq() != s.attachSeq {
 		return nil
@@ -58,7 +55,7 @@ func (s *Session) handleAttached(a *raftlockv1.Attached, now time.Duration) erro
 	opening, first := !s.resume, !s.attachedOnce
 	s.resume, s.attachedOnce = true, true
 	s.streamBound = a.GetStreamBound()
-	s.oldAgent = !a.GetLongLists() // every release that knows other locks has long lists too
+	s.oldAgent = !a.GetLongLists() // both features came in the same release
 	s.ttls.confirm(toDuration(a.GetTtlNanos()))
 	if err := checkAgentClock(a, s.attachTime, now); err != nil {
 		if !first {
@@ -90,15 +87,14 @@ func checkAgentClock(a *raftlockv1.Attached, sent, received time.Duration) error
 	return nil
 }
 
-// notAttached handles a refusal. If the reason may go away with time, the session tries
-// again on a new stream. Any other reason ends the session.
+// notAttached handles a refusal. If the reason is temporary, the session retries on a new stream.
+// Any other reason ends the session.
 func (s *Session) notAttached(a *raftlockv1.Attached) error {
 	err := refused(a.GetReason(), a.GetDetail())
 	switch a.GetReason() {
 	case raftlockv1.Reason_REASON_EXISTS, raftlockv1.Reason_REASON_SUPERSEDED, raftlockv1.Reason_REASON_USED_UP:
 		if !s.resume {
-			// The session is ours, but it belongs to a stream or an agent that is gone.
-			// So resume it.
+			// An earlier Open created the session, on a stream or an agent that is gone. Resume it.
 			s.resume = true
 			return err
 		}
@@ -111,15 +107,14 @@ func (s *Session) notAttached(a *raftlockv1.Attached) error {
 	return err
 }
 
-// listPartMax is how many entries of a long list one Reconcile has. The agent accepts
-// messages of 4 MiB, and an entry can have 540 bytes.
+// listPartMax is the maximum number of entries in one Reconcile message. The agent accepts messages
+// of 4 MiB, and an entry can take 540 bytes.
 const listPartMax = 4096
 
-// reconcile makes the request that lists everything this session believes to have: its
-// requests, waits and holds. The cluster gives up what is not listed, and that is how
-// cancelled and lost ones end too. It does not touch sequences from next on, which belong
-// to requests that are made later. A long list takes several messages, if the agent can read
-// that.
+// reconcile lists the session's unanswered requests, waits and held locks. The cluster releases
+// whatever is not listed, which also ends cancelled waits and lost locks. It ignores sequence
+// numbers from next on, which belong to later requests. A long list is split into several messages
+// if the agent supports that.
 func (s *Session) reconcile(longLists bool) (queue []outgoing) {
 	var named []*raftlockv1.Belief
 	for seq, r := range s.unanswered {
@@ -156,9 +151,9 @@ func (s *Session) reconcile(longLists bool) (queue []outgoing) {
 	return queue
 }
 
-// handleReconciled handles the answer to Reconcile: what the cluster has of the things
-// that we named. If the answer does not mention one of them, the cluster does not have
-// it. A long answer comes in several messages.
+// handleReconciled handles the answer to Reconcile: the cluster's status of each listed entry. An
+// entry that the answer omits does not exist in the cluster. A long answer comes in several
+// messages.
 func (s *Session) handleReconciled(r *raftlockv1.Reconciled, now time.Duration) {
 	if s.phase != phaseReconciling {
 		return
@@ -179,7 +174,7 @@ func (s *Session) handleReconciled(r *raftlockv1.Reconciled, now time.Duration) 
 		}
 	}
 	for seq, g := range s.giveBacks {
-		// If a lost hold was not named, the reconcile has released it. A cancel must
+		// If a lost lock was not listed, the reconcile has released it. A cancel must
 		// stay, because its acquire may still be on its way to the cluster.
 		if _, named := s.named[seq]; g.token != 0 && !named {
 			s.givenBack(seq)
@@ -189,19 +184,19 @@ func (s *Session) handleReconciled(r *raftlockv1.Reconciled, now time.Duration) 
 	s.sendAll()
 }
 
-// notInCluster handles a hold or a wait that we named and the cluster did not mention.
+// notInCluster ends a lock or a wait that Reconcile listed and the answer omitted.
 func (s *Session) notInCluster(l *Lock) {
 	switch l.state {
 	case lockWaiting:
-		s.failAcquire(l, refused(raftlockv1.Reason_REASON_NOT_WAITING, "the cluster does not know the wait"))
+		s.failAcquire(l, refused(raftlockv1.Reason_REASON_NOT_WAITING, "the cluster has no record of this wait"))
 		s.startGiveBack(undo(l))
 	case lockHeld:
-		s.loseAndGiveBack(l, lostError(raftlockv1.Reason_REASON_NOT_HELD, "the cluster does not know the hold"))
+		s.loseAndGiveBack(l, lostError(raftlockv1.Reason_REASON_NOT_HELD, "the cluster has no record of this grant"))
 	}
 }
 
 // sessionStream is the stream of a session. If the session ends with its stream
-// (StreamBound), endingStream marks the locks as lost before it closes the stream. The
+// (StreamBound), streamClosing marks the locks as lost before it closes the stream. The
 // order matters: once the stream is closed, somebody else may be granted the locks.
 type sessionStream struct {
 	Stream
@@ -229,7 +224,7 @@ func (st *sessionStream) Close() error {
 	return st.Stream.Close()
 }
 
-var errClosedHere = errors.New("closed here")
+var errClosedHere = errors.New("closed by this process")
 
 // streamClosing ends the session if it cannot live without its stream.
 func (s *Session) streamClosing(err error) {

@@ -7,18 +7,18 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// ttls holds every TTL that may be in force: the one that was last reported, the one that
-// is requested now, and the range of those that were requested with an unknown result. 0
-// means none.
+// ttls tracks every TTL that may be in effect while SetTTL changes it. 0 means none.
 type ttls struct {
-	current, requested, unknownLow, unknownHigh time.Duration
-	// safe is a V that is safe whichever of these TTLs is in force. It is the time of the
-	// request for the new TTL plus the holder's share of that TTL. It is safe because the
-	// leader counts from the moment when it applied the change, which is later.
+	current, requested time.Duration // the last confirmed TTL, and that of the unanswered SetTTL
+	// unknownLow and unknownHigh are the range of the SetTTL requests with an unknown outcome.
+	unknownLow, unknownHigh time.Duration
+	// safe is a deadline that is safe with any of these TTLs: the time of the SetTTL request plus
+	// the holder's share of the new TTL. The leader counts from when it applied the change, which
+	// is later.
 	safe time.Duration
 }
 
-// low returns the shortest TTL that may be in force.
+// low returns the shortest TTL that may be in effect.
 func (t *ttls) low() time.Duration {
 	low := t.current
 	for _, d := range []time.Duration{t.requested, t.unknownLow} {
@@ -33,7 +33,7 @@ func (t *ttls) low() time.Duration {
 // that is only requested does not count: it is not used before the request is answered.
 func (t *ttls) high() time.Duration { return max(t.current, t.unknownHigh) }
 
-// confirm stores the TTL in force. It comes from an answer that is newer than every
+// confirm stores the TTL in effect. It comes from an answer that is newer than every
 // request with an unknown result, so those no longer matter.
 func (t *ttls) confirm(ttl time.Duration) {
 	if ttl != 0 {
@@ -58,14 +58,14 @@ func (t *ttls) markUnknown() {
 	}
 }
 
-// holderShare returns how much of a TTL counts for V, the holder's deadline: 98% (design
-// section 5).
+// holderShare returns the part of a TTL that counts for the holder deadline. The other 2% allow for
+// clock drift (design section 5).
 func holderShare(ttl time.Duration) time.Duration { return ttl / 100 * 98 }
 
-// safeDeadline returns the deadline that is safe to use when the agent has reported one.
-// While a smaller TTL is requested, a deadline that is already on its way may have been
-// computed from the larger TTL. It may then be later than what the leader promises. So
-// the difference is subtracted, but never more than it takes to get down to safe.
+// safeDeadline returns the deadline that is safe to use when the agent has reported one. While the
+// TTL is being lowered, a deadline in flight may have been computed from the old TTL, and so be
+// later than what the leader guarantees. safeDeadline subtracts the difference, but does not go
+// below ttls.safe.
 //
 // For example, while the TTL changes from 10 s to 2 s, up to 7.84 s (98% of 8 s) are
 // subtracted.
@@ -78,7 +78,7 @@ func (s *Session) safeDeadline(nanos uint64) time.Duration {
 	return max(reported-excess, min(reported, s.ttls.safe))
 }
 
-// SetTTL requests another TTL and returns when it is in force. A smaller TTL shortens the
+// SetTTL requests another TTL and returns when it is in effect. A smaller TTL shortens the
 // deadlines in this process at once, whatever the answer will be. A larger one has an
 // effect when the agent reports later deadlines. If ctx ends during the request, the
 // request goes on, and the error says AppliedUnknown. Only one SetTTL runs at a time;
@@ -137,12 +137,11 @@ func (s *Session) tryRequestTTL(ctx context.Context, ttl time.Duration) (r, busy
 			SetTtl: &raftlockv1.SetTTL{Seq: seq, TtlNanos: uint64(ttl)}}}
 	})
 	s.ttlChange = r
-	signal(s.wakeSender) // beats may be due sooner
+	signal(s.wakeSender) // heartbeats may be due sooner
 	return r, nil, nil
 }
 
-// shortenDeadlines moves the V of the session and of every hold back to deadline, unless it is
-// earlier already.
+// shortenDeadlines limits the deadlines of the session and of all its locks to deadline.
 func (s *Session) shortenDeadlines(deadline, now time.Duration) {
 	s.deadline, s.renewed = min(s.deadline, deadline), min(s.renewed, deadline)
 	for _, l := range s.locks {

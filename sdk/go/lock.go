@@ -16,8 +16,8 @@ const (
 	lockRequested lockState = iota // no answer yet
 	lockWaiting                    // in the queue
 	lockHeld                       // granted
-	lockReleasing                  // unlocked, not answered yet
-	lockEnded                      // released, lost, failed or cancelled; it stays so
+	lockReleasing                  // unlocked; the release is not answered yet
+	lockEnded                      // released, lost, failed or cancelled; final
 )
 
 // Lock is a handle for one grant of a lock. Once it is unlocked or lost, it stays so. All
@@ -32,24 +32,24 @@ type Lock struct {
 	lost    chan struct{}
 	revoked chan struct{}
 	asked   chan struct{}
-	again   *Lock         // the handle whose hold LockAgain has entered; nil: none
-	atMost  time.Duration // WithHoldAtMost; 0: any time
-	atLeast bool          // it was asked for with a minimum time (WithHoldAtLeast)
+	again   *Lock         // the original handle if this one came from LockAgain, or nil
+	atMost  time.Duration // WithHoldAtMost; 0 means no limit
+	atLeast bool          // requested with a minimum time (WithHoldAtLeast)
 
 	// The session's mutex guards these.
 	state         lockState
 	token         uint64
-	deadline      time.Duration     // V; see holderDeadline
+	deadline      time.Duration     // read it with holderDeadline, which adds later renewals
 	granted       time.Duration     // when this process got the grant
-	stream        uint64            // the last stream on which the agent mentioned this lock
-	isRevoked     bool              // revoked: renewals no longer move the deadline
+	stream        uint64            // the last stream on which the agent confirmed this lock
+	isRevoked     bool              // renewals no longer extend the deadline
 	terms         terms             // how it is held
-	isAsked       bool              // asked is closed
-	wanted        Wanted            // who asked for it
-	convert       *conversion       // not answered yet
-	returned      bool              // the caller of Lock has it, and may have begun to work
+	isAsked       bool              // the channel asked is closed
+	wanted        Wanted            // who asked the holder to release it
+	convert       *conversion       // the unanswered conversion, or nil
+	returned      bool              // Lock has returned the handle, so work may have begun
 	unlocked      bool              // this handle was unlocked
-	unlockedEarly bool              // it was not the last handle of its hold, so it did not release it
+	unlockedEarly bool              // unlocked while another handle (LockAgain) kept the lock
 	entered       []*Lock           // the handles from LockAgain that are not unlocked
 	gone          raftlockv1.Reason // why the cluster no longer has it
 	release       *request
@@ -60,10 +60,10 @@ type Lock struct {
 // queue if the connection breaks, or if the agent or the leader is replaced.
 //
 // If ctx ends first, the error matches ctx's error, and the SDK undoes the request in the
-// background, whatever became of it. The error is also ErrNoQuorum or ErrNoLeader if the
-// agent had reported that it cannot reach enough voters or a leader. AppliedNo then means
-// that the request never left this process. The deadline of ctx also limits the round trip
-// to the cluster, so a very short one fails even if the lock is free. To not wait, use TryLock.
+// background, even if it was granted. The error is also ErrNoQuorum or ErrNoLeader if the agent had
+// reported that it cannot reach enough voters or a leader. AppliedNo then means that the request
+// never left this process. The deadline of ctx also limits the round trip to the cluster, so a very
+// short one fails even if the lock is free. To not wait, use TryLock.
 //
 // Other errors: ErrInvalid, ErrDenied, ErrLimit, ErrQueueFull, ErrSessionEnded, and
 // ErrLost if the grant came too late to be used (safe to repeat).
@@ -72,7 +72,7 @@ func (s *Session) Lock(ctx context.Context, name string, opts ...LockOption) (*L
 }
 
 // TryLock takes the lock if it is free, and otherwise fails with ErrHeld; the error's text names
-// the holder. In all else it is like Lock.
+// the holder. It is like Lock in every other way.
 func (s *Session) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return s.acquire(ctx, &raftlockv1.Acquire{Lock: name, Try: true}, opts)
 }
@@ -138,7 +138,7 @@ func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost
 		return nil, errOldAgent()
 	}
 	if len(s.unanswered)+len(s.giveBacks) >= unansweredMax {
-		return nil, refused(raftlockv1.Reason_REASON_QUEUE_FULL, fmt.Sprintf("%d requests are unanswered", unansweredMax))
+		return nil, refused(raftlockv1.Reason_REASON_QUEUE_FULL, fmt.Sprintf("the session has %d unanswered requests, which is the limit", unansweredMax))
 	}
 	l := &Lock{session: s, name: a.Lock, atLeast: a.Terms.GetLeastNanos() > 0, atMost: atMost, decided: make(chan struct{}),
 		lost: make(chan struct{}), revoked: make(chan struct{}), asked: make(chan struct{})}
@@ -179,8 +179,8 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
 	err := s.cancelledErrorLocked("", AppliedUnknown, ctx.Err())
 	switch {
 	case r == nil:
-		// The cluster had answered, and the request was in the queue. So the reason is
-		// not what the agent can or cannot reach now.
+		// The request was waiting in the lock's queue, so the cause is the holder, even if the
+		// agent cannot reach a leader now.
 		err = cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown,
 			fmt.Errorf("%s: %w", s.holderOf(l.name), s.withConnectionErrorLocked(ctx.Err())))
 	case !r.sent:
@@ -201,7 +201,7 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
 	return err
 }
 
-// holderOf says who holds a lock for which a call has waited in vain.
+// holderOf describes the holder of a lock, for the error of a wait that timed out.
 func (s *Session) holderOf(name string) string {
 	for _, l := range s.locks {
 		if l.name == name && l.state == lockHeld {

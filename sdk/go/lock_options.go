@@ -13,8 +13,8 @@ import (
 // given the option fails with ErrInvalid, and sends nothing.
 type LockOption func(*raftlockv1.Acquire)
 
-// WithPriority sets the priority in the queue: a wait comes before all waits of lower
-// priority. The default is 0.
+// WithPriority sets the priority in the queue: a request goes ahead of all waiting requests of
+// lower priority. The default is 0.
 func WithPriority(p int32) LockOption { return func(a *raftlockv1.Acquire) { a.Priority = p } }
 
 // WithMetadata attaches information about the holder, for people to read, up to 4 KiB.
@@ -73,8 +73,8 @@ func WithHoldAtLeast(d time.Duration) LockOption {
 // hour, another host can run it after that hour, and not only when somebody notices.
 //
 // The SDK cannot stop your code. So let the work end with Lock.Context, and send the token with
-// every write. d must be positive. It does not include the time that Lock waits. Each cluster
-// allows this option, because only the SDK needs to know d.
+// every write. d must be positive. It does not include the time that Lock waits. The option works
+// with every cluster version, because the SDK enforces it.
 func WithHoldAtMost(d time.Duration) LockOption {
 	if d <= 0 {
 		return invalidOption(invalid("WithHoldAtMost: the duration must be positive, got %v", d))

@@ -12,15 +12,14 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// notFoundGrace: if the agent says that it does not know the session, the member waits at
-// least this long before it believes that. After a restart, the agent does not know the
-// session until the opener has resumed it, and an election may delay that.
+// notFoundGrace is the minimum time for which a member retries after NOT_FOUND. A restarted agent
+// does not know the session until its opener has resumed it, and an election may delay that.
 const notFoundGrace = 5 * time.Second
 
-// Member is this process's part in a session that another process opened. The session
-// ends at once only when all of its processes are gone. After the opener's death, the
-// heartbeats of the members keep it alive. A member holds no locks, cannot see the
-// session's locks, and cannot end the session. All methods are safe from any goroutine.
+// Member is this process's membership in a session that another process opened. The session does
+// not end with the opener's exit while a member lives: the members' heartbeats then keep it alive.
+// A member holds no locks, cannot see the session's locks, and cannot end the session. All methods
+// are safe from any goroutine.
 type Member struct {
 	cfg  config
 	pass Pass
@@ -35,7 +34,7 @@ type Member struct {
 
 	mu            sync.Mutex // guards everything below; never held while something blocks
 	stream        uint64     // number of the current or last stream
-	attached      bool       // the session knows us on this stream
+	attached      bool       // Join was accepted on this stream
 	joinedOnce    bool       // joined is closed
 	attempt       int        // dials since the last Attached
 	downErr       error      // why there is no stream
@@ -43,8 +42,8 @@ type Member struct {
 	ttl           time.Duration
 	joinTime      time.Duration // the clock when Join was sent
 	lastHeartbeat time.Duration
-	// notFoundSince is when the agent first said that it does not know the session. Each
-	// Attached sets it back to 0, which means that the agent has not said so.
+	// notFoundSince is when the agent first answered NOT_FOUND, or 0 if it has not since the last
+	// successful Join.
 	notFoundSince time.Duration
 	err           error
 }
@@ -291,8 +290,8 @@ func (m *Member) handleAttached(a *raftlockv1.Attached) error {
 	return nil
 }
 
-// notAttached handles a refusal. If the reason may go away with time, the member tries
-// again on a new stream. Any other reason is final.
+// notAttached handles a refusal. If the reason is temporary, the member retries on a new stream.
+// Any other reason is final.
 func (m *Member) notAttached(a *raftlockv1.Attached) error {
 	err := error(refused(a.GetReason(), a.GetDetail()))
 	switch a.GetReason() {

@@ -37,7 +37,7 @@ func TestUnlockAndCloseEndWithTheLease(t *testing.T) {
 				v := l.Deadline()
 				err := l.Unlock(context.Background())
 				if now := f.host.now(); now < v || now > v+time.Second {
-					t.Errorf("unlock returned %v after V", now-v)
+					t.Errorf("unlock returned %v after the deadline", now-v)
 				}
 				var e *Error
 				if !errors.Is(err, ErrLost) || !errors.Is(err, ErrExpired) || !errors.As(err, &e) || e.Applied != AppliedUnknown {
@@ -50,7 +50,7 @@ func TestUnlockAndCloseEndWithTheLease(t *testing.T) {
 					t.Errorf("close: %v", err)
 				}
 				if now := f.host.now(); now > v+2*time.Second {
-					t.Errorf("close returned %v after V", now-v)
+					t.Errorf("close returned %v after the deadline", now-v)
 				}
 				if f.stream != nil {
 					f.stream.breakOff()
@@ -61,7 +61,7 @@ func TestUnlockAndCloseEndWithTheLease(t *testing.T) {
 }
 
 // Close is called while a lock is held and the agent is gone. It must not return before
-// the lock's deadline V.
+// the lock's holder deadline.
 func TestCloseWaitsForTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -73,7 +73,7 @@ func TestCloseWaitsForTheLease(t *testing.T) {
 			t.Error(err)
 		}
 		if now := f.host.now(); now < v || now > v+time.Second {
-			t.Errorf("close returned %v after V", now-v)
+			t.Errorf("close returned %v after the deadline", now-v)
 		}
 	})
 }

@@ -43,11 +43,11 @@ type config struct {
 	rand   io.Reader
 	log    *slog.Logger
 	getpid func() int
-	// tracers records the spans; nil means the global provider.
+	// tracers is nil for the global provider.
 	tracers trace.TracerProvider
 
 	leaseOnExit bool
-	// listPart is how many entries of a long list one Reconcile has. Only tests change it.
+	// listPart is listPartMax, except in tests.
 	listPart int
 }
 
@@ -103,8 +103,8 @@ func WithDialer(dial func(context.Context) (Stream, error)) Option {
 // never step back or block, and must be safe to call from any goroutine.
 func WithClock(clock func() time.Duration) Option { return func(c *config) { c.clock = clock } }
 
-// WithTTL sets the session's TTL: how long its locks stay held after the agent or the
-// process has fallen silent. The default is DefaultTTL, the range TTLMin to 24 hours. If the TTL is
+// WithTTL sets the session's TTL: how long its locks stay held after the agent or the process stops
+// sending heartbeats. The default is DefaultTTL, the range TTLMin to 24 hours. If the TTL is
 // shorter than an election (up to 3 s), locks do not survive a leader's crash.
 func WithTTL(ttl time.Duration) Option { return func(c *config) { c.ttl = ttl } }
 
@@ -118,8 +118,8 @@ func WithTTL(ttl time.Duration) Option { return func(c *config) { c.ttl = ttl } 
 // request in a proxy, or the work of a child process that goes on. It may arrive when the
 // next holder has already begun. The lease gives such work time to finish.
 //
-// With or without this option, only the token tells late work from new work, and only if
-// the other system checks it. Close still ends the session at once.
+// With or without this option, only the fencing token distinguishes late writes from new ones, and
+// only if the other system checks it. Close still ends the session at once.
 func WithLeaseOnExit() Option { return func(c *config) { c.leaseOnExit = true } }
 
 // WithRand replaces crypto/rand as the source of session ids, secrets and jitter. Two

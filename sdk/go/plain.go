@@ -19,11 +19,9 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// PlainLock is a lock that is held without a session, for callers that come and go. It
-// belongs to an owner, which is only a name: two processes that use the same owner name
-// share its locks. Nobody watches the holder. If the holder dies, the lock stays held
-// until its TTL ends. If the holder lives but does not renew the lock, it ends with its
-// TTL all the same.
+// PlainLock is a lock that is held without a session, for short-lived callers. It belongs to an
+// owner, which is only a name: two processes that use the same owner name share its locks. The
+// agent does not watch the holder's process: the lock expires after its TTL unless it is renewed.
 type PlainLock struct {
 	Name  string `json:"name"`
 	Owner string `json:"owner"`
@@ -43,7 +41,7 @@ type PlainLock struct {
 	Permit *int `json:"permit,omitempty"`
 
 	clock func() time.Duration
-	hold  *plainHold // nil: it was never held
+	hold  *plainHold // nil if it was never held
 }
 
 // Valid reports whether the lock's deadline is still ahead, by this host's clock, and the Client
@@ -87,7 +85,7 @@ type PlainAcquire struct {
 	RequestID string
 	// Shared takes the lock together with others, as Session.RLock does.
 	Shared bool
-	// Permits lets so many hold the lock at once, as WithPermits does; 0 means an ordinary
+	// Permits is the number of concurrent holders, as in WithPermits; 0 means an ordinary
 	// lock.
 	Permits int
 	// HoldAtLeast keeps the lock taken for this time at least, as WithHoldAtLeast does.
@@ -126,10 +124,9 @@ type PlainRelease struct {
 	Token uint64
 }
 
-// Acquire takes a lock for an owner. The owner is a name and need not stand for this
-// process. If the owner already holds the lock, the lock is renewed and keeps its token,
-// so it is safe to repeat the call. If the connection breaks, Acquire itself repeats the
-// request until ctx ends.
+// Acquire takes a lock for an owner. The owner is only a name, and is not tied to this process. If
+// the owner already holds the lock, the lock is renewed and keeps its token, so it is safe to
+// repeat the call. If the connection breaks, Acquire itself repeats the request until ctx ends.
 //
 // Errors:
 //   - ErrHeld: somebody else holds the lock, and did so during all of Wait.
@@ -176,8 +173,8 @@ func (c *Client) Acquire(ctx context.Context, r PlainAcquire) (PlainLock, error)
 	return c.heldPlainLock(resp.GetLock(), asked, before), err
 }
 
-// validate refuses requests that could not even be sent, and those that are known to be
-// out of bounds. The agent checks the rest.
+// validate rejects requests that cannot be encoded or exceed a known limit. The agent checks the
+// rest.
 func (r PlainAcquire) validate() error {
 	switch {
 	case r.Wait < 0:
@@ -249,9 +246,8 @@ func (c *Client) Release(ctx context.Context, r PlainRelease) (PlainLock, error)
 	return c.newPlainLock(resp.GetLock(), 0), err
 }
 
-// change sends a request as read does. If it fails, change sets in the error whether the
-// request may have had an effect. It does so before it wraps the error, because wrapping
-// fixes the error's text.
+// change is read for requests that change state: its error also says whether the request may have
+// been applied. It sets that before it wraps the error, because wrapping freezes the message.
 func (c *Client) change(ctx context.Context, doing string, repeat repetition, send func(context.Context, raftlockv1.RaftLockClient) error) error {
 	tries, refusedByAgent, broke := 0, false, false
 	err := c.untilAnswered(ctx, repeat, func(ctx context.Context, agent raftlockv1.RaftLockClient) error {
@@ -264,9 +260,8 @@ func (c *Client) change(ctx context.Context, doing string, repeat repetition, se
 	if err == nil {
 		return nil
 	}
-	// If a try broke off, it may have been applied, whatever the answer to the next try
-	// says. If no answer came at all, the request may have been applied too, unless there
-	// is no connection yet: then it was not even sent.
+	// An interrupted attempt may have been applied, whatever the answer to the retry says. So may a
+	// request without any answer, unless the client never connected.
 	if tries > 1 || broke || tries > 0 && !refusedByAgent && c.shared.lastDialError() == nil {
 		err = markMaybeApplied(err)
 	}
@@ -286,7 +281,7 @@ func markMaybeApplied(err error) error {
 	return err
 }
 
-// checkToken returns an error if the answer says yes but contains no token.
+// checkToken returns an error if a successful answer contains no token.
 func checkToken(l *raftlockv1.PlainLock, err error) error {
 	if err == nil && l.GetToken() == 0 {
 		return errNoToken
@@ -309,8 +304,8 @@ func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) Plai
 	p := PlainLock{Name: l.GetLock(), Owner: l.GetOwner(), Token: l.GetToken(), TTL: toDuration(l.GetTtlNanos()),
 		Deadline: toDuration(l.GetDeadlineNanos()), clock: c.cfg.clock,
 		Shared: l.GetMode() == raftlockv1.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetPermit())}
-	// V counts from a time that has passed. If the agent's V is later than that allows, this process
-	// reads another clock, as in a time namespace. V then counts from its own request.
+	// The holder deadline cannot be more than a TTL ahead. If it is, this process and the agent
+	// read different clocks (a time namespace), so count from when this process sent the request.
 	if share := holderShare(p.TTL); p.Deadline > c.cfg.clock()+share {
 		p.Deadline = asked + share
 	}
@@ -322,7 +317,7 @@ func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) Plai
 
 func checkPlain(lock, owner string, ttl time.Duration) error {
 	if owner == "" {
-		return invalid("an owner's name is missing")
+		return invalid("Owner must not be empty")
 	}
 	return cmp.Or(checkName(lock), checkText("Owner", owner), checkTTL("TTL", cmp.Or(ttl, TTLMin)))
 }

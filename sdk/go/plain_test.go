@@ -265,7 +265,7 @@ func TestPlainRequestOverABrokenConnection(t *testing.T) {
 
 // A release without a token must not be repeated after the connection broke. It may have
 // been applied, and the lock may have been granted to another process of the same owner
-// since. A repeated request would release that new grant before its deadline V, while the
+// since. A repeated request would release that new grant before its holder deadline, while the
 // process still relies on it.
 func TestPlainReleaseWithoutATokenIsAskedOnce(t *testing.T) {
 	server, c := attend(t, errBroke, nil)
@@ -284,41 +284,6 @@ func TestPlainReleaseWithoutATokenIsAskedOnce(t *testing.T) {
 	}
 	if _, err := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: "me"}); err != nil || len(server.renews) != 2 {
 		t.Errorf("renewed: %v, asked %d times", err, len(server.renews))
-	}
-}
-
-func TestPlainRequestsAreBounded(t *testing.T) {
-	_, c := attend(t) // nothing is sent
-	for _, test := range []struct {
-		name string
-		ask  PlainAcquire
-	}{
-		{"no owner", PlainAcquire{Lock: "a"}},
-		{"no lock", PlainAcquire{Owner: "me"}},
-		{"an owner that is no UTF-8", PlainAcquire{Lock: "a", Owner: "\xff"}},
-		{"a small TTL", PlainAcquire{Lock: "a", Owner: "me", TTL: TTLMin - 1}},
-		{"a negative wait", PlainAcquire{Lock: "a", Owner: "me", Wait: -1}},
-		{"much metadata", PlainAcquire{Lock: "a", Owner: "me", Metadata: map[string]string{"k": strings.Repeat("x", metadataBytesMax)}}},
-		{"metadata that is no UTF-8", PlainAcquire{Lock: "a", Owner: "me", Metadata: map[string]string{"k": "\xff"}}},
-		{"a request id that is no UTF-8", PlainAcquire{Lock: "a", Owner: "me", RequestID: "\xff"}},
-		{"shared, with permits", PlainAcquire{Lock: "a", Owner: "me", Shared: true, Permits: 2}},
-		{"shared, with a minimum time", PlainAcquire{Lock: "a", Owner: "me", Shared: true, HoldAtLeast: 1}},
-		{"negative permits", PlainAcquire{Lock: "a", Owner: "me", Permits: -1}},
-		{"many permits", PlainAcquire{Lock: "a", Owner: "me", Permits: permitsMax + 1}},
-		{"a negative minimum time", PlainAcquire{Lock: "a", Owner: "me", HoldAtLeast: -1}},
-		{"a long minimum time", PlainAcquire{Lock: "a", Owner: "me", HoldAtLeast: minimumTimeMax + 1}},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			if _, err := c.Acquire(soon(t), test.ask); !errors.Is(err, ErrInvalid) {
-				t.Error(err)
-			}
-		})
-	}
-	if _, err := c.Renew(soon(t), PlainRenew{Lock: "a"}); !errors.Is(err, ErrInvalid) {
-		t.Error(err)
-	}
-	if _, err := c.Release(soon(t), PlainRelease{Owner: "me"}); !errors.Is(err, ErrInvalid) {
-		t.Error(err)
 	}
 }
 

@@ -37,7 +37,7 @@ type LockInfo struct {
 	// Revoked: an administrator wants the lock back, but it is still held.
 	Revoked  bool              `json:"revoked"`
 	Metadata map[string]string `json:"metadata"`
-	// TTL is the TTL of the holder's session. In JSON it is text, in seconds: "60s".
+	// TTL is the TTL of the holder's session. In JSON it is a string, in seconds: "60s".
 	TTL time.Duration `json:"ttl"`
 	// Stale: the answer comes from a replica that may be behind.
 	Stale bool `json:"stale"`
@@ -46,14 +46,14 @@ type LockInfo struct {
 	// Permit is the number of the holder's permit. It is nil if the lock was not taken with
 	// WithPermits.
 	Permit *int `json:"permit,omitempty"`
-	// Holders is the number of holders if there are several. Otherwise it is 0, as it was
-	// before locks could have several holders.
+	// Holders is the number of holders if there are several, and otherwise 0.
 	Holders uint64 `json:"holders,omitempty"`
-	// Kept is not 0 if the holder is gone, and the lock stays taken for the rest of its minimum
-	// time (WithHoldAtLeast). It says how long that takes at most. In JSON it is text, as TTL.
+	// Kept is the longest time for which the lock stays taken, because of its minimum time
+	// (WithHoldAtLeast), after its holder is gone. Otherwise it is 0. In JSON it is a string, like
+	// TTL.
 	Kept time.Duration `json:"-"`
 	// HeldBy lists all holders. It is empty unless there are several, or WithPeople was given.
-	// Queue lists those who wait, in the order in which they get the lock. It is empty unless
+	// Queue lists the waiters, in the order in which they get the lock. It is empty unless
 	// WithPeople was given.
 	HeldBy []Holder `json:"held_by,omitempty"`
 	Queue  []Waiter `json:"queue,omitempty"`
@@ -75,15 +75,15 @@ type Holder struct {
 	// holder has released the lock, and its place stays taken for its minimum time. It is empty if
 	// nothing is known: the read was stale, or the lock is held without a session.
 	Process string `json:"process,omitempty"`
-	// LeaseLeft is how long the holder's lease lasts if nothing renews it. In JSON it is text, as
-	// TTL. It is 0 if the read was stale.
+	// LeaseLeft is how long the holder's lease lasts if nothing renews it. In JSON it is a string,
+	// like TTL. It is 0 if the read was stale.
 	LeaseLeft time.Duration `json:"-"`
 	// HeldFor is how long this holder has had the lock. It is 0 if that is not known: the holder
-	// shares the lock, or has had it for longer than the leader leads. In JSON it is text, as TTL.
+	// shares the lock, or acquired it under an earlier leader. In JSON it is a string, like TTL.
 	HeldFor time.Duration `json:"-"`
 }
 
-// Waiter is somebody who waits for a lock.
+// Waiter is a request in the queue of a lock.
 type Waiter struct {
 	Owner    string `json:"owner"`
 	Agent    string `json:"agent"`
@@ -91,8 +91,8 @@ type Waiter struct {
 	Priority int32  `json:"priority"`
 	Shared   bool   `json:"shared,omitempty"`
 	// ExpectedWait is an estimate of how long it takes until this waiter gets the lock. The leader
-	// makes it from how long the lock was held lately. It is 0 if there is no estimate. In JSON it
-	// is text, as TTL.
+	// bases it on recent hold times. It is 0 if there is no estimate. In JSON it is a string, like
+	// TTL.
 	ExpectedWait time.Duration `json:"-"`
 }
 
@@ -254,7 +254,7 @@ type Status struct {
 	Term       uint64 `json:"term"`
 	// QuorumSize is how many voters are a majority; 0 if that is not known.
 	QuorumSize uint32 `json:"quorum_size"`
-	// HasQuorum: there is a leader, and it has just proved that it leads.
+	// HasQuorum means that a majority of the voters has just confirmed the leader.
 	HasQuorum bool `json:"has_quorum"`
 	// Sessions counts the sessions attached to this agent. Holds and Waits count the
 	// locks that they hold and wait for.
@@ -270,23 +270,23 @@ type Status struct {
 	// meanwhile, but no other agent should be stopped.
 	Starting string `json:"starting,omitempty"`
 	// KernelLimits says what does not work because the agent's host has an old kernel. Each element
-	// is a sentence for people.
+	// is a human-readable sentence.
 	KernelLimits []string `json:"kernel_limits,omitempty"`
 	// Draining: an administrator is draining the agent, so that it can be stopped (raftlock
 	// admin drain). It accepts no new sessions and acquires.
 	Draining bool `json:"draining"`
-	// Outlook says what the leader is going to change in the cluster, and what keeps it from
-	// that. Each element is a sentence for people.
+	// Outlook lists the membership changes that the leader plans, and what blocks them, as
+	// human-readable sentences.
 	Outlook []string `json:"outlook"`
 	// ClusterVersion says which commands the cluster uses. ClusterVersionPossible is the
 	// newest version that all voters know: if it is higher, an upgrade is not finished. 0
 	// means that it is not known.
 	ClusterVersion         uint32 `json:"cluster_version"`
 	ClusterVersionPossible uint32 `json:"cluster_version_possible"`
-	// VotersWanted is how many voters the cluster is to have; 0 if that is not known.
+	// VotersWanted is the target number of voters; 0 if that is not known.
 	VotersWanted uint32 `json:"voters_wanted"`
-	// Keys lists the keys by which the agents recognize each other. First come those of this agent,
-	// in the order of its key file.
+	// Keys lists the keys with which the agents authenticate each other. First come those of this
+	// agent, in the order of its key file.
 	Keys []Key `json:"keys"`
 	// Plaintext: this agent also accepts agents without a key.
 	Plaintext bool `json:"plaintext"`
@@ -294,7 +294,7 @@ type Status struct {
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 }
 
-// Key is one of the keys by which the agents recognize each other.
+// Key is one of the keys with which the agents authenticate each other.
 type Key struct {
 	// ID names the key: the first 8 hex digits of a hash of it.
 	ID string `json:"id"`
@@ -308,14 +308,14 @@ type Node struct {
 	ServerID string `json:"server_id"`
 	Address  string `json:"address"`
 	// Role is "voter", "standby", "forwarder", "fresh" (not in a cluster yet), or
-	// "unknown" while there is no leader to tell.
+	// "unknown" while there is no leader.
 	Role   string `json:"role"`
 	Leader bool   `json:"leader"`
 	// Alive: the agent is seen by gossip and, if it is a voter, by the leader too.
 	Alive bool `json:"alive"`
-	// Zone says where the host is (--zone), and Version is that of the agent's software.
-	// They are empty if the leader does not know them. Version is "older" if the agent's
-	// program is too old to say it.
+	// Zone says where the host is (--zone), and Version is that of the agent's software. They are
+	// empty if the leader does not know them. Version is "older" if the agent is too old to report
+	// it.
 	Zone    string `json:"zone"`
 	Version string `json:"version"`
 }
@@ -328,14 +328,13 @@ type readConfig struct {
 // ReadOption changes how a read is answered.
 type ReadOption func(*readConfig)
 
-// Stale lets any replica answer, even without a quorum. The answer may be old. Without
-// this option it is linearizable: after the question was asked, the leader has proved
-// that it still led.
+// Stale lets any replica answer, even without a quorum. The answer may be old. Without this option
+// it is linearizable: the leader confirms its leadership before it answers.
 func Stale() ReadOption { return func(c *readConfig) { c.stale = true } }
 
-// WithPeople makes Get also list all holders, the locks for which they wait themselves, and
-// all who wait for this lock: LockInfo.HeldBy and LockInfo.Queue. With many of them, it lists the
-// first 1000. List lists the first 10 of each lock, and then at most 100 locks on a page.
+// WithPeople makes Get also list all holders, the locks for which they wait themselves, and this
+// lock's waiters: LockInfo.HeldBy and LockInfo.Queue. With many of them, it lists the first 1000.
+// List lists the first 10 of each lock, and then at most 100 locks on a page.
 func WithPeople() ReadOption { return func(c *readConfig) { c.people = true } }
 
 func readOptions(opts []ReadOption) (c readConfig) {
@@ -385,8 +384,8 @@ func (c *Client) get(ctx context.Context, req *raftlockv1.GetRequest) (resp *raf
 }
 
 // combines reports whether a read may be combined with others. A read that is traced needs a
-// request of its own, because the agent makes one span for each request. One that asks for people
-// may have a large answer.
+// request of its own, because the agent makes one span for each request. A read with WithPeople may
+// have a large answer.
 func (c *Client) combines(ctx context.Context, req *raftlockv1.GetRequest) bool {
 	return !req.People && c.cfg.dialer == nil && !c.shared.tooOld.Load() && !trace.SpanContextFromContext(ctx).IsSampled()
 }

@@ -11,7 +11,7 @@ import (
 // errNoToken breaks the stream: a real cluster never grants a lock without a token.
 var errNoToken = errors.New("the agent reported a held lock without a fencing token")
 
-// allStandings returns every standing in a response, wherever it is.
+// allStandings returns every lock status (Standing) in a response.
 func allStandings(resp *raftlockv1.SessionResponse) []*raftlockv1.Standing {
 	r := resp.GetReconciled()
 	all := append([]*raftlockv1.Standing{resp.GetAnswer().GetStanding(), resp.GetUpdate().GetStanding(),
@@ -39,7 +39,7 @@ func (s *Session) handleAnswer(a *raftlockv1.Answer, now time.Duration) {
 }
 
 // lateAnswer handles an answer for which no request waits. Either its acquire was
-// cancelled, or the answer is a repetition. The standing in it is still the latest news.
+// cancelled, or the answer is a repetition. The lock status in it is still applied.
 func (s *Session) lateAnswer(a *raftlockv1.Answer, now time.Duration) {
 	if g := s.giveBacks[a.GetSeq()]; g != nil && g.unanswered {
 		g.unanswered = false
@@ -52,25 +52,25 @@ func (s *Session) lateAnswer(a *raftlockv1.Answer, now time.Duration) {
 
 func (s *Session) acquireAnswered(r *request, a *raftlockv1.Answer, now time.Duration) {
 	st := a.GetStanding()
-	told := st.GetSeq() == r.seq && st.GetState() != raftlockv1.Standing_STATE_UNSPECIFIED
-	if told && a.GetReason() == raftlockv1.Reason_REASON_OK {
+	hasStatus := st.GetSeq() == r.seq && st.GetState() != raftlockv1.Standing_STATE_UNSPECIFIED
+	if hasStatus && a.GetReason() == raftlockv1.Reason_REASON_OK {
 		s.updateLock(st, now)
 		return
 	}
 	err := &Error{Reason: a.GetReason(), Detail: a.GetDetail(), Applied: AppliedNo}
-	if a.GetUnknown() || told && endsHolds(a.GetReason()) {
+	if a.GetUnknown() || hasStatus && endsHolds(a.GetReason()) {
 		err.Applied = AppliedUnknown
 	}
 	s.answered(r, err)
 	s.failAcquire(r.lock, err)
 	refusal := a.GetReason() != raftlockv1.Reason_REASON_OK && a.GetReason() != raftlockv1.Reason_REASON_UNSPECIFIED
-	if a.GetUnknown() || !refusal || told && st.GetState() != raftlockv1.Standing_STATE_GONE {
+	if a.GetUnknown() || !refusal || hasStatus && st.GetState() != raftlockv1.Standing_STATE_GONE {
 		s.startGiveBack(undo(r.lock))
 	}
 }
 
 // endsHolds reports whether a lock can end for this reason after it was granted. If an acquire is
-// answered with such a reason, the lock may have been held while no answer came through.
+// answered with such a reason, the lock may have been held while the session was disconnected.
 func endsHolds(r raftlockv1.Reason) bool {
 	switch r {
 	case raftlockv1.Reason_REASON_LOST, raftlockv1.Reason_REASON_REVOKED,
@@ -132,8 +132,7 @@ func (s *Session) updateLock(st *raftlockv1.Standing, now time.Duration) {
 	}
 }
 
-// giveBackStray handles a standing for which there is no lock in this process. If the
-// cluster has it as waiting or held, it is given back.
+// giveBackStray releases a lock or a wait that the cluster reports and this session does not have.
 func (s *Session) giveBackStray(st *raftlockv1.Standing) {
 	alive := st.GetState() == raftlockv1.Standing_STATE_WAITING || st.GetState() == raftlockv1.Standing_STATE_HELD
 	if alive && st.GetSeq() <= s.lastSeq {
@@ -151,7 +150,7 @@ func (s *Session) nowWaiting(l *Lock) {
 	}
 }
 
-// nowGone handles the news that the cluster no longer has anything under this sequence.
+// nowGone handles the report that a lock or a wait has ended in the cluster.
 func (s *Session) nowGone(l *Lock, st *raftlockv1.Standing) {
 	l.gone = st.GetReason()
 	if l.gone == raftlockv1.Reason_REASON_UNSPECIFIED {
@@ -159,7 +158,7 @@ func (s *Session) nowGone(l *Lock, st *raftlockv1.Standing) {
 	}
 	switch l.state {
 	case lockRequested, lockWaiting:
-		err := refused(l.gone, "").maybeApplied() // it may have been granted before it went
+		err := refused(l.gone, "").maybeApplied() // it may have been granted before it ended
 		if r := s.unanswered[l.seq]; r != nil {
 			s.answered(r, err)
 		}

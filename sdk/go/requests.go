@@ -22,27 +22,26 @@ type request struct {
 	err  error
 }
 
-// giveBack is a hold or a wait that the cluster may still have and must not keep. On
-// every stream, the session sends the message that gives it back, until it knows that the
-// cluster has nothing left of it.
+// giveBack is a lock or a wait that the session no longer wants, but the cluster may still have.
+// The session sends its release or cancel on every stream until the cluster confirms it.
 type giveBack struct {
 	seq   uint64 // the sequence of the acquire
-	token uint64 // the token of a hold that we marked as lost; 0: cancel the acquire
-	// unanswered: the acquire itself is not answered yet. Its sequence is acknowledged
-	// only when that answer has come, or when nothing is left to give back.
+	token uint64 // the token of a lost lock to release, or 0 to cancel the acquire
+	// unanswered means that the acquire has no answer yet. Its sequence number is acknowledged when
+	// the answer comes, or when the give-back is confirmed.
 	unanswered bool
-	// release ends when the cluster has nothing left of it. nil: nobody waits for that.
+	// release, if not nil, is completed when the cluster confirms the give-back.
 	release *request
-	// lock is the name of the lock if it was asked for with a minimum time, and token is 0. A
-	// reconcile has to name such an acquire. Otherwise the cluster would take it for a hold that
-	// was lost after the work had begun, and keep the lock.
+	// lock is set only when an acquire with a minimum time is cancelled. Reconcile must list such
+	// an acquire. Otherwise the cluster would treat it as a lost lock, and keep it for its minimum
+	// time.
 	lock string
 }
 
 // outgoing is a message in the queue of the current stream.
 type outgoing struct {
 	message *message
-	request *request // nil: send the message in any case
+	request *request // if not nil, the message is skipped once this request has ended
 }
 
 // newRequest takes the next sequence number, and queues the message that build returns
@@ -85,8 +84,8 @@ func (s *Session) startGiveBack(g *giveBack) {
 	s.enqueue(outgoing{message: g.message()})
 }
 
-// undo returns what gives an acquire back as if it had never been made. The cluster then keeps no
-// minimum time. It is for locks with which nobody has begun to work.
+// undo returns a giveBack that cancels an acquire, including its minimum time. Use it only for
+// locks under which no work has begun.
 func undo(l *Lock) *giveBack {
 	g := &giveBack{seq: l.seq}
 	if l.atLeast {
@@ -103,7 +102,7 @@ func (g *giveBack) message() *message {
 	return &message{Request: &raftlockv1.SessionRequest_Cancel{Cancel: &raftlockv1.Cancel{Target: g.seq}}}
 }
 
-// givenBack notes that the cluster has nothing left to give back of this acquire.
+// givenBack records that the cluster has confirmed the give-back of an acquire.
 func (s *Session) givenBack(seq uint64) {
 	if g := s.giveBacks[seq]; g != nil {
 		delete(s.giveBacks, seq)
@@ -112,7 +111,7 @@ func (s *Session) givenBack(seq uint64) {
 	}
 }
 
-// end tells whoever waits for it that nothing has to be given back any more.
+// end wakes the caller that waits for the give-back, if there is one.
 func (g *giveBack) end(err error) {
 	if g.release != nil {
 		g.release.err = err
@@ -120,9 +119,8 @@ func (g *giveBack) end(err error) {
 	}
 }
 
-// sendAll marks the stream as ready and queues everything that must be sent on it. What
-// is given back comes first, so that no new acquire of a lock overtakes the release of
-// the old hold.
+// sendAll marks the stream as ready and queues everything that must be sent on it. Give-backs come
+// first, so that a new acquire cannot overtake the release of the same lock.
 func (s *Session) sendAll() {
 	if s.oldAgent {
 		s.refuseUnsupported()

@@ -18,9 +18,8 @@ import (
 )
 
 const (
-	// graceMax limits how long Unlock and Close wait if their context has already ended.
-	// They still have to work then: the request that the context belonged to is gone, but
-	// its lock must be given back.
+	// graceMax limits how long Unlock and Close wait if their context has already ended, as it has
+	// in the deferred calls of a cancelled request.
 	graceMax = 5 * time.Second
 	// unansweredMax is how many requests of a session can be unanswered, with or without
 	// a connection to the agent, before new acquires are refused. Releases are never
@@ -35,7 +34,7 @@ const (
 type Client struct {
 	cfg    config
 	shared sharedConnection
-	// These combine reads of single locks.
+	// These combine concurrent calls of Get.
 	linearizable, stale combiner
 	plain               plainHolds
 }
@@ -71,7 +70,7 @@ const (
 	phaseDown        phase = iota // no stream
 	phaseAttaching                // Open or Resume sent
 	phaseReconciling              // Reconcile sent
-	phaseReady                    // requests flow
+	phaseReady                    // requests can be sent
 )
 
 // Session keeps locks alive. Its locks and its waits live as long as the session, and the
@@ -103,18 +102,18 @@ type Session struct {
 	resume       bool              // Open was answered, so the next stream begins with Resume
 	attachedOnce bool              // opened is closed
 	streamBound  bool              // the end of the stream ends the session
-	oldAgent     bool              // the agent knows only ordinary locks, and ignores other requests
-	reach        raftlockv1.Reason // what this stream's agent reported last
+	oldAgent     bool              // the agent ignores shared locks, permits and conversions
+	reach        raftlockv1.Reason // whether the agent reaches a leader, as it last reported
 	attachSeq    uint64            // the sequence of the Open or Resume in flight
 
 	lastSeq     uint64 // the last sequence number that was used
-	conversions uint64 // how many were started
+	conversions uint64 // the number of the last conversion
 	acks        acks
 	unanswered  map[uint64]*request  // by sequence
-	locks       map[uint64]*Lock     // asked for, waiting, held, releasing; by the acquire's sequence
-	giveBacks   map[uint64]*giveBack // what must be given back; by the acquire's sequence
-	// named has what this stream's Reconcile named, until it is answered. The value says
-	// whether the answer has mentioned it so far.
+	locks       map[uint64]*Lock     // requested, waiting, held, releasing; by the acquire's sequence
+	giveBacks   map[uint64]*giveBack // by the acquire's sequence
+	// named has the sequence numbers that the unanswered Reconcile listed. A value is true once the
+	// answer has included that entry.
 	named map[uint64]bool
 	queue []outgoing // to be sent on this stream
 
@@ -244,14 +243,14 @@ func (s *Session) Err() error {
 	return s.err
 }
 
-// TTL returns the TTL in force, as far as the agent has reported it.
+// TTL returns the TTL in effect, as far as the agent has reported it.
 func (s *Session) TTL() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ttls.current
 }
 
-// Deadline returns the session's deadline, as a reading of the host's clock
+// Deadline returns the session's holder deadline, as a reading of the host's clock
 // (CLOCK_BOOTTIME). The agent has confirmed that the session lives until then. A lock's
 // own deadline may be earlier.
 func (s *Session) Deadline() time.Duration {
@@ -288,7 +287,7 @@ func (s *Session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	now := s.cfg.clock()
 	s.loseExpired(now)
-	// If the agent is there, it gets time to answer even if V has passed.
+	// Give the agent a heartbeat interval to answer, even if the holder deadline has passed.
 	until := now + s.heartbeatInterval()
 	for _, l := range s.locks {
 		until = max(until, s.holderDeadline(l))
@@ -328,7 +327,7 @@ func (s *Session) Close(ctx context.Context) error {
 var errLeaseEnded = errors.New("the lease ended before the agent answered")
 
 // await returns nil when done is closed, and ctx's error when ctx ends. It returns
-// errLeaseEnded when the clock has passed both until and the session's V: everything that
+// errLeaseEnded when the clock has passed both until and the session's deadline: everything that
 // was to be given back has expired by then, with or without an answer.
 func (s *Session) await(ctx context.Context, done <-chan struct{}, until time.Duration) error {
 	for {
@@ -352,8 +351,8 @@ func (s *Session) await(ctx context.Context, done <-chan struct{}, until time.Du
 	}
 }
 
-// leaseLeft returns how long it takes until the clock has passed both until and V, and
-// the interval between two heartbeats.
+// leaseLeft returns how long it takes until the clock has passed both until and the session's
+// deadline, and the interval between two heartbeats.
 func (s *Session) leaseLeft(until time.Duration) (left, beat time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -406,7 +405,7 @@ func (s *Session) finishLocked(cause error) {
 	s.stop()
 }
 
-// expiredError says why the deadline of a hold has passed, as far as this process knows.
+// expiredError says why a lock's deadline has passed, as far as this process knows.
 func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 	err := lostError(raftlockv1.Reason_REASON_LOST, "its deadline passed")
 	switch late := now - s.nextCheck; {
@@ -414,7 +413,7 @@ func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 		err.Detail = "it was held for as long as WithHoldAtMost allows"
 	case l.isRevoked:
 		err.Detail, err.cause = "", revokedCause(l.wanted, nil)
-	case late > s.ttls.low()/3: // the watcher should have run long ago
+	case late > s.ttls.low()/3: // watchDeadlines is long overdue
 		err.Detail += fmt.Sprintf(" while this process was paused for at least %v (the TTL is %v)", late.Truncate(time.Millisecond), s.ttls.current)
 	case s.phase != phaseReady && s.downErr != nil:
 		err.Detail += " without a connection to " + s.cfg.where()

@@ -15,7 +15,7 @@ import (
 // LockAll returns nil, which is never valid.
 type Locks []*Lock
 
-// initialKeepFor is how long LockAll keeps locks at first while it waits for another one.
+// initialKeepFor is the first value of collector.keepFor.
 const initialKeepFor = 500 * time.Millisecond
 
 // LockAll takes several locks, all or none, and waits for them until ctx ends. The order of the
@@ -62,7 +62,7 @@ type collector struct {
 	// order has all names. While the call waits for a lock, it holds only locks that come before it.
 	order   []string
 	held    map[string]*Lock
-	keepFor time.Duration
+	keepFor time.Duration // how long the call keeps its locks while it waits for another one
 }
 
 // collect returns nil when it has taken all locks.
@@ -70,8 +70,9 @@ func (c *collector) collect(ctx context.Context) error {
 	if len(c.order) == 0 {
 		return nil
 	}
-	// It would save a commit to try the first lock too. But then a caller who wants the same locks as
-	// one in the queue would take some of them away from it, and the queue would not decide the order.
+	// Queue for the first lock before trying the others. Trying them all at once would save a
+	// commit, but a new caller could then take locks away from a caller that is already in the
+	// queue.
 	for next := c.order[0]; next != ""; {
 		c.giveBack(c.order[slices.Index(c.order, next)+1:])
 		err := c.waitFor(ctx, next)
@@ -103,9 +104,10 @@ func (c *collector) waitFor(ctx context.Context, name string) error {
 		case <-time.After(c.keepFor/2 + c.session.jitter(c.keepFor/2)):
 			c.giveBack(c.order)
 			if c.keepFor > initialKeepFor {
-				// The holders of this lock may need the earlier ones, as nested calls of Lock do. Then no
-				// patience is enough, so take this lock first from now on. A single timeout does not
-				// change the order, because callers with the same order never wait for each other in a cycle.
+				// The holders of this lock may need the earlier ones, as nested calls of Lock do.
+				// Then keepFor is never long enough, so take this lock first from now on. A single
+				// timeout does not change the order, because callers with the same order never wait
+				// for each other in a cycle.
 				c.order = slices.Insert(slices.DeleteFunc(c.order, func(other string) bool { return other == name }), 0, name)
 			}
 			c.keepFor *= 2
@@ -138,7 +140,7 @@ func (c *collector) tryRest(ctx context.Context) (busy string, err error) {
 	return busy, err
 }
 
-// giveBack gives back those of the named locks that the call has taken.
+// giveBack releases each of the named locks that the call holds.
 func (c *collector) giveBack(names []string) {
 	for _, name := range names {
 		if l := c.held[name]; l != nil {
@@ -177,9 +179,9 @@ func (s *Session) hasRoomForTries() bool {
 	return len(s.unanswered)+len(s.giveBacks) < triesMax
 }
 
-// tryTogether sends tries for as many names as there is room for, at least one, and then waits for the
-// answers. So the tries can share a commit. It returns the locks that it got, and what became of the first
-// one that it did not get: its name if somebody else holds it, or else the error.
+// tryTogether sends tries for as many names as there is room for, at least one, and then waits for
+// the answers. So the tries can share a commit. It returns the locks that it got, and for the first
+// failure either the name of the held lock or the error.
 func (c *collector) tryTogether(ctx context.Context, names []string) (locks Locks, held string, err error) {
 	var calls []pendingAcquire
 	for _, name := range names[:min(len(names), triesMax)] {

@@ -33,9 +33,8 @@ func newConn(dial func(context.Context, string) (net.Conn, error), opts ...grpc.
 		grpc.WithDisableServiceConfig(),
 		grpc.WithChainUnaryInterceptor(propagate),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
-		// Use fixed window sizes. To estimate them, gRPC would send a ping for most
-		// messages and wait for its answer, and the other end of a Unix socket is near
-		// anyway.
+		// Use fixed window sizes. To estimate them, gRPC would send a ping for most messages and
+		// wait for its answer, which gains nothing on a Unix socket.
 		grpc.WithStaticStreamWindowSize(windowBytes),
 		grpc.WithStaticConnWindowSize(windowBytes),
 	}, opts...)...)
@@ -54,8 +53,8 @@ type sharedConnection struct {
 	permitted context.Context
 	deny      context.CancelCauseFunc
 
-	// tooOld: the agent does not know GetSeveral. This is forgotten when the connection is made
-	// again, because there may be a newer agent.
+	// tooOld means that the agent does not support GetSeveral. A reconnect resets it, because the
+	// agent may have been upgraded.
 	tooOld atomic.Bool
 }
 
@@ -72,8 +71,8 @@ func (r *sharedConnection) open(path string) (raftlockv1.RaftLockClient, context
 	}
 	if r.conn == nil {
 		conn, err := newConn(r.storeDialError(dialUnix(path)), grpc.WithConnectParams(grpc.ConnectParams{
-			// These are the pauses of sessions too. They are short, so that a caller who
-			// waits for an agent's restart does not wait much longer than that.
+			// Sessions use the same backoff. It is short, so that callers reconnect soon after an
+			// agent's restart.
 			Backoff:           backoff.Config{BaseDelay: redialMin, Multiplier: 2, Jitter: 0.2, MaxDelay: redialMax},
 			MinConnectTimeout: time.Second,
 		}))
@@ -151,7 +150,7 @@ func (c *Client) read(ctx context.Context, doing string, send func(context.Conte
 
 func (c *Client) untilAnswered(ctx context.Context, repeat repetition, send func(context.Context, raftlockv1.RaftLockClient) error) error {
 	if c.cfg.dialer != nil {
-		return invalid("it needs a socket, and the client was given a dialer")
+		return invalid("this call needs a socket, and cannot be used with WithDialer")
 	}
 	agent, permitted, err := c.shared.open(c.cfg.socket)
 	if err == nil {
@@ -201,8 +200,8 @@ func (c *Client) requestError(ctx context.Context, err error) error {
 }
 
 func (c *Client) noAnswer(err error) error {
-	if obstacle := c.shared.lastDialError(); obstacle != nil && !errors.Is(obstacle, context.Canceled) {
-		return fmt.Errorf("no connection to %s: %w: %w", c.cfg.where(), obstacle, err)
+	if dialErr := c.shared.lastDialError(); dialErr != nil && !errors.Is(dialErr, context.Canceled) {
+		return fmt.Errorf("no connection to %s: %w: %w", c.cfg.where(), dialErr, err)
 	}
 	return fmt.Errorf("%w: no answer from %s", err, c.cfg.where())
 }

@@ -17,11 +17,10 @@ import (
 // because the answer to a reconcile lists every wait and every hold of the session.
 const messageBytesMax = 16 << 20
 
-// windowBytes is how many bytes of one stream, and of one connection, can be on their way
-// before the receiver has read them.
+// windowBytes is the HTTP/2 flow control window of a stream, and of a connection.
 const windowBytes = 1 << 20
 
-// processKey identifies this process to an agent whose kernel does not. It is never in a Pass.
+// processKey identifies this process to the agent where the kernel cannot. It is never in a Pass.
 // No goroutine survives a fork, so a child does not send it.
 var processKey = sync.OnceValue(func() []byte { return []byte(rand.Text()) })
 
@@ -62,11 +61,11 @@ func dialSocket(ctx context.Context, path string) (Stream, error) {
 	if err != nil {
 		cancel()
 		_ = conn.Close()
-		if told := dialErr.Load(); told != nil && *told != nil {
-			if denied := socketDenied(*told); denied != nil {
+		if last := dialErr.Load(); last != nil && *last != nil {
+			if denied := socketDenied(*last); denied != nil {
 				return nil, denied
 			}
-			return nil, *told
+			return nil, *last
 		}
 		return nil, fmt.Errorf("dial %s: %w", path, err)
 	}

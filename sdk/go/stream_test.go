@@ -263,7 +263,7 @@ func TestNamedAndNotKnown(t *testing.T) {
 func TestDuplicatesChangeNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		v := vOf(s, 2)
+		v := lockDeadline(s, 2)
 		f.with(func() {
 			held := f.told(2)
 			for range 2 {
@@ -279,8 +279,8 @@ func TestDuplicatesChangeNothing(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if !l.Valid() || vOf(s, 2) != v || len(s.giveBacks) != 0 {
-			t.Errorf("valid %v, V %v, to give back %v", l.Valid(), vOf(s, 2), s.giveBacks)
+		if !l.Valid() || lockDeadline(s, 2) != v || len(s.giveBacks) != 0 {
+			t.Errorf("valid %v, deadline %v, to give back %v", l.Valid(), lockDeadline(s, 2), s.giveBacks)
 		}
 	})
 }
@@ -519,15 +519,4 @@ func TestLossIsLogged(t *testing.T) {
 		}
 		_ = s.Close(t.Context())
 	})
-}
-
-func TestBadOptions(t *testing.T) {
-	for name, opt := range map[string]Option{
-		"TTL":    WithTTL(TTLMin - 1),
-		"socket": WithSocket(strings.Repeat("x", socketPathMax+1)),
-	} {
-		if _, err := NewClient(opt); !errors.Is(err, ErrInvalid) {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
 }

@@ -18,7 +18,7 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// What says what has happened (Change.What).
+// What is the type of a Change.
 type What string
 
 // The values of What.
@@ -65,7 +65,7 @@ type Change struct {
 	// Reason says why a lock was freed, for example "RELEASED" or "EXPIRED". Otherwise it is
 	// empty.
 	Reason string `json:"reason,omitempty"`
-	// Position names the change, for example "1042-3". A later watch can go on after it
+	// Position names the change, for example "1042-3". A later watch can resume after it
 	// (WatchFilter.After). It is empty until Current was reported.
 	Position string `json:"position,omitempty"`
 	// Permit is the number of the holder's permit. It is nil if the lock has no permits.
@@ -85,14 +85,13 @@ type WatchFilter struct {
 	After string
 }
 
-// Watch iterates over the changes of some locks, in the order in which they happened, each
-// once. It begins with the locks that are held now, as changes of the kind Taken, and then
-// reports Current. If the connection breaks or the leader changes, the watch goes on where it
-// was. If it cannot, it reports Missed and begins again.
+// Watch iterates over the changes of some locks, in the order in which they happened, each once. It
+// begins with the locks that are held now, as changes of the kind Taken, and then reports Current.
+// If the connection breaks or the leader changes, the watch resumes where it was. If it cannot, it
+// reports Missed and begins again.
 //
-// A watch never ends silently: the last value is an error, also when ctx has ended. Only if you
-// leave the loop, there is none. Errors: ErrUnsupported, ErrInvalid, ErrDenied, ErrRateLimited,
-// ErrClosed, ctx's.
+// Unless you leave the loop, the last value is always an error, even when ctx has ended. Errors:
+// ErrUnsupported, ErrInvalid, ErrDenied, ErrRateLimited, ErrClosed, ctx's.
 func (c *Client) Watch(ctx context.Context, f WatchFilter) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		after, err := parsePosition(f.After)
@@ -147,8 +146,8 @@ func (w *watching) follow(ctx context.Context, agent raftlockv1.RaftLockClient) 
 	return err
 }
 
-// interrupted returns the error with which a watch was interrupted, in the form in which
-// untilAnswered tries again if that can help: if the agent is stopping, or has no leader now.
+// interrupted converts a temporary failure of a watch (the agent is stopping, or has no leader)
+// into the status Unavailable, which untilAnswered retries.
 func interrupted(err error) error {
 	info, _ := errorInfo(err)
 	if errors.Is(err, io.EOF) || info.GetReason() == "NO_LEADER" || info.GetReason() == "NO_QUORUM" {
@@ -168,7 +167,7 @@ func (w *watching) take(r *raftlockv1.WatchResponse) bool {
 	}
 	for _, c := range r.GetChanges() {
 		if w.after == nil {
-			c.Position = nil // to go on from here would leave out locks that are held already
+			c.Position = nil // resuming from here would skip the rest of the held locks
 		}
 		if !w.tell(newChange(c)) {
 			return false

@@ -8,7 +8,7 @@
 //	defer e.Resign(ctx)
 //	token, err := e.Token() // send it with every write; the store refuses lower ones
 //	...
-//	work(e.Context(), token) // the context ends when this process leads no more
+//	work(e.Context(), token) // the context ends when this process no longer leads
 //
 // The leader is the holder of a lock, so a leader has the same guarantees as a holder. At most one
 // process leads at a time: Leads and Token compare the clock with the lock's deadline each time
@@ -30,10 +30,10 @@ import (
 // valueKey is the key in the lock's metadata under which the leader's value is stored.
 const valueKey = "value"
 
-// retryAfter is the pause after the cluster could not say who leads.
+// retryAfter is the delay before a failed read of the leader is retried.
 const retryAfter = 100 * time.Millisecond
 
-// lookupTimeout limits the read with which an error finds out who leads.
+// lookupTimeout limits the read that adds the current leader to an error message.
 const lookupTimeout = 500 * time.Millisecond
 
 // ErrNoLeader is returned by Leader if nobody leads now. The errors of Proclaim and Token match it
@@ -44,8 +44,8 @@ var ErrNoLeader = errors.New("election: nobody leads")
 // notLeadingError is an ErrNoLeader that is only about this process: another one may lead.
 type notLeadingError struct {
 	name   string
-	leader string // who leads instead; empty: not known
-	ended  error  // why the last term ended; nil: there was none
+	leader string // who leads instead; empty if unknown
+	ended  error  // why the last term ended, or nil if there was none
 }
 
 func (e *notLeadingError) Error() string {
@@ -75,7 +75,7 @@ type Leader struct {
 	Owner, Agent string
 }
 
-// Election is the part of one process in an election. All methods are safe from any goroutine,
+// Election is one process's handle for an election. All methods are safe from any goroutine,
 // but only one Campaign may run at a time.
 type Election struct {
 	client  *raftlock.Client
@@ -87,7 +87,7 @@ type Election struct {
 }
 
 // New returns an Election for the lock with this name. Processes with the same name compete. If
-// the session ends, this process leads no more, and needs a new Election with a new session. The
+// the session ends, this process no longer leads, and needs a new Election with a new session. The
 // client is only used to read who leads.
 func New(client *raftlock.Client, session *raftlock.Session, name string) *Election {
 	return &Election{client: client, session: session, name: name}
@@ -182,7 +182,7 @@ func (e *Election) notLeading(ctx context.Context, ended error) error {
 
 // Term returns the lock of the last term of this process, or nil if it has never led. Token, Leads and
 // Resign are about the term at the time of the call. So if this process can campaign again while the
-// work of a term still runs, give that work the Term: it never stands for a later one.
+// work of a term still runs, pass Term's result to that work: it never refers to a later term.
 func (e *Election) Term() *raftlock.Lock {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -192,8 +192,8 @@ func (e *Election) Term() *raftlock.Lock {
 // Context returns a context that ends with the current term of this process. If this process does
 // not lead, the context has ended already. After a new Campaign, call Context again.
 //
-// If an administrator takes the lock away, the context ends with the lease. Term().Revoked() tells
-// it earlier, so that the leader can finish its work and resign.
+// If an administrator takes the lock away, the context ends with the lease. Term().Revoked()
+// signals it earlier, so that the leader can finish its work and resign.
 func (e *Election) Context() context.Context {
 	if l := e.Term(); l != nil {
 		_ = l.Valid() // ends the context if the deadline has just passed

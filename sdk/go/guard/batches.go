@@ -32,7 +32,7 @@ func (g *Guard) setHighest(r record) {
 }
 
 // awaitSynced returns when the batch is on disk. If nobody is writing, the caller itself
-// writes the batch for all who wait. It must hold g.mu, which is unlocked during the
+// writes the batch for all waiting callers. It must hold g.mu, which is unlocked during the
 // wait.
 func (g *Guard) awaitSynced(batch uint64) error {
 	for g.lastSynced < batch && g.err == nil {
@@ -70,9 +70,8 @@ func (g *Guard) writeBatch() {
 	g.changed.Broadcast()
 }
 
-// compact writes the log again when it is several times larger than its content. The new
-// log may contain tokens that still wait for the next batch. That does no harm: whether
-// they are accepted later or never, the guard remembers them.
+// compact rewrites the log when it is several times larger than its live records. The new log may
+// contain tokens of the next batch, which is harmless: the guard remembers them in any case.
 func (g *Guard) compact() error {
 	if !g.log.tooLong() {
 		return nil

@@ -43,20 +43,18 @@
 //
 // # The file
 //
-// The file is a log of batches, each with a checksum. Each batch is appended and
-// synced; checks that arrive during a sync share the next one. If a crash cut a batch
-// short, none of it was accepted, and the next Open removes it. If a damaged batch has
-// intact ones after it, it was accepted once, and Open refuses the file (ErrCorrupt)
-// rather than forget it. A damaged last batch looks like one that was cut short. When
-// the log is several times larger than its content, it is written again as a new file,
-// which then replaces the old one. After a failed write or sync the guard accepts
-// nothing any more (ErrFailed): only a new Open can tell what is on the disk.
+// The file is a log of batches, each with a checksum. Each batch is appended and synced; checks
+// that arrive during a sync share the next one. If a crash cut a batch short, none of it was
+// accepted, and the next Open removes it. If a damaged batch has intact ones after it, it was
+// accepted once, and Open refuses the file (ErrCorrupt) rather than forget it. A damaged last batch
+// looks like one that was cut short. When the log is several times larger than its content, it is
+// compacted into a new file, which replaces the old one. After a failed write or sync the guard
+// accepts nothing any more (ErrFailed): only a new Open can tell what is on the disk.
 //
-// Two other files can lie beside the log. The one with ".lock" added to its name stays
-// there. The one with ".new" added exists only while the log is written again. If a crash
+// Two other files can exist beside the log. The one with ".lock" added to its name stays
+// there. The one with ".new" added exists only during a compaction. If a crash
 // leaves it behind, the next Open removes it.
-//
-// # Bounds
+// # Limits
 //
 // Memory grows by about 60 bytes and the name for each resource. The file grows by up to
 // four times 10 bytes and the name. A guard remembers at most a million resources (change

@@ -79,7 +79,7 @@ type contents struct {
 func decode(file []byte) (*contents, error) {
 	c := &contents{highest: map[string]uint64{}, intactBytes: headerBytes}
 	if len(file) < headerBytes || !bytes.HasPrefix(file, []byte(fileMagic)) {
-		return nil, fmt.Errorf("%w: it does not begin as a guard's file", ErrCorrupt)
+		return nil, fmt.Errorf("%w: it is not a guard file (wrong header)", ErrCorrupt)
 	}
 	copy(c.salt[:], file[len(fileMagic):])
 	if !bytes.Equal(file[:headerBytes], encodeHeader(c.salt)) {
@@ -133,7 +133,7 @@ func (c *contents) checkTail(file []byte) error {
 	}
 }
 
-var errRecord = errors.New("not records")
+var errRecord = errors.New("malformed record")
 
 func (c *contents) addRecords(payload []byte) error {
 	for len(payload) > 0 {

@@ -13,7 +13,7 @@ var (
 	// stop. The chain contains a *StaleError with both tokens.
 	ErrStale = errors.New("stale token")
 	// ErrInvalid: the resource's name or the token is not allowed. Nothing was
-	// remembered; repeating the call is useless.
+	// remembered; do not retry.
 	ErrInvalid = errors.New("invalid")
 	// ErrFull: the guard takes no more resources. Nothing was remembered.
 	ErrFull = errors.New("too many resources")
@@ -25,8 +25,8 @@ var (
 	ErrFailed = errors.New("guard failed")
 	// ErrInUse: another guard has the file open.
 	ErrInUse = errors.New("in use by another guard")
-	// ErrCorrupt: the file was not written by a guard, or a part of it is damaged that
-	// was accepted earlier.
+	// ErrCorrupt: the file was not written by a guard, or tokens that were accepted earlier are
+	// damaged.
 	ErrCorrupt = errors.New("corrupt")
 )
 
@@ -81,7 +81,7 @@ type Guard struct {
 	writing     bool     // a caller is using the log
 	closed      bool
 	closing     chan struct{} // made by the first Close, closed when it is done
-	writes      int           // calls of Do
+	writes      int           // running calls of Do
 	releaseDue  bool          // the guard is closed, and the file is released when no Do runs
 	err         error         // why nothing more can be written
 }
@@ -130,7 +130,7 @@ func (g *Guard) countWrites(n int) {
 	_ = g.releaseFile() // Close has returned already
 }
 
-// releaseFile closes the file if it is time for that. The caller holds mu.
+// releaseFile closes the file once the guard is closed and no Do is running. The caller holds mu.
 func (g *Guard) releaseFile() error {
 	if !g.releaseDue || g.writes > 0 {
 		return nil
@@ -245,11 +245,10 @@ func (g *Guard) accept(r record) error {
 	case r.token < was:
 		return &StaleError{Resource: r.resource, Token: r.token, Highest: was}
 	case r.token == was:
-		// The token is on disk already: the caller that raised it kept the turn until it
-		// was.
+		// The token is already on disk: the caller that stored it kept the turn until the sync.
 		return nil
 	case !known && len(g.highest) >= g.maxResources:
-		return fmt.Errorf("%w: %d are remembered", ErrFull, len(g.highest))
+		return fmt.Errorf("%w: the guard has %d, which is the limit (WithMaxResources)", ErrFull, len(g.highest))
 	}
 	return g.store(r)
 }

@@ -8,10 +8,9 @@ import (
 )
 
 const (
-	// logBytesMin: a log that is shorter than this is never written again.
+	// logBytesMin is the size below which a log is never compacted.
 	logBytesMin = 1 << 20
-	// logGrowth: a log is written again when it is this many times larger than its
-	// content.
+	// logGrowth is the ratio of log size to live records at which a log is compacted.
 	logGrowth = 4
 
 	newSuffix  = ".new"
@@ -48,9 +47,9 @@ type log struct {
 	newSalt   func() [8]byte
 	file      file
 	salt      [8]byte // the file's salt
-	lastBatch uint64  // its number
+	lastBatch uint64  // the number of the last batch
 	size      int     // bytes
-	// When size is above rewriteAt, the log is written again. rewriteAt is never below
+	// When size is above rewriteAt, the log is compacted. rewriteAt is never below
 	// rewriteMin.
 	rewriteAt, rewriteMin int
 }

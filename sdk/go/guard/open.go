@@ -43,7 +43,7 @@ func resolveLinks(path string) (string, error) {
 		return real, err
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return "", fmt.Errorf("a symbolic link to nothing: %w", os.ErrNotExist)
+		return "", fmt.Errorf("dangling symbolic link: %w", os.ErrNotExist)
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	return filepath.Join(dir, filepath.Base(path)), err

@@ -62,7 +62,7 @@ import (
 const (
 	// identityKey is the key in the lock's metadata that has the leader's identity.
 	identityKey = "identity"
-	// lookEvery is how often a waiting candidate looks whether somebody else leads now.
+	// lookEvery is how often a waiting candidate checks for a new leader.
 	lookEvery = 5 * time.Second
 )
 
@@ -81,7 +81,7 @@ type Lock struct {
 	mu     sync.Mutex // guards the fields below
 	held   *raftlock.Lock
 	record resourcelock.LeaderElectionRecord // what the elector wrote last, while held
-	told   uint64                            // the token of the last other leader that Get told of
+	told   uint64                            // the token of the last other leader that Get reported
 	lost   error                             // why this Lock can never lead again
 }
 
@@ -125,7 +125,7 @@ func (l *Lock) holding() (*raftlock.Lock, error) {
 	return lock, nil
 }
 
-// lose ends the elector, and makes sure that it does not lead again by this Lock: it would take
+// lose ends the elector, and keeps it from leading again with this Lock, because it would mistake
 // the new term for the old one.
 func (l *Lock) lose(err error) {
 	l.mu.Lock()
@@ -136,8 +136,8 @@ func (l *Lock) lose(err error) {
 	l.end(err)
 }
 
-// Get tells the elector who leads. It tells of each other leader only once. After that it says
-// that there is no record, so that the elector calls Create, which waits for the lock.
+// Get reports the leader to the elector. It reports each other leader only once. After that it
+// returns NotFound, so that the elector calls Create, which waits for the lock.
 func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	if _, err := l.holding(); err == nil {
 		l.mu.Lock()
@@ -185,8 +185,8 @@ func (l *Lock) otherLeader(ctx context.Context) (identity string, token uint64, 
 	return identity, info.Token, nil
 }
 
-// Create waits until this process leads. It gives up the wait if somebody else leads whom the
-// elector does not know yet; the elector then calls Get, and Create again.
+// Create waits until this process leads. It stops waiting if there is a leader that Get has not
+// reported yet; the elector then calls Get, and Create again.
 func (l *Lock) Create(ctx context.Context, record resourcelock.LeaderElectionRecord) error {
 	l.mu.Lock()
 	err := l.lost
@@ -227,7 +227,7 @@ func (l *Lock) endWith(lock *raftlock.Lock) {
 	}
 }
 
-// lookForNewLeader stops the wait when it finds a leader of whom the elector was not told.
+// lookForNewLeader stops the wait when it finds a leader that Get has not reported.
 func (l *Lock) lookForNewLeader(wait context.Context, stop context.CancelCauseFunc) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()

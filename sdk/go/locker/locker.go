@@ -11,7 +11,7 @@
 // The methods of a sync.Locker return no error, and the code between Lock and Unlock does not
 // ask whether it still holds the lock. So the default is to end the process:
 //
-//   - If the lock cannot be had, Lock panics. That is so if the session has ended, the name is
+//   - If the lock can never be acquired, Lock panics. That happens if the session has ended, the name is
 //     not allowed, or this user may not take the lock. If somebody else holds the lock, if
 //     there is no leader, or if a limit is reached, Lock goes on waiting, without end.
 //   - If the lock is lost before Unlock, the Locker panics, usually on a goroutine of its own.
@@ -36,11 +36,11 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// retryAfter is the pause after the cluster or the agent had no room for the request.
+// retryAfter is the delay before a request that hit a limit is retried.
 const retryAfter = 100 * time.Millisecond
 
 // Locker is a sync.Locker. Goroutines may share one: they also wait for each other, in no
-// certain order.
+// particular order.
 type Locker struct {
 	session *raftlock.Session
 	name    string
@@ -51,7 +51,7 @@ type Locker struct {
 	here sync.Mutex
 
 	mu   sync.Mutex // guards hold
-	hold *hold      // nil: not locked
+	hold *hold      // nil if not locked
 }
 
 // hold is the time between one Lock and its Unlock.
@@ -72,7 +72,7 @@ func New(session *raftlock.Session, name string, lost func(error)) *Locker {
 	return &Locker{session: session, name: name, lost: lost}
 }
 
-// Lock waits until this Locker holds the lock. It panics if that can never be.
+// Lock waits until this Locker holds the lock. It panics if that can never happen.
 func (l *Locker) Lock() {
 	l.here.Lock()
 	lock, err := l.obtain()
@@ -122,7 +122,7 @@ func (l *Locker) Unlock() {
 			l.lost(err)
 		}
 	}
-	// An error here means that the lock was lost, or that its lease ends it. Both are free.
+	// After an error the lock is already lost, or expires with its lease.
 	_ = h.lock.Unlock(context.Background())
 }
 

@@ -18,8 +18,8 @@
 // A refused call never reaches the handler. These are the codes:
 //
 //	FailedPrecondition  the token is stale: somebody else has held the lock since, so the client must stop
-//	InvalidArgument     the call has no token, or it is no number above 0, or the resource's name is not allowed
-//	Unavailable         the guard cannot tell: its file failed, it was closed, or it is full
+//	InvalidArgument     the call has no token, or not a positive integer, or the resource's name is not allowed
+//	Unavailable         the guard cannot check the token: its file failed, it was closed, or it is full
 //
 // # One at a time
 //
@@ -33,7 +33,7 @@
 //
 // # What it does not promise
 //
-// The guard believes the token. A client that invents a very high one shuts all others out, so
+// The guard trusts the token. A client that invents a very high one locks all others out, so
 // let the guard see only calls of clients that you trust. Package guard says what is remembered
 // after a restart.
 package grpcguard
@@ -81,7 +81,7 @@ func Unary(g *guard.Guard, resource Resource) grpc.UnaryServerInterceptor {
 		if err != nil {
 			return nil, err
 		}
-		var handled error // apart from the guard's own errors
+		var handled error // the handler's error, kept separate from the guard's
 		err = g.Do(ctx, name, token, func(ctx context.Context) error {
 			reply, handled = handle(ctx, request)
 			return nil
@@ -126,7 +126,7 @@ func (s *guardedStream) RecvMsg(message any) error {
 func tokenOf(ctx context.Context) (uint64, error) {
 	sent := metadata.ValueFromIncomingContext(ctx, Key)
 	if len(sent) != 1 {
-		return 0, status.Errorf(codes.InvalidArgument, "the call needs the token of its lock, once, in the metadata %s", Key)
+		return 0, status.Errorf(codes.InvalidArgument, "the call needs exactly one fencing token in the metadata %s, got %d", Key, len(sent))
 	}
 	token, err := strconv.ParseUint(sent[0], 10, 64)
 	if err != nil {

@@ -12,10 +12,10 @@
 //
 // A refused request never reaches the handler. These are the answers:
 //
-//	400  the token is no number above 0, or there are several, or the resource's name is not allowed
+//	400  the token is not a positive integer, or there are several, or the resource's name is not allowed
 //	412  the token is stale: somebody else has held the lock since, so the client must stop
 //	428  the request has no token
-//	503  the guard cannot tell: its file failed, it was closed, or it is full
+//	503  the guard cannot check the token: its file failed, it was closed, or it is full
 //
 // # One at a time
 //
@@ -25,7 +25,7 @@
 //
 // # What it does not promise
 //
-// The guard believes the token. A client that invents a very high one shuts all others out, so
+// The guard trusts the token. A client that invents a very high one locks all others out, so
 // let the guard see only requests of clients that you trust. Package guard says what is
 // remembered after a restart.
 package httpguard

@@ -3,5 +3,5 @@
 // and has nothing but tests.
 //
 // The programs initdb and postgres must be installed (Debian: postgresql). The server has a
-// temporary folder, listens only on a Unix socket there, and ends with the test.
+// temporary directory, listens only on a Unix socket there, and ends with the test.
 package sqltest
