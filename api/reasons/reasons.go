@@ -12,9 +12,9 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Exit statuses of the command line, after sysexits.h.
+// Exit statuses of the CLI, after sysexits.h.
 const (
-	ExitUsage       = 64 // the request is wrong in itself
+	ExitUsage       = 64 // the request is invalid
 	ExitNotAcquired = 75 // try again later
 	ExitLost        = 76 // the caller does not hold the lock, or no longer
 	ExitDenied      = 77 // this user may not do it
@@ -22,24 +22,24 @@ const (
 
 // A Refusal says what a caller is told about one reason.
 type Refusal struct {
-	Code codes.Code // of gRPC
+	Code codes.Code // the gRPC status code
 	HTTP int
 	Exit int
-	// Advice says what the caller can do, if the text of the refusal does not say it. It fits
-	// callers that release as well as callers that renew.
+	// Advice says what the caller can do, if the text of the refusal does not say it. It must fit
+	// both releases and renewals.
 	Advice string
 }
 
 // Table has every reason but OK and UNSPECIFIED, which refuse nothing.
 var Table = map[api.Reason]Refusal{
 	api.Reason_REASON_HELD: {codes.Aborted, http.StatusConflict, ExitNotAcquired,
-		"try again later, or wait your turn by giving a time to wait"},
+		"try again later, or set a wait time to queue for the lock"},
 	api.Reason_REASON_NOT_HELD: {codes.FailedPrecondition, http.StatusConflict, ExitLost,
-		"it was released, or its lease ran out: stop what it protected"},
+		"it was released or its lease expired: stop the work that it protected"},
 	api.Reason_REASON_NOT_OWNER: {codes.PermissionDenied, http.StatusForbidden, ExitLost,
-		"yours, if you had it, was released, or its lease ran out: stop what it protected"},
+		"if you held it, it was released or its lease expired: stop the work that it protected"},
 	api.Reason_REASON_STALE_TOKEN: {codes.FailedPrecondition, http.StatusPreconditionFailed, ExitLost,
-		"that hold is over: stop what it protected"},
+		"that grant has ended: stop the work that it protected"},
 	api.Reason_REASON_LOST:         {codes.FailedPrecondition, http.StatusConflict, ExitLost, ""},
 	api.Reason_REASON_NOT_FOUND:    {codes.NotFound, http.StatusNotFound, ExitNotAcquired, ""},
 	api.Reason_REASON_INVALID:      {codes.InvalidArgument, http.StatusBadRequest, ExitUsage, ""},
@@ -54,7 +54,7 @@ var Table = map[api.Reason]Refusal{
 	api.Reason_REASON_CANCELLED:    {codes.Canceled, http.StatusGatewayTimeout, ExitNotAcquired, ""},
 	api.Reason_REASON_RELEASED:     {codes.FailedPrecondition, http.StatusConflict, ExitNotAcquired, ""},
 	api.Reason_REASON_REVOKED: {codes.FailedPrecondition, http.StatusConflict, ExitLost,
-		"finish what you do with it, and release that token"},
+		"finish your work, and release the lock with that token"},
 	api.Reason_REASON_SESSION_ENDED: {codes.FailedPrecondition, http.StatusConflict, ExitNotAcquired, ""},
 	api.Reason_REASON_EXPIRED:       {codes.FailedPrecondition, http.StatusConflict, ExitLost, ""},
 	api.Reason_REASON_USED_UP:       {codes.FailedPrecondition, http.StatusConflict, ExitNotAcquired, ""},

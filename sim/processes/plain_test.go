@@ -185,13 +185,13 @@ func TestCurlMistakes(t *testing.T) {
 		{"a field nobody knows", "/locks/acquire", []string{"--data", `{"key":"x","owner":"me","ttl":"30s","tll":"1s"}`}, 400, "INVALID", "it takes key, owner, ttl"},
 		{"a ttl without unit", "/locks/acquire", []string{"--data", `{"key":"x","owner":"me","ttl":30}`}, 400, "INVALID", "with a unit, such as \"30s\""},
 		{"a ttl of nothing", "/locks/acquire", []string{"--data", `{"key":"x","owner":"me","ttl":"0s"}`}, 400, "INVALID", "give a length of time between 200ms"},
-		{"another method", "/locks/acquire", []string{"--request", "DELETE"}, 405, "INVALID", "it takes GET, HEAD, POST"},
+		{"another method", "/locks/acquire", []string{"--request", "DELETE"}, 405, "INVALID", "use GET, HEAD, POST"},
 		{"another type", "/locks/acquire", []string{"--header", "Content-Type: text/xml", "--data", "<x/>"}, 415, "INVALID", "send application/json"},
 		{"too large", "/locks/acquire", []string{"--data", strings.Repeat(" ", 70<<10)}, 413, "INVALID", "send less"},
 		{"a parameter nobody knows", "/locks?colour=red", nil, 400, "INVALID", "there are: prefix"},
 		{"a path nobody knows", "/lock/x", nil, 404, "NOT_FOUND", "there are /locks"},
 		{"control characters", "/locks/acquire", []string{"--data", `{"key":"x\ny","owner":"me","ttl":"30s"}`}, 400, "INVALID", "leave them out"},
-		{"not held", "/locks/release", []string{"--data", `{"key":"nobody's","owner":"me"}`}, 409, "NOT_HELD", "stop what it protected"},
+		{"not held", "/locks/release", []string{"--data", `{"key":"nobody's","owner":"me"}`}, 409, "NOT_HELD", "stop the work that it protected"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			got := a.curl(m.path, m.args...).is(t, m.status, m.reason)

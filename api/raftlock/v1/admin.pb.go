@@ -4,7 +4,7 @@
 // 	protoc        v3.21.6
 // source: api/raftlock/v1/admin.proto
 
-// The contract of the administrator's socket, which is the superuser's alone.
+// The API of the admin socket, which only root may use.
 
 package raftlockv1
 
@@ -28,7 +28,7 @@ type MayRequest struct {
 	// "take", "read" or "force-release".
 	Verb string `protobuf:"bytes,1,opt,name=verb,proto3" json:"verb,omitempty"`
 	Lock string `protobuf:"bytes,2,opt,name=lock,proto3" json:"lock,omitempty"`
-	// The caller comes over TCP (--http), and has no user.
+	// The caller connects over TCP (--http), so it has no uid.
 	Http bool   `protobuf:"varint,3,opt,name=http,proto3" json:"http,omitempty"`
 	Uid  uint32 `protobuf:"varint,4,opt,name=uid,proto3" json:"uid,omitempty"`
 	// All groups of the user.
@@ -123,7 +123,7 @@ func (x *MayRequest) GetPod() string {
 type MayResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Allowed bool                   `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// The rule that decides, for people.
+	// The rule that decided, as human-readable text.
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -175,13 +175,13 @@ func (x *MayResponse) GetText() string {
 
 type RecoverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only look, and change nothing.
+	// Dry run: change nothing.
 	Look bool `protobuf:"varint,1,opt,name=look,proto3" json:"look,omitempty"`
 	// Do not wait until the last lease of the lost cluster has ended.
 	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	// Begin without locks: no agent has a copy of the state any more.
 	Empty bool `protobuf:"varint,3,opt,name=empty,proto3" json:"empty,omitempty"`
-	// The new cluster's tokens are to be above this one too: the highest that a resource has seen.
+	// The highest token that any resource has seen. The new cluster's tokens will be higher.
 	Above         uint64 `protobuf:"varint,4,opt,name=above,proto3" json:"above,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -250,7 +250,7 @@ type RecoverResponse struct {
 	// Why a cluster cannot be recovered here, and what to do instead. If it is set, nothing
 	// was changed.
 	Refusal string `protobuf:"bytes,1,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// What was found. The agents in reach, sorted by name.
+	// The reachable agents, sorted by name.
 	Survivors []*Survivor `protobuf:"bytes,2,rep,name=survivors,proto3" json:"survivors,omitempty"`
 	// The voters that do not answer, by name, or by address if their name is not known.
 	Missing []string `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
@@ -260,17 +260,16 @@ type RecoverResponse struct {
 	LeaseLeftNanos uint64 `protobuf:"varint,5,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3" json:"lease_left_nanos,omitempty"`
 	// The new cluster. Empty: nothing was changed.
 	ClusterId string `protobuf:"bytes,6,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The agents in reach that follow into the new cluster, and those that do not, each with
-	// the reason.
+	// The reachable agents that join the new cluster, and the others, each with the reason.
 	Followers  []string          `protobuf:"bytes,7,rep,name=followers,proto3" json:"followers,omitempty"`
 	LeftBehind map[string]string `protobuf:"bytes,8,rep,name=left_behind,json=leftBehind,proto3" json:"left_behind,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The cluster to which this agent belongs now, and whether it reaches a leader.
 	BelongsTo string `protobuf:"bytes,9,opt,name=belongs_to,json=belongsTo,proto3" json:"belongs_to,omitempty"`
 	Leader    bool   `protobuf:"varint,10,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Before a restore: how many locks are held in the cluster that is to be given up.
+	// Before a restore: how many locks are held in the cluster that would be abandoned.
 	LocksHeld uint64 `protobuf:"varint,11,opt,name=locks_held,json=locksHeld,proto3" json:"locks_held,omitempty"`
 	// All tokens of the new cluster are above this number. It is at least the request's above, also
-	// in the answer to look. Release 0.2.0 ignores above, and leaves this 0.
+	// in a dry run. Release 0.2.0 ignores above, and leaves this 0.
 	TokensAbove   uint64 `protobuf:"varint,12,opt,name=tokens_above,json=tokensAbove,proto3" json:"tokens_above,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -390,19 +389,19 @@ func (x *RecoverResponse) GetTokensAbove() uint64 {
 	return 0
 }
 
-// Survivor is an agent of a lost cluster that answers.
+// Survivor is a reachable agent of a lost cluster.
 type Survivor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// It votes in the lost cluster.
+	// The agent is a voter of the lost cluster.
 	Voter bool `protobuf:"varint,2,opt,name=voter,proto3" json:"voter,omitempty"`
-	// How much of the state it has: the last entry of Raft's log that surely was committed,
-	// and that entry's term. 0: it has no copy.
+	// The term and index of the agent's last Raft log entry that is known to be committed. 0: the
+	// agent has no copy of the state.
 	Term  uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
-	// The agent that was asked.
+	// This is the agent that received the request.
 	Here bool `protobuf:"varint,5,opt,name=here,proto3" json:"here,omitempty"`
-	// The one whose state is to be used.
+	// This agent's state is the best one to recover from.
 	Recommended   bool `protobuf:"varint,6,opt,name=recommended,proto3" json:"recommended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -697,8 +696,8 @@ func (x *SetVotersRequest) GetVoters() uint32 {
 
 type SetVotersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the leader is going to change now, and what keeps it from that; a sentence
-	// each, for people.
+	// The membership changes that the leader plans, and what blocks them, as human-readable
+	// sentences.
 	Outlook       []string `protobuf:"bytes,1,rep,name=outlook,proto3" json:"outlook,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -743,7 +742,7 @@ func (x *SetVotersResponse) GetOutlook() []string {
 
 type RemoveServerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The agent's name, or its server id, as Status tells.
+	// The agent's name, or its server id, as Status reports it.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -850,9 +849,9 @@ func (x *RemoveServerResponse) GetOutlook() []string {
 
 type DrainRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The agent is to stay after all.
+	// Cancel the drain.
 	Cancel bool `protobuf:"varint,1,opt,name=cancel,proto3" json:"cancel,omitempty"`
-	// Take away the locks that are held here: their holders are notified, and lose them
+	// Revoke the locks that are held through this agent: their holders are notified, and lose them
 	// when their leases end at the latest.
 	Revoke        bool `protobuf:"varint,2,opt,name=revoke,proto3" json:"revoke,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -916,8 +915,8 @@ type DrainResponse struct {
 	// The agent still votes, or leads.
 	Votes bool `protobuf:"varint,5,opt,name=votes,proto3" json:"votes,omitempty"`
 	Leads bool `protobuf:"varint,6,opt,name=leads,proto3" json:"leads,omitempty"`
-	// What keeps the agent from being ready, or what its stop means for the cluster; a
-	// sentence each, for people.
+	// What blocks the drain, or how the shutdown would affect the cluster, as human-readable
+	// sentences.
 	Outlook []string `protobuf:"bytes,7,rep,name=outlook,proto3" json:"outlook,omitempty"`
 	// The cluster cannot do without this agent until another host is back. Until then the agent
 	// goes on granting locks, and revokes none.
@@ -1018,11 +1017,11 @@ type LocalHold struct {
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	// 0: the cluster has not answered the acquire yet.
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	// "uid:1000" of a session; of a lock without a session the name that its caller chose.
+	// "uid:1000" for a session; otherwise the owner name that the caller chose.
 	Owner string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The process that opened the session. 0: unknown.
 	Pid int32 `protobuf:"varint,4,opt,name=pid,proto3" json:"pid,omitempty"`
-	// The holder was asked to give the lock up.
+	// The lock is being revoked.
 	Revoked       bool `protobuf:"varint,5,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1193,7 +1192,7 @@ func (x *FinishUpgradeResponse) GetOutlook() []string {
 
 type SaveSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The agent's own copy of the state will do. It may be old, but needs no leader.
+	// Use this agent's own replica, which may be stale but needs no leader.
 	Stale         bool `protobuf:"varint,1,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1292,8 +1291,8 @@ func (x *SaveSnapshotResponse) GetPart() []byte {
 
 type RestoreSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only look, and change nothing. Then no file is needed. Only the first message has this
-	// field, now and above.
+	// Dry run, which needs no file. The fields look, now and above are read from the first message
+	// only.
 	Look bool `protobuf:"varint,1,opt,name=look,proto3" json:"look,omitempty"`
 	// Do not wait until the last lease of the present cluster has ended.
 	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
@@ -1368,13 +1367,13 @@ type ForceReleaseRequest struct {
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	// 0: whoever holds it now.
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	// Grant it to the next at once, although the holder believes that it holds.
-	// Danger: two work at the same time until the first one's lease is over;
-	// only a guard that checks tokens keeps them apart.
+	// Grant the lock to the next waiter at once, without waiting for the holder's lease to expire.
+	// Danger: until then, two processes act as the holder, and only a resource that checks fencing
+	// tokens is protected.
 	Now bool `protobuf:"varint,3,opt,name=now,proto3" json:"now,omitempty"`
-	// Why, for the holder and the audit log.
+	// The reason, for the holder and the audit log.
 	Why string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
-	// Only from this session. Empty: from all that hold the lock.
+	// Revoke only this session's grant. Empty: all holders.
 	Holder []byte `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`
 	// Only if there is one holder. If there are several, nothing is done, and the answer says
 	// how many there are.
@@ -1554,12 +1553,12 @@ func (x *AskReleaseResponse) GetHeld() bool {
 
 type ForceReleaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Nobody held it, or not under that token: nothing was done.
+	// False if the lock was not held, or not with that token. Nothing was done then.
 	Held  bool   `protobuf:"varint,1,opt,name=held,proto3" json:"held,omitempty"`
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	// How many hold the lock, if the request was refused because of that. Otherwise 0.
 	Holders uint64 `protobuf:"varint,3,opt,name=holders,proto3" json:"holders,omitempty"`
-	// Nobody used the lock any more, and it stayed taken for its minimum time. It is free now.
+	// The lock had no holder, and was taken only because of its minimum time. It is free now.
 	Unused        bool `protobuf:"varint,4,opt,name=unused,proto3" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1625,7 +1624,8 @@ func (x *ForceReleaseResponse) GetUnused() bool {
 
 type ForgetFounderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The list's cluster id, as Status tells: a guard against a slip.
+	// The id of the cluster that is being bootstrapped, as Status reports it. It guards against
+	// mistakes.
 	ClusterId     string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

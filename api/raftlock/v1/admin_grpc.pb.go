@@ -4,7 +4,7 @@
 // - protoc             v3.21.6
 // source: api/raftlock/v1/admin.proto
 
-// The contract of the administrator's socket, which is the superuser's alone.
+// The API of the admin socket, which only root may use.
 
 package raftlockv1
 
@@ -39,32 +39,31 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type AdminClient interface {
-	// ForceRelease wants a lock back from its holder. Safe to repeat with the
-	// token; without one, a repetition may name the next holder.
+	// ForceRelease revokes a lock. It is safe to repeat with a token. Without one, a retry may revoke
+	// the next holder's lock.
 	ForceRelease(ctx context.Context, in *ForceReleaseRequest, opts ...grpc.CallOption) (*ForceReleaseResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(ctx context.Context, in *MayRequest, opts ...grpc.CallOption) (*MayResponse, error)
-	// ForgetFounder gives up a first start that waits for a founder who will not
-	// return. Danger: if the founder did bootstrap and returns, there are two
-	// clusters. Safe to repeat.
+	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
+	// the founder did bootstrap and returns, there are two clusters. Safe to repeat.
 	ForgetFounder(ctx context.Context, in *ForgetFounderRequest, opts ...grpc.CallOption) (*ForgetFounderResponse, error)
-	// SetVoters sets how many voters the cluster is to have. The leader then makes
+	// SetVoters sets the target number of voters. The leader then makes
 	// other agents voters, or removes some, one after another. Safe to repeat.
 	SetVoters(ctx context.Context, in *SetVotersRequest, opts ...grpc.CallOption) (*SetVotersResponse, error)
-	// RemoveServer removes the Raft server of a host that never returns, without waiting
-	// until it has been away for long. Safe to repeat.
+	// RemoveServer removes the Raft server of a host that never returns, without waiting for its
+	// automatic removal. Safe to repeat.
 	RemoveServer(ctx context.Context, in *RemoveServerRequest, opts ...grpc.CallOption) (*RemoveServerResponse, error)
-	// Drain prepares this agent for its stop: it accepts no new sessions and acquires,
-	// gives its leadership to another agent, and its vote moves to another one. Each call
-	// returns how far that is. Safe to repeat. A restart of the agent ends it.
+	// Drain prepares this agent for shutdown: it refuses new sessions and acquires, and transfers its
+	// leadership and its vote to other agents. Each call returns the progress. Safe to repeat. A
+	// restart of the agent cancels the drain.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
-	// FinishUpgrade lets the cluster use what all its voters know. Danger: an older
-	// release cannot start on their data any more. Safe to repeat.
+	// FinishUpgrade raises the cluster version to the highest that all voters support. Danger: an
+	// older release cannot start on their data any more. Safe to repeat.
 	FinishUpgrade(ctx context.Context, in *FinishUpgradeRequest, opts ...grpc.CallOption) (*FinishUpgradeResponse, error)
 	// SaveSnapshot returns a backup: a file with all locks and sessions. Safe to repeat.
 	SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveSnapshotResponse], error)
 	// RestoreSnapshot makes a new cluster from a backup, as Recover does from a copy of the
-	// state. Danger: this agent's present cluster is given up, with its locks, even if it
+	// state. Danger: this agent's current cluster is abandoned, with its locks, even if it
 	// works. Repeating it makes yet another cluster.
 	RestoreSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreSnapshotRequest, RecoverResponse], error)
 	// Recover makes a new cluster from the state that this agent has, when the majority of
@@ -223,32 +222,31 @@ func (c *adminClient) Disown(ctx context.Context, in *DisownRequest, opts ...grp
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
 type AdminServer interface {
-	// ForceRelease wants a lock back from its holder. Safe to repeat with the
-	// token; without one, a repetition may name the next holder.
+	// ForceRelease revokes a lock. It is safe to repeat with a token. Without one, a retry may revoke
+	// the next holder's lock.
 	ForceRelease(context.Context, *ForceReleaseRequest) (*ForceReleaseResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(context.Context, *MayRequest) (*MayResponse, error)
-	// ForgetFounder gives up a first start that waits for a founder who will not
-	// return. Danger: if the founder did bootstrap and returns, there are two
-	// clusters. Safe to repeat.
+	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
+	// the founder did bootstrap and returns, there are two clusters. Safe to repeat.
 	ForgetFounder(context.Context, *ForgetFounderRequest) (*ForgetFounderResponse, error)
-	// SetVoters sets how many voters the cluster is to have. The leader then makes
+	// SetVoters sets the target number of voters. The leader then makes
 	// other agents voters, or removes some, one after another. Safe to repeat.
 	SetVoters(context.Context, *SetVotersRequest) (*SetVotersResponse, error)
-	// RemoveServer removes the Raft server of a host that never returns, without waiting
-	// until it has been away for long. Safe to repeat.
+	// RemoveServer removes the Raft server of a host that never returns, without waiting for its
+	// automatic removal. Safe to repeat.
 	RemoveServer(context.Context, *RemoveServerRequest) (*RemoveServerResponse, error)
-	// Drain prepares this agent for its stop: it accepts no new sessions and acquires,
-	// gives its leadership to another agent, and its vote moves to another one. Each call
-	// returns how far that is. Safe to repeat. A restart of the agent ends it.
+	// Drain prepares this agent for shutdown: it refuses new sessions and acquires, and transfers its
+	// leadership and its vote to other agents. Each call returns the progress. Safe to repeat. A
+	// restart of the agent cancels the drain.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
-	// FinishUpgrade lets the cluster use what all its voters know. Danger: an older
-	// release cannot start on their data any more. Safe to repeat.
+	// FinishUpgrade raises the cluster version to the highest that all voters support. Danger: an
+	// older release cannot start on their data any more. Safe to repeat.
 	FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error)
 	// SaveSnapshot returns a backup: a file with all locks and sessions. Safe to repeat.
 	SaveSnapshot(*SaveSnapshotRequest, grpc.ServerStreamingServer[SaveSnapshotResponse]) error
 	// RestoreSnapshot makes a new cluster from a backup, as Recover does from a copy of the
-	// state. Danger: this agent's present cluster is given up, with its locks, even if it
+	// state. Danger: this agent's current cluster is abandoned, with its locks, even if it
 	// works. Repeating it makes yet another cluster.
 	RestoreSnapshot(grpc.ClientStreamingServer[RestoreSnapshotRequest, RecoverResponse]) error
 	// Recover makes a new cluster from the state that this agent has, when the majority of

@@ -4,10 +4,10 @@
 // 	protoc        v3.21.6
 // source: api/raftlock/v1/plain.proto
 
-// Plain requests: locks without a session, for callers that come and go (curl,
-// scripts). They are named by (owner, lock): two processes under one owner name
-// share its locks. Nobody watches over such a hold; it lives until its lease
-// runs out, unless it is renewed or released, at any agent.
+// Plain requests: locks without a session, for short-lived callers (curl, scripts). A grant is
+// identified by owner and lock, so two processes with the same owner name share their locks. No
+// agent watches the holder's process: the lock is held until it is released or its lease expires.
+// Any agent can renew or release it.
 
 package raftlockv1
 
@@ -26,23 +26,23 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// AcquireRequest asks for a lock. By the owner that holds it: the same token
-// again, renewed; so repeating one is safe.
+// AcquireRequest requests a lock. If the owner already holds it, the lock is renewed and keeps its
+// token, so the request is safe to repeat.
 type AcquireRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	// The caller's own name for itself.
+	// A name that the caller chooses for itself.
 	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// Absent: 30 s. At least 200 ms; of a wait, less than 1 s is raised to that.
+	// Absent: 30 s. At least 200 ms. With a wait, a TTL below 1 s is raised to 1 s.
 	TtlNanos *uint64 `protobuf:"varint,3,opt,name=ttl_nanos,json=ttlNanos,proto3,oneof" json:"ttl_nanos,omitempty"`
-	// How long to wait in the queue. Absent or 0: not at all (HELD).
+	// How long to wait in the queue. Absent or 0: fail at once with HELD.
 	WaitNanos *uint64 `protobuf:"varint,4,opt,name=wait_nanos,json=waitNanos,proto3,oneof" json:"wait_nanos,omitempty"`
-	// Higher first.
+	// A higher priority is served first.
 	Priority int32             `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
 	Metadata map[string]string `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Names the wait: a repetition keeps its place while the first call is open,
-	// and for some seconds at another agent when the first one's died or was cut off.
-	// A caller that hangs up gives its place up. Made by the agent if empty.
+	// Identifies the wait, so that a retry keeps its place in the queue: while the first call is
+	// open, or for some seconds after that call's agent has died or was partitioned. A caller that
+	// disconnects loses its place. If it is empty, the agent generates one.
 	RequestId     string `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -225,15 +225,15 @@ func (x *AcquireResponse) GetLock() *PlainLock {
 	return nil
 }
 
-// RenewRequest moves the deadline of a plain hold. Safe to repeat; without a
-// token it is about what the owner holds by then, which the answer names.
+// RenewRequest extends the lease of a lock. Safe to repeat. Without a token it renews the owner's
+// current grant, whose token is in the answer.
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// Absent: the TTL it has.
+	// Absent: keep the current TTL.
 	TtlNanos *uint64 `protobuf:"varint,3,opt,name=ttl_nanos,json=ttlNanos,proto3,oneof" json:"ttl_nanos,omitempty"`
-	// 0: the token it has now is read first.
+	// 0: the owner's current grant.
 	Token         uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -341,15 +341,14 @@ func (x *RenewResponse) GetLock() *PlainLock {
 	return nil
 }
 
-// ReleaseRequest gives a plain hold up. With a token it is safe to repeat: what
-// is not held (any more) is refused with NOT_HELD, which after an unknown outcome
-// means that it worked, or that the lease ran out. Without one, a repetition
-// releases what the owner holds by then.
+// ReleaseRequest releases a lock. With a token it is safe to repeat: if a retry is refused with
+// NOT_HELD, the first attempt succeeded or the lease has expired. Without a token, a retry may
+// release a newer grant of the same owner.
 type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// 0: the token it has now is read first.
+	// 0: the owner's current grant.
 	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -408,7 +407,7 @@ func (x *ReleaseRequest) GetToken() uint64 {
 
 type ReleaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What was released, as it was.
+	// The grant that was released.
 	Lock          *PlainLock `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -451,17 +450,17 @@ func (x *ReleaseResponse) GetLock() *PlainLock {
 	return nil
 }
 
-// PlainLock is a plain hold.
+// PlainLock is a lock that is held without a session.
 type PlainLock struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Lock     string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	Owner    string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Token    uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	TtlNanos uint64                 `protobuf:"varint,4,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
-	// V: until when it is held at the most, on the CLOCK_BOOTTIME of the agent's
-	// host; 0 once released.
+	// The holder deadline: the time until which the lock is held, on the CLOCK_BOOTTIME of the
+	// agent's host. 0 after a release.
 	DeadlineNanos uint64 `protobuf:"varint,5,opt,name=deadline_nanos,json=deadlineNanos,proto3" json:"deadline_nanos,omitempty"`
-	// The same for people, by the host's wall clock.
+	// The same time on the host's wall clock, for display only.
 	ExpiresUnixNanos int64 `protobuf:"varint,6,opt,name=expires_unix_nanos,json=expiresUnixNanos,proto3" json:"expires_unix_nanos,omitempty"`
 	// How it is held, and the number of the permit.
 	Mode          Mode   `protobuf:"varint,7,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.6
 // source: api/raftlock/v1/raftlock.proto
 
-// The public contract of the application socket.
+// The public API of the application socket.
 
 package raftlockv1
 

@@ -4,7 +4,7 @@
 // - protoc             v3.21.6
 // source: api/raftlock/v1/raftlock.proto
 
-// The public contract of the application socket.
+// The public API of the application socket.
 
 package raftlockv1
 
@@ -40,27 +40,26 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type RaftLockClient interface {
-	// Session is the one stream a process keeps open while it holds or waits.
-	// The first request is Open, Resume or Join. The stream's break ends nothing:
-	// the lease runs, and the client resumes with id and secret. Requests are
-	// named by a sequence that the client makes: repeating one is always safe.
+	// Session is the stream that a process keeps open while it holds or waits for locks. The first
+	// request is Open, Resume or Join. If the stream breaks, the session lives until its lease
+	// expires, and the client resumes it with its id and secret. The client gives each request a
+	// sequence number, so retries are always safe.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
 	// Get, List and Status read; repeating them is always safe.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
-	// GetSeveral reads several locks in one call, which needs much less processor time than a Get
+	// GetSeveral reads several locks in one call, which needs much less CPU time than a Get
 	// for each. It does not wait for a leader: it is refused with NO_LEADER or NO_QUORUM at once.
 	GetSeveral(ctx context.Context, in *GetSeveralRequest, opts ...grpc.CallOption) (*GetSeveralResponse, error)
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
 	// CheckToken tells whether a lock is still held with a token.
 	CheckToken(ctx context.Context, in *CheckTokenRequest, opts ...grpc.CallOption) (*CheckTokenResponse, error)
-	// Watch sends each change of some locks once, in order, until the caller hangs up.
+	// Watch sends each change of some locks once, in order, until the caller disconnects.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
-	// Acquire, Renew and Release are plain requests, without a session. Repeating
-	// one is safe, but for a Release without a token. Acquire blocks for as long as
-	// its wait; a caller that hangs up cancels it. Refused with HELD, NOT_HELD,
-	// NOT_OWNER, STALE_TOKEN, INVALID, LIMIT, RATE_LIMITED, QUEUE_FULL, NO_LEADER,
-	// NO_QUORUM.
+	// Acquire, Renew and Release are plain requests, without a session. They are safe to repeat,
+	// except for a Release without a token. Acquire blocks for up to its wait time, and is cancelled
+	// if the caller disconnects. Refused with HELD, NOT_HELD, NOT_OWNER, STALE_TOKEN, INVALID, LIMIT,
+	// RATE_LIMITED, QUEUE_FULL, NO_LEADER, NO_QUORUM.
 	Acquire(ctx context.Context, in *AcquireRequest, opts ...grpc.CallOption) (*AcquireResponse, error)
 	// Take is Acquire with terms, for example for a shared lock. It can also be refused with
 	// UNSUPPORTED.
@@ -229,27 +228,26 @@ func (c *raftLockClient) AskRelease(ctx context.Context, in *AskReleaseRequest, 
 // All implementations must embed UnimplementedRaftLockServer
 // for forward compatibility.
 type RaftLockServer interface {
-	// Session is the one stream a process keeps open while it holds or waits.
-	// The first request is Open, Resume or Join. The stream's break ends nothing:
-	// the lease runs, and the client resumes with id and secret. Requests are
-	// named by a sequence that the client makes: repeating one is always safe.
+	// Session is the stream that a process keeps open while it holds or waits for locks. The first
+	// request is Open, Resume or Join. If the stream breaks, the session lives until its lease
+	// expires, and the client resumes it with its id and secret. The client gives each request a
+	// sequence number, so retries are always safe.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
 	// Get, List and Status read; repeating them is always safe.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
-	// GetSeveral reads several locks in one call, which needs much less processor time than a Get
+	// GetSeveral reads several locks in one call, which needs much less CPU time than a Get
 	// for each. It does not wait for a leader: it is refused with NO_LEADER or NO_QUORUM at once.
 	GetSeveral(context.Context, *GetSeveralRequest) (*GetSeveralResponse, error)
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
 	// CheckToken tells whether a lock is still held with a token.
 	CheckToken(context.Context, *CheckTokenRequest) (*CheckTokenResponse, error)
-	// Watch sends each change of some locks once, in order, until the caller hangs up.
+	// Watch sends each change of some locks once, in order, until the caller disconnects.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
-	// Acquire, Renew and Release are plain requests, without a session. Repeating
-	// one is safe, but for a Release without a token. Acquire blocks for as long as
-	// its wait; a caller that hangs up cancels it. Refused with HELD, NOT_HELD,
-	// NOT_OWNER, STALE_TOKEN, INVALID, LIMIT, RATE_LIMITED, QUEUE_FULL, NO_LEADER,
-	// NO_QUORUM.
+	// Acquire, Renew and Release are plain requests, without a session. They are safe to repeat,
+	// except for a Release without a token. Acquire blocks for up to its wait time, and is cancelled
+	// if the caller disconnects. Refused with HELD, NOT_HELD, NOT_OWNER, STALE_TOKEN, INVALID, LIMIT,
+	// RATE_LIMITED, QUEUE_FULL, NO_LEADER, NO_QUORUM.
 	Acquire(context.Context, *AcquireRequest) (*AcquireResponse, error)
 	// Take is Acquire with terms, for example for a shared lock. It can also be refused with
 	// UNSUPPORTED.

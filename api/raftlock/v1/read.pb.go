@@ -4,7 +4,7 @@
 // 	protoc        v3.21.6
 // source: api/raftlock/v1/read.proto
 
-// What can be read on the application socket.
+// The read requests of the application socket.
 
 package raftlockv1
 
@@ -28,7 +28,7 @@ type Process int32
 const (
 	// Not known: the read is stale, or the lock is held without a session.
 	Process_PROCESS_UNSPECIFIED Process = 0
-	// The process runs, says its agent.
+	// The agent receives heartbeats from the process.
 	Process_PROCESS_RUNNING Process = 1
 	// The agent says that the process does not answer: it hangs, is paused, or has just exited.
 	Process_PROCESS_SILENT Process = 2
@@ -214,10 +214,10 @@ func (Change_What) EnumDescriptor() ([]byte, []int) {
 type GetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	// Served by any replica, perhaps an old one, also without a quorum. Otherwise
-	// the answer is linearizable.
+	// Let any replica answer, even without a quorum. The answer may be outdated. Otherwise the read
+	// is linearizable.
 	Stale bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
-	// Also tell who holds the lock and who waits for it, 1000 of each at most.
+	// Also list the holders and the waiters, at most 1000 of each.
 	People        bool `protobuf:"varint,3,opt,name=people,proto3" json:"people,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -278,7 +278,7 @@ type GetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  *LockInfo              `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	Stale bool                   `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
-	// The log index that was read at.
+	// The Raft log index at which the lock was read.
 	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -337,7 +337,7 @@ func (x *GetResponse) GetIndex() uint64 {
 
 type GetSeveralRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 256. For the limits of the user, four of them count as one request.
+	// At most 256. Four locks count as one request for the user's rate limit.
 	Locks []string `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
 	// As in GetRequest.
 	Stale         bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
@@ -488,21 +488,21 @@ func (x *GetResult) GetStatus() []byte {
 	return nil
 }
 
-// LockInfo is one lock. One that nobody holds or waits for is not kept: held
-// is false then, and the rest empty.
+// LockInfo describes one lock. The cluster stores nothing about a lock without holders or waiters:
+// held is then false, and the other fields are empty.
 type LockInfo struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Held    bool                   `protobuf:"varint,2,opt,name=held,proto3" json:"held,omitempty"`
 	Holder  *Holder                `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
 	Waiters uint64                 `protobuf:"varint,4,opt,name=waiters,proto3" json:"waiters,omitempty"`
-	// Marked for giving up, and still held.
+	// The lock is being revoked, and is still held.
 	Revoked  bool              `protobuf:"varint,5,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	Metadata map[string]string `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The TTL of the holder's session.
 	TtlNanos uint64 `protobuf:"varint,7,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
-	// What is left of the lease of the holder's session on the leader's clock, if
-	// nothing renews it. Absent in stale reads: nobody but the leader knows.
+	// The time until the holder's lease expires at the leader, unless it is renewed. Absent in stale
+	// reads, because only the leader knows it.
 	LeaseLeftNanos *uint64 `protobuf:"varint,8,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
 	// How it is held, and by how many.
 	Mode    Mode   `protobuf:"varint,9,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`
@@ -510,8 +510,7 @@ type LockInfo struct {
 	// Not 0: the holder is gone, and the lock stays taken for the rest of its minimum time, which
 	// is this long at most.
 	KeptNanos uint64 `protobuf:"varint,11,opt,name=kept_nanos,json=keptNanos,proto3" json:"kept_nanos,omitempty"`
-	// Who holds it, and who waits for it in the order of the queue. Only if people was asked
-	// for.
+	// The holders, and the waiters in queue order. Set only if the request has people.
 	HeldBy        []*Holder `protobuf:"bytes,12,rep,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
 	Queue         []*Waiter `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -647,8 +646,8 @@ type Waiter struct {
 	Agent    string                 `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
 	Priority int32                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
 	Mode     Mode                   `protobuf:"varint,5,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`
-	// An estimate of how long it takes until this request gets the lock: from how long the lock
-	// was held lately. 0: there is no estimate.
+	// An estimate of how long it takes until this request gets the lock, based on recent hold times.
+	// 0: there is no estimate.
 	ExpectedWaitNanos uint64 `protobuf:"varint,6,opt,name=expected_wait_nanos,json=expectedWaitNanos,proto3" json:"expected_wait_nanos,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -728,11 +727,11 @@ func (x *Waiter) GetExpectedWaitNanos() uint64 {
 
 type Holder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of sessions; empty for plain requests.
+	// Empty for a lock without a session.
 	Session []byte `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	// "uid:1000@web-1" of a session; of plain requests the name their caller chose.
+	// "uid:1000@web-1" for a session; otherwise the owner name that the caller chose.
 	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// The agent it is attached to.
+	// The agent to which the session is attached.
 	Agent string `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
 	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	// The number of its permit.
@@ -741,13 +740,13 @@ type Holder struct {
 	WaitsFor string `protobuf:"bytes,6,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	// Who holds that lock.
 	WaitsForOwner string `protobuf:"bytes,7,opt,name=waits_for_owner,json=waitsForOwner,proto3" json:"waits_for_owner,omitempty"`
-	// Whether the holder's process lives, as far as the leader knows. In answers to a read that
-	// asks for people.
+	// Whether the holder's process lives, as far as the leader knows. Set only if the request has
+	// people.
 	Process Process `protobuf:"varint,8,opt,name=process,proto3,enum=raftlock.v1.Process" json:"process,omitempty"`
 	// As in LockInfo, for this holder.
 	LeaseLeftNanos *uint64 `protobuf:"varint,9,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
-	// For how long it has held the lock. 0: not known, because it has held the lock for longer than
-	// the leader leads, or shares it.
+	// How long this holder has had the lock. 0: unknown, because the lock is shared or was acquired
+	// under an earlier leader.
 	HeldNanos     uint64 `protobuf:"varint,10,opt,name=held_nanos,json=heldNanos,proto3" json:"held_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -853,25 +852,25 @@ func (x *Holder) GetHeldNanos() uint64 {
 	return 0
 }
 
-// ListRequest asks for a page of the locks that are held or waited for, by
-// name. Every condition that is given must be met.
+// ListRequest requests a page of the locks that have holders or waiters, sorted by name. A lock
+// must match every filter that is set.
 type ListRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// "*" matches any run of characters, "?" one.
 	Pattern string `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"`
 	Owner   string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
-	// With waiters only.
+	// Only locks with waiters.
 	Contested bool              `protobuf:"varint,4,opt,name=contested,proto3" json:"contested,omitempty"`
 	Metadata  map[string]string `protobuf:"bytes,5,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The page after this name.
+	// Only locks whose names sort after this one.
 	After string `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
-	// 0: as many as a page holds, 1000 at most.
+	// The page size, at most 1000. 0: the maximum.
 	Limit uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	Stale bool   `protobuf:"varint,8,opt,name=stale,proto3" json:"stale,omitempty"`
 	// Only locks whose lease ends within this time if nothing renews it. 0: all.
 	ExpiringNanos uint64 `protobuf:"varint,9,opt,name=expiring_nanos,json=expiringNanos,proto3" json:"expiring_nanos,omitempty"`
-	// Without the locks that nobody holds any more, and that stay taken for their minimum time.
+	// Omit locks that have no holder and are taken only because of their minimum time.
 	Held bool `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"`
 	// As in GetRequest, but 10 holders and 10 waiters of each lock at most. A page then has 100
 	// locks at most.
@@ -1099,8 +1098,8 @@ type StatusResponse struct {
 	// The software's version.
 	Version  string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	ServerId string `protobuf:"bytes,3,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
-	// Empty while the agent looks for a cluster; doing says what it waits for, and
-	// later what needs a person.
+	// cluster_id is empty while the agent looks for a cluster. doing says what the agent is waiting
+	// for, or what an operator has to do.
 	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Doing     string `protobuf:"bytes,5,opt,name=doing,proto3" json:"doing,omitempty"`
 	// OK, NO_LEADER or NO_QUORUM, as Reach.
@@ -1110,39 +1109,39 @@ type StatusResponse struct {
 	Term       uint64 `protobuf:"varint,9,opt,name=term,proto3" json:"term,omitempty"`
 	// How many voters make a majority; 0 while it is not known.
 	QuorumSize uint32 `protobuf:"varint,10,opt,name=quorum_size,json=quorumSize,proto3" json:"quorum_size,omitempty"`
-	// A leader proved just now that it leads.
+	// A majority of the voters has just confirmed the leader.
 	HasQuorum bool `protobuf:"varint,11,opt,name=has_quorum,json=hasQuorum,proto3" json:"has_quorum,omitempty"`
 	// Sessions attached to this agent, and what they hold and wait for.
 	Sessions uint64 `protobuf:"varint,12,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	Holds    uint64 `protobuf:"varint,13,opt,name=holds,proto3" json:"holds,omitempty"`
 	Waits    uint64 `protobuf:"varint,14,opt,name=waits,proto3" json:"waits,omitempty"`
-	// Every agent in view, this one included, by name.
+	// All known agents, including this one, sorted by name.
 	Nodes []*Node `protobuf:"bytes,15,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Of a voter that catches up: how many entries of the log the leader has
-	// applied and it has not. 0: it has caught up, or is no voter.
+	// How many log entries this voter is behind the leader while it catches up. 0: it has caught up,
+	// or is not a voter.
 	Behind uint64 `protobuf:"varint,16,opt,name=behind,proto3" json:"behind,omitempty"`
-	// What the leader is going to change in the cluster, and what keeps it from that; a
-	// sentence each, for people.
+	// The membership changes that the leader plans, and what blocks them, as human-readable
+	// sentences.
 	Outlook []string `protobuf:"bytes,17,rep,name=outlook,proto3" json:"outlook,omitempty"`
-	// The version of the cluster, which says which commands it uses, and the one that it
-	// could have now. 0: unknown.
+	// The version of the cluster, which says which commands it uses, and the highest version that all
+	// voters support. 0: unknown.
 	ClusterVersion         uint32 `protobuf:"varint,18,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
 	ClusterVersionPossible uint32 `protobuf:"varint,19,opt,name=cluster_version_possible,json=clusterVersionPossible,proto3" json:"cluster_version_possible,omitempty"`
-	// How many voters the cluster is to have. 0: unknown.
+	// The target number of voters. 0: unknown.
 	VotersWanted uint32 `protobuf:"varint,20,opt,name=voters_wanted,json=votersWanted,proto3" json:"voters_wanted,omitempty"`
 	// This agent is being drained: it accepts no new sessions and acquires.
 	Draining bool `protobuf:"varint,21,opt,name=draining,proto3" json:"draining,omitempty"`
-	// The keys of the agents in view. First come those of this agent, in the order of its
+	// The keys of all known agents. First come those of this agent, in the order of its
 	// key file.
 	Keys []*Key `protobuf:"bytes,22,rep,name=keys,proto3" json:"keys,omitempty"`
 	// This agent also accepts agents without a key.
 	Plaintext bool `protobuf:"varint,23,opt,name=plaintext,proto3" json:"plaintext,omitempty"`
 	// When this agent's certificate expires. 0: it has none.
 	CertificateExpiresUnixNanos int64 `protobuf:"varint,24,opt,name=certificate_expires_unix_nanos,json=certificateExpiresUnixNanos,proto3" json:"certificate_expires_unix_nanos,omitempty"`
-	// What this agent waits for before it is ready for the first time, for people. Locks work
-	// meanwhile, but no other agent should be stopped. Empty once it has been ready.
+	// What this agent waits for before it is ready for the first time, as human-readable text. Locks
+	// work meanwhile, but no other agent should be stopped. Empty once it has been ready.
 	Starting string `protobuf:"bytes,25,opt,name=starting,proto3" json:"starting,omitempty"`
-	// What does not work because this host's kernel is old; a sentence each, for people.
+	// What does not work because this host's kernel is old, as human-readable sentences.
 	KernelLimits  []string `protobuf:"bytes,26,rep,name=kernel_limits,json=kernelLimits,proto3" json:"kernel_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1360,12 +1359,12 @@ func (x *StatusResponse) GetKernelLimits() []string {
 	return nil
 }
 
-// Key says which agents have one of the keys that agents prove themselves with.
+// Key describes one of the keys with which the agents authenticate each other.
 type Key struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The first 8 hex digits of a hash of the key.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The names of the agents in view that do not have it, living or not.
+	// The names of the known agents, alive or not, that lack this key.
 	Missing       []string `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1422,12 +1421,12 @@ type Node struct {
 	Address  string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	Role     Node_Role              `protobuf:"varint,4,opt,name=role,proto3,enum=raftlock.v1.Node_Role" json:"role,omitempty"`
 	Leader   bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Gossip hears of it and, if it is a member of Raft, the leader too: gossip
-	// takes some ten seconds to miss it.
+	// The agent is alive according to gossip and, if it is a Raft member, to the leader too. Gossip
+	// takes about ten seconds to detect a failure.
 	Alive bool `protobuf:"varint,6,opt,name=alive,proto3" json:"alive,omitempty"`
-	// Where the host stands (--zone); empty: unknown.
+	// The host's zone (--zone); empty: unknown.
 	Zone string `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
-	// The version of the software; empty: unknown; "older": its program is too old to say it.
+	// The version of the software; empty: unknown; "older": the agent is too old to report it.
 	Version       string `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1519,9 +1518,9 @@ func (x *Node) GetVersion() string {
 	return ""
 }
 
-// CheckTokenRequest asks whether a token is still good. A resource that cannot remember the
+// CheckTokenRequest asks whether a token is still valid. A resource that cannot remember the
 // highest token that it has seen can ask before each write. A remembered token is safer: it
-// also refuses a write that was on its way for long.
+// also refuses a write that was delayed.
 type CheckTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lock          string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
@@ -1625,7 +1624,7 @@ type WatchRequest struct {
 	// As in ListRequest. Empty: every lock that the caller may read.
 	Prefix  string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	Pattern string `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"`
-	// Go on after this change. Unset: begin with what is held now, and then tell the changes.
+	// Resume after this change. Unset: first list the locks that are held now.
 	After         *Position `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1739,8 +1738,8 @@ func (x *Position) GetNumber() uint64 {
 type WatchResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Changes []*Change              `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
-	// Set when all locks that are held now have been sent. What follows are new changes. To go
-	// on later, give this position, or that of a change, in the next request.
+	// Set when all locks that are held now have been sent. What follows are new changes. To resume
+	// later, pass this position, or that of a change, in the next request.
 	Position *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// Some changes are missing, because the watcher was too slow or its position is too old.
 	// The locks that are held now follow, as at the beginning.

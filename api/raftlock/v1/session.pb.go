@@ -4,7 +4,7 @@
 // 	protoc        v3.21.6
 // source: api/raftlock/v1/session.proto
 
-// The messages of the session stream, and the reasons of every interface.
+// The messages of the session stream, and the error reasons that all interfaces use.
 
 package raftlockv1
 
@@ -103,8 +103,8 @@ const (
 	Reason_REASON_SESSION_ENDED Reason = 20
 	Reason_REASON_EXPIRED       Reason = 21
 	Reason_REASON_USED_UP       Reason = 22
-	// Attached, to a repeated Open: the session was opened, but for a stream or
-	// agent that is gone. Resume it on a new stream.
+	// In the answer to a repeated Open: an earlier Open created the session, on a stream or an agent
+	// that is gone. Resume it on a new stream.
 	Reason_REASON_EXISTS Reason = 23
 	// A voter runs an older release, which does not know this request. Finish the upgrade.
 	Reason_REASON_UNSUPPORTED Reason = 24
@@ -321,7 +321,8 @@ func (x *Describe) GetNumber() uint64 {
 
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Everything up to the mark, and these, was answered and received.
+	// Acknowledgements: the client has received the answers to all sequence numbers up to ack_mark,
+	// and to those in ack_above.
 	AckMark  uint64   `protobuf:"varint,1,opt,name=ack_mark,json=ackMark,proto3" json:"ack_mark,omitempty"`
 	AckAbove []uint64 `protobuf:"varint,2,rep,packed,name=ack_above,json=ackAbove,proto3" json:"ack_above,omitempty"`
 	// Types that are valid to be assigned to Request:
@@ -340,8 +341,8 @@ type SessionRequest struct {
 	//	*SessionRequest_Convert
 	//	*SessionRequest_Describe
 	Request isSessionRequest_Request `protobuf_oneof:"request"`
-	// The span this request is made in, of requests with a sequence. May be left
-	// out; one that cannot be read is ignored.
+	// The trace context of a request that has a sequence number. Optional; ignored if it is
+	// malformed.
 	Trace         *Trace `protobuf:"bytes,13,opt,name=trace,proto3" json:"trace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -610,8 +611,8 @@ type Terms struct {
 	Mode  Mode                   `protobuf:"varint,1,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`
 	// MODE_PERMIT: how many permits there are.
 	Permits uint32 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
-	// For how long the lock stays taken at least, from the grant on, even if its holder
-	// releases it or dies. Not for shared locks.
+	// The minimum time: the lock stays taken for this long after the grant, even if its holder
+	// releases it or dies. Not allowed for shared locks.
 	LeastNanos    uint64 `protobuf:"varint,3,opt,name=least_nanos,json=leastNanos,proto3" json:"least_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -956,7 +957,7 @@ type Resume struct {
 	Secret     []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	Seq        uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	ClockNanos uint64                 `protobuf:"varint,4,opt,name=clock_nanos,json=clockNanos,proto3" json:"clock_nanos,omitempty"`
-	// The TTL the client believes in force, and the deadline it was last told.
+	// The smallest TTL that may be in effect, and the last holder deadline that the client received.
 	TtlNanos      uint64 `protobuf:"varint,5,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	DeadlineNanos uint64 `protobuf:"varint,6,opt,name=deadline_nanos,json=deadlineNanos,proto3" json:"deadline_nanos,omitempty"`
 	// Both as in Open.
@@ -1052,16 +1053,15 @@ func (x *Resume) GetProcessKey() []byte {
 	return nil
 }
 
-// Join adds the calling process to a living session: the session then ends at
-// once only when every process of it is gone. It is answered with Attached of
-// sequence 0. After it only Beat is taken; it counts once the opener is gone.
-// The stream's break ends nothing. Safe to repeat.
+// Join adds the calling process to an existing session, which then survives the exit of its opener.
+// The answer is Attached with seq 0. After Join, the stream accepts only Beat, which renews the
+// session once the opener is gone. A broken stream does not end the membership. Safe to repeat.
 type Join struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Session    []byte                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Secret     []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	ClockNanos uint64                 `protobuf:"varint,3,opt,name=clock_nanos,json=clockNanos,proto3" json:"clock_nanos,omitempty"`
-	// As in Open, but of the process that joins.
+	// As in Open, but for the process that joins.
 	ProcessKey    []byte `protobuf:"bytes,4,opt,name=process_key,json=processKey,proto3" json:"process_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1125,9 +1125,8 @@ func (x *Join) GetProcessKey() []byte {
 	return nil
 }
 
-// Beat says that the process is alive and scheduled; every TTL/9. The agent
-// vouches for the session while the clock reading of the last one is younger
-// than TTL/3.
+// Beat is the client's heartbeat, sent every TTL/9. The agent renews the session only while the
+// clock reading in the last one is younger than TTL/3.
 type Beat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClockNanos    uint64                 `protobuf:"varint,1,opt,name=clock_nanos,json=clockNanos,proto3" json:"clock_nanos,omitempty"`
@@ -1179,7 +1178,7 @@ type Acquire struct {
 	Try      bool                   `protobuf:"varint,3,opt,name=try,proto3" json:"try,omitempty"`
 	Priority int32                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
 	Metadata map[string]string      `protobuf:"bytes,5,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Only in a Take. In an Acquire of its own they are ignored.
+	// Ignored unless this Acquire is inside a Take.
 	Terms         *Terms `protobuf:"bytes,6,opt,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1257,7 +1256,7 @@ func (x *Acquire) GetTerms() *Terms {
 	return nil
 }
 
-// Cancel undoes an acquire whatever became of it.
+// Cancel undoes an acquire, even if it was granted.
 type Cancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        uint64                 `protobuf:"varint,1,opt,name=target,proto3" json:"target,omitempty"`
@@ -1308,7 +1307,7 @@ type Release struct {
 	// The acquire's sequence and the token it was granted.
 	Hold  uint64 `protobuf:"varint,2,opt,name=hold,proto3" json:"hold,omitempty"`
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	// The client judged it lost; seq may be 0.
+	// The client has marked the lock as lost. seq may be 0 then.
 	Lost          bool `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1372,7 +1371,8 @@ func (x *Release) GetLost() bool {
 	return false
 }
 
-// SetTTL: a client that asks for a smaller TTL lowers its deadline first.
+// SetTTL changes the session's TTL. To lower it, the client must shorten its holder deadlines
+// first.
 type SetTTL struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -1425,8 +1425,9 @@ func (x *SetTTL) GetTtlNanos() uint64 {
 	return 0
 }
 
-// Reconcile follows every Resume: all that the client believes. Answered with
-// Reconciled; nothing at or above next is touched.
+// Reconcile follows every Resume, and lists the client's unanswered requests, waits and held locks.
+// The cluster releases what is not listed, except for sequence numbers from next on. The answer is
+// Reconciled.
 type Reconcile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Next  uint64                 `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
@@ -1495,7 +1496,7 @@ type Belief struct {
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	// Non-zero: held with this token. Zero: waiting or not answered yet.
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	// Of an acquire: its lock.
+	// The lock's name, if the request is an acquire.
 	Lock          string `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1767,13 +1768,14 @@ func (*SessionResponse_Reach) isSessionResponse_Response() {}
 
 func (*SessionResponse_Converted) isSessionResponse_Response() {}
 
-// Converted answers Convert and Describe. The standing is that of the hold now, also after a refusal.
+// Converted answers Convert and Describe. standing is the lock's current status, even after a
+// refusal.
 type Converted struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Hold   uint64                 `protobuf:"varint,1,opt,name=hold,proto3" json:"hold,omitempty"`
 	Reason Reason                 `protobuf:"varint,2,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`
 	Detail string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Not OK: whether the hold may have been converted.
+	// If reason is not OK: the lock may have been converted all the same.
 	Unknown  bool      `protobuf:"varint,4,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	Standing *Standing `protobuf:"bytes,5,opt,name=standing,proto3" json:"standing,omitempty"`
 	// The request's number. Agents of older releases leave it out.
@@ -1854,11 +1856,10 @@ func (x *Converted) GetNumber() uint64 {
 	return 0
 }
 
-// Reach tells whether the agent reaches a leader: OK, NO_LEADER (a majority of
-// the voters answers, none leads yet) or NO_QUORUM (no majority answers). It
-// comes when that changes, and first thing on a stream when it is not OK. It
-// decides nothing: it is for errors, so that a client whose patience ends can
-// say why.
+// Reach tells whether the agent reaches a leader: OK, NO_LEADER (a majority of the voters answers,
+// none leads yet) or NO_QUORUM (no majority answers). It is sent on every change, and at the start
+// of a stream if it is not OK. It is informational: a client that times out can put it into its
+// error.
 type Reach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`
@@ -2008,15 +2009,15 @@ func (x *Attached) GetLongLists() bool {
 	return false
 }
 
-// Answer is the answer to one sequence.
+// Answer is the answer to the request with this sequence number.
 type Answer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Seq    uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Reason Reason                 `protobuf:"varint,2,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`
 	Detail string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Not OK: whether the request may have been applied.
+	// If reason is not OK: the request may have been applied all the same.
 	Unknown bool `protobuf:"varint,4,opt,name=unknown,proto3" json:"unknown,omitempty"`
-	// Of acquires.
+	// Set for acquires.
 	Standing      *Standing `protobuf:"bytes,5,opt,name=standing,proto3" json:"standing,omitempty"`
 	TtlNanos      uint64    `protobuf:"varint,6,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2095,7 +2096,7 @@ func (x *Answer) GetTtlNanos() uint64 {
 	return 0
 }
 
-// Update: an acquire's standing changed.
+// Update reports a change in the status of an acquire.
 type Update struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Standing      *Standing              `protobuf:"bytes,1,opt,name=standing,proto3" json:"standing,omitempty"`
@@ -2140,7 +2141,7 @@ func (x *Update) GetStanding() *Standing {
 	return nil
 }
 
-// Standing is what is known of one acquire.
+// Standing is the status of one acquire.
 type Standing struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Seq      uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -2148,15 +2149,15 @@ type Standing struct {
 	Lock     string                 `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`
 	Token    uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	Position uint64                 `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
-	// Held: until when at the most, on the host's CLOCK_BOOTTIME. Only a Lease
-	// moves it, and only when the hold is not revoked.
+	// If held: the holder deadline, on the host's CLOCK_BOOTTIME. Only a Lease extends it, and only
+	// while the lock is not revoked.
 	DeadlineNanos uint64 `protobuf:"varint,6,opt,name=deadline_nanos,json=deadlineNanos,proto3" json:"deadline_nanos,omitempty"`
 	Revoked       bool   `protobuf:"varint,7,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	Reason        Reason `protobuf:"varint,8,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`
-	// Held: how, and the number of the permit.
+	// If held: the mode, and the number of the permit.
 	Mode   Mode   `protobuf:"varint,9,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`
 	Permit uint32 `protobuf:"varint,10,opt,name=permit,proto3" json:"permit,omitempty"`
-	// Held: somebody has asked the holder to release the lock. by and why say who and for what
+	// If held: somebody has asked the holder to release the lock. by and why say who and for what
 	// reason. A revocation can have them too.
 	Asked         bool   `protobuf:"varint,11,opt,name=asked,proto3" json:"asked,omitempty"`
 	By            string `protobuf:"bytes,12,opt,name=by,proto3" json:"by,omitempty"`
@@ -2286,7 +2287,7 @@ func (x *Standing) GetWhy() string {
 	return ""
 }
 
-// Lease moves the deadline of every hold of the session that is not revoked.
+// Lease extends the holder deadline of all the session's locks that are not revoked.
 type Lease struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DeadlineNanos uint64                 `protobuf:"varint,1,opt,name=deadline_nanos,json=deadlineNanos,proto3" json:"deadline_nanos,omitempty"`
@@ -2344,7 +2345,7 @@ type Reconciled struct {
 	Standings []*Standing            `protobuf:"bytes,1,rep,name=standings,proto3" json:"standings,omitempty"`
 	// Sequences the cluster never saw: send them again.
 	Unseen []uint64 `protobuf:"varint,2,rep,packed,name=unseen,proto3" json:"unseen,omitempty"`
-	// Answers of named sequences that were not acquires.
+	// The answers to listed requests other than acquires.
 	Answers []*Answer `protobuf:"bytes,3,rep,name=answers,proto3" json:"answers,omitempty"`
 	// The answer goes on in another Reconciled. Only for a client with long_lists.
 	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
@@ -2410,7 +2411,7 @@ func (x *Reconciled) GetMore() bool {
 	return false
 }
 
-// Ended is final for the session, or with SUPERSEDED for this stream.
+// Ended reports that the session has ended. With SUPERSEDED, only this stream has.
 type Ended struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`
