@@ -77,7 +77,7 @@ func (l *calls) enter(uid uint32) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.users[uid] >= l.most {
-		return fmt.Errorf("this user has %d unfinished calls, which is the limit: end some", l.most)
+		return fmt.Errorf("this user has %d unfinished calls, which is the limit: finish or cancel some", l.most)
 	}
 	l.users[uid]++
 	return nil

@@ -16,8 +16,8 @@ const (
 	// fieldBytes is what one field of a request can need after it is decoded, in addition to its
 	// bytes. For example, two bytes on the wire can become an empty struct in a list.
 	fieldBytes = 128
-	// fieldsMax is how many fields a request may have. The longest list of a session has a
-	// quarter of that.
+	// fieldsMax is how many fields a request may have. The longest Reconcile message of an SDK has
+	// a quarter of that.
 	fieldsMax = 1 << 17
 	// depthMax is how deep countFields looks. No request of the API is nested as deep.
 	depthMax = 16

@@ -62,12 +62,12 @@ type Config struct {
 	// ctx works with PeerFrom and limit.Count. If Lines is nil, such connections go to HTTP.
 	Lines func(ctx context.Context, c net.Conn)
 
-	// Connections is the highest number of connections. The default is 2048, or a
+	// Connections is the maximum number of connections. The default is 2048, or a
 	// quarter of the files that this process may open if that is less. One user may
 	// have three quarters of them. Root and this process's own user may open 16 more
 	// when all are in use.
 	Connections int
-	// Memory limits what each user's requests and answers may need. If it is nil, Listen
+	// Memory limits the memory of each user's requests and answers. If it is nil, Listen
 	// makes one with limit.MemoryDefault.
 	Memory *limit.Memory
 	// NeverRefused are the full names of gRPC methods that are served even if their user has
@@ -76,7 +76,7 @@ type Config struct {
 	// FirstBytesTimeout is how long a client may take to send something, default 5 s.
 	FirstBytesTimeout time.Duration
 	// StopTimeout is how long calls may go on after Run's ctx has ended, default 2 s.
-	// Then they are cut. A stream that its handler does not end uses all of this time.
+	// Then they are cancelled. A stream that its handler does not end uses all of this time.
 	// If a client has only just connected and has no answer yet, the time starts up to
 	// a second later.
 	StopTimeout time.Duration
@@ -86,7 +86,7 @@ type Config struct {
 func (c Config) Validate() error {
 	var errs []error
 	if (c.Path == "") == (c.Listener == nil) {
-		errs = append(errs, errors.New("either a path or a listener is needed"))
+		errs = append(errs, errors.New("exactly one of Path and Listener must be set"))
 	}
 	if c.Listener != nil && c.Listener.Addr().Network() != "unix" {
 		errs = append(errs, fmt.Errorf("listener at %s: %w", c.Listener.Addr(), errNotUnix))

@@ -30,8 +30,8 @@ type conn struct {
 	// first call has an effect.
 	answered func()
 
-	// The mutex of among guards these.
-	requests  int // under way
+	// among.mu guards these.
+	requests  int // in flight
 	idleSince time.Time
 }
 
@@ -52,7 +52,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// tryWrite writes as much of p as the socket takes at once. No other write may be under way.
+// tryWrite writes as much of p as the socket takes at once. No other write may be in progress.
 func (c *conn) tryWrite(p []byte) {
 	u, err := asUnixConn(c.Conn)
 	if err != nil {
@@ -131,8 +131,8 @@ func (l *connListener) Close() error {
 // Addr implements net.Listener.
 func (l *connListener) Addr() net.Addr { return l.addr }
 
-// authInfo gives the connection to gRPC's handlers. gRPC also wants to know how safe it
-// is: on a Unix socket, no other process can read or change the data.
+// authInfo gives the connection to gRPC's handlers. gRPC also needs its security level: on a Unix
+// socket, no other process can read or change the data.
 type authInfo struct {
 	credentials.CommonAuthInfo
 	meter *meter

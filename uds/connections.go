@@ -18,10 +18,10 @@ var (
 // all are in use, so that operators and health probes always get in.
 const reserved = 16
 
-// connections limits the number of open connections, in all and for each user. When a
+// connections limits the number of open connections, in total and per user. When a
 // limit is reached, a new connection replaces the one that has been idle for longest:
-// no request is under way on it, and its client can connect again when it needs to. So
-// a program that leaks connections, or connects and sends nothing, keeps nobody out.
+// it has no request in flight, and its client can reconnect. So
+// a program that leaks connections, or connects and sends nothing, cannot lock others out.
 type connections struct {
 	max, userMax int
 	own          uint32
@@ -77,8 +77,7 @@ func (l *connections) admit(c *conn) (replaced *conn, err error) {
 	return replaced, nil
 }
 
-// longestIdle returns the connection that has been idle for longest, or nil. It needs
-// mu.
+// longestIdle returns the connection that has been idle for longest, or nil. The caller holds mu.
 func (l *connections) longestIdle(among func(*conn) bool) (found *conn) {
 	for c := range l.open {
 		if c.requests == 0 && among(c) && (found == nil || c.idleSince.Before(found.idleSince)) {
@@ -88,7 +87,7 @@ func (l *connections) longestIdle(among func(*conn) bool) (found *conn) {
 	return found
 }
 
-// begin notes that a request is under way on c, until end is called.
+// begin notes that a request is in flight on c, until end is called.
 func (l *connections) begin(c *conn) (end func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Directory is one of the host's lists of names. Each entry has a name and a number.
+// Directory is the host's user or group database. Each entry has a name and a numeric id.
 type Directory string
 
 // The directories, as getent calls them.
@@ -21,9 +21,9 @@ const (
 // errUnknown: the directory has no such entry.
 var errUnknown = errors.New("unknown")
 
-// Find looks for the entry with a name or a number, wherever this host keeps its users and
-// groups. found is false if the host says that there is none. An error means that nobody
-// knows: the host gave no answer until ctx ended, or there is no program getent to ask.
+// Find looks for the entry with a name or a number, wherever this host keeps its users and groups.
+// found is false if the host says that there is none. An error means that the lookup failed: it
+// timed out, or getent is not installed.
 func (d Directory) Find(ctx context.Context, key string) (name string, number uint32, found bool, err error) {
 	if name, id, ok := d.local(key); ok {
 		n, err := strconv.ParseUint(id, 10, 32)
@@ -36,7 +36,7 @@ func (d Directory) Find(ctx context.Context, key string) (name string, number ui
 	return name, number, err == nil, err
 }
 
-// local looks into the files of the host. A Go program without cgo sees no more than these.
+// local searches /etc/passwd or /etc/group, which is all that a Go program without cgo can see.
 func (d Directory) local(key string) (name, id string, ok bool) {
 	_, err := strconv.ParseUint(key, 10, 32)
 	isNumber := err == nil
@@ -60,8 +60,7 @@ func (d Directory) local(key string) (name, id string, ok bool) {
 	return "", "", false
 }
 
-// ask asks the C library, by its program getent. It also knows the users and groups of LDAP
-// and SSSD.
+// ask runs getent, which also finds the users and groups of LDAP and SSSD.
 func (d Directory) ask(ctx context.Context, key string) (name string, number uint32, err error) {
 	if key == "" || strings.HasPrefix(key, "-") { // getent would take it for an option
 		return "", 0, errUnknown

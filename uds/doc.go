@@ -1,6 +1,6 @@
-// Package uds is the Unix socket side of an agent: it takes a path, asks the
-// kernel who connects, and serves gRPC, HTTP/1.1 and JSON lines on one socket. It knows
-// processes and connections; sessions and locks are the agent's. It needs Linux.
+// Package uds is the Unix socket side of an agent: it claims a path, identifies the connecting
+// processes, and serves gRPC, HTTP/1.1 and JSON lines on one socket. It handles processes and
+// connections, and knows nothing of sessions or locks. It needs Linux.
 //
 // # What it promises
 //
@@ -13,7 +13,7 @@
 //     child, keeps the connection open. A zombie counts as exited. [Peer.Same] and
 //     [Kernel.Gone] return true only if that is certain. Where the kernel gives this agent
 //     no pidfd of the peer, the peer can send its own with its first bytes.
-//   - One user's connections keep no other user out: their number is limited, in all and
+//   - One user's connections cannot lock others out: their number is limited, in total and
 //     for each user. At a limit, a new connection replaces an idle one. A connection on
 //     which the client sends nothing is closed after some seconds, and so is a gRPC
 //     connection of a process that is stopped (SIGSTOP).
@@ -31,7 +31,7 @@
 //     passed on, and the peer is still the process that connected.
 //   - Before Linux 6.5, that the peer is the right process in one rare case: it
 //     connected, left the connection to a child, and died before it was accepted, and
-//     a later process got its number.
+//     a later process reused its PID.
 //   - That clients are served before Run runs or after it has ended. They may wait or
 //     be refused.
 //
@@ -41,7 +41,7 @@
 // # Goroutines
 //
 // [Server.Run] starts them all and waits for them: one that accepts connections, one
-// that is notified of exits, one for each connection on which nothing was sent yet or JSON lines are,
+// that is notified of exits, one for each connection that has sent nothing yet or uses JSON lines,
 // and those of grpc-go and net/http with their handlers. Listen, [Peer.Watch] and
 // [Kernel] start none: ten thousand watched processes cost descriptors, not threads.
 package uds

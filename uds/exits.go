@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// exitsAtOnce is the highest number of exits that one call takes from the kernel.
+// exitsAtOnce is the maximum number of events that one epoll_wait returns.
 const exitsAtOnce = 128
 
 // exits watches many processes for their exit, with a single goroutine: the one that
@@ -30,7 +30,7 @@ type exits struct {
 }
 
 // exit watches one process, and closes gone when the process exits. pidfd stays open
-// until then, or until nobody holds the exit any more.
+// until then, or until its reference count (holds) drops to 0.
 type exit struct {
 	of    *exits
 	gone  chan struct{}
@@ -101,7 +101,7 @@ func (e *exits) exited(id uint64) {
 }
 
 // watch starts to watch the process of pidfd. From now on pidfd belongs to e, which
-// closes it even if watch fails. The new exit is held once.
+// closes it even if watch fails. The new exit has one reference.
 func (e *exits) watch(pidfd int) (*exit, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -125,7 +125,7 @@ func (e *exits) control(op, pidfd int, event *unix.EpollEvent) (err error) {
 	return errors.Join(outer, err)
 }
 
-// drop stops watching a process. It needs mu. Closing the descriptor is not enough: a
+// drop stops watching a process. The caller holds mu. Closing the descriptor is not enough: a
 // child between fork and exec may have a copy, which would keep the descriptor
 // registered. So drop removes it from epoll first.
 func (e *exits) drop(x *exit) {

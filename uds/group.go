@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"os/user"
 	"strconv"
 	"time"
 )
@@ -15,32 +14,22 @@ import (
 const getentTimeout = 20 * time.Second
 
 // GroupID finds a group by its name or number, wherever this host keeps its groups.
-//
-// A Go program without cgo reads only /etc/group. Groups of LDAP or SSSD are known
-// to the C library, so GroupID asks its program: getent group NAME.
 func GroupID(group string) (int, error) {
 	if n, err := strconv.ParseUint(group, 10, 31); err == nil {
 		return int(n), nil
 	}
-	if g, err := user.LookupGroup(group); err == nil {
-		return strconv.Atoi(g.Gid)
-	}
-	return getent(group)
-}
-
-func getent(group string) (int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), getentTimeout)
 	defer cancel()
-	_, id, err := Groups.ask(ctx, group)
+	_, id, found, err := Groups.Find(ctx, group)
 	switch {
-	case errors.Is(err, errUnknown):
+	case found:
+		return int(id), nil
+	case err == nil:
 		return 0, fmt.Errorf("group %q is unknown on this host (\"getent group\" lists all): give the name or number of one that exists", group)
 	case ctx.Err() != nil:
 		return 0, fmt.Errorf("group %q: \"getent group %s\" gave no answer in %v: is the host's directory (LDAP, SSSD) reachable? A number works without it", group, group, getentTimeout)
 	case errors.Is(err, exec.ErrNotFound):
-		return 0, fmt.Errorf("group %q is not in /etc/group, and there is no program getent to look further: give the group's number", group)
-	case err != nil:
-		return 0, fmt.Errorf("group %q: getent: %w", group, err)
+		return 0, fmt.Errorf("group %q is not in /etc/group, and getent is not installed: give the group's number", group)
 	}
-	return int(id), nil
+	return 0, fmt.Errorf("group %q: getent: %w", group, err)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Bounds on an HTTP/1.1 connection.
+// Limits of an HTTP/1.1 connection.
 const (
 	httpHeaderBytesMax = 32 << 10
 	httpHeaderTimeout  = 10 * time.Second

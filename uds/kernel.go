@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Every kernel gives these inodes to the namespaces that exist from its start.
+// The inode numbers of the host's initial namespaces are the same in every kernel.
 const (
 	initialPIDNamespace  = 0xEFFFFFFC
 	initialTimeNamespace = 0xEFFFFFFA
@@ -21,8 +21,8 @@ const (
 // out once. A Kernel holds no descriptors, and may be shared and used from any
 // goroutine.
 type Kernel struct {
-	// Places: find out the groups of each peer and where it runs, too. It must be set before
-	// the first peer connects.
+	// Places makes the kernel lookup include each peer's groups, systemd unit and pod. Set it
+	// before the first peer connects.
 	Places bool
 
 	// Tests replace these functions to imitate other kernels. peerPidfd is nil if the
@@ -38,8 +38,8 @@ type Kernel struct {
 	bootID           string
 	pidNamespace     uint64
 	initialNamespace bool
-	// wholeCgroups: the paths of control groups are complete, because this process has no
-	// namespace of its own for them.
+	// wholeCgroups means that this process is in the host's cgroup namespace, and so sees full
+	// cgroup paths.
 	wholeCgroups bool
 }
 
@@ -68,8 +68,8 @@ func (k *Kernel) probe() {
 		k.pidfs = onPidfs(fd)
 		_ = unix.Close(fd)
 	}
-	// If /proc belongs to another PID namespace, our numbers mean other processes
-	// there. So nothing is read from it.
+	// If /proc belongs to another PID namespace, our PIDs name other processes there. So nothing is
+	// read from it.
 	if self, err := os.Readlink("/proc/self"); err != nil || self != strconv.Itoa(os.Getpid()) {
 		k.stat = func(int32) ([]byte, error) { return nil, os.ErrNotExist }
 		k.cgroup = k.stat
@@ -90,7 +90,7 @@ func (k *Kernel) LogValue() slog.Value {
 	)
 }
 
-// Limits says what does not work with this kernel, in a sentence each, for people.
+// Limits says what does not work with this kernel, as human-readable sentences.
 func (k *Kernel) Limits() (limits []string) {
 	if k.pidfdOpen == nil && k.peerPidfd == nil {
 		limits = append(limits, "a dead process keeps its locks until their TTL has passed (needs Linux 5.3: pidfd_open)")
@@ -114,19 +114,18 @@ func BootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// Recorded is what an agent writes down about a process, so that an agent that starts
-// later can ask [Kernel.Gone] about it.
+// Recorded identifies a process in a form that can be stored, so that a restarted agent can pass it
+// to [Kernel.Gone].
 type Recorded struct {
-	// PID is the process's number as the recording agent saw it. It is 0 if the process
+	// PID is the process id as the recording agent saw it. It is 0 if the process
 	// was not visible.
 	PID int32
 	// StartTicks is the time at which the process started, in clock ticks since boot.
 	// It is 0 if unknown.
 	StartTicks uint64
 	BootID     string
-	// PIDNamespace is the inode of the PID namespace to which the number in PID
-	// belongs. This is the namespace of the recording agent. The process itself may be
-	// in another one.
+	// PIDNamespace is the inode of the PID namespace to which PID belongs. This is the namespace of
+	// the recording agent. The process itself may be in another one.
 	PIDNamespace uint64
 	// InitialNamespace says that PIDNamespace was the host's initial PID namespace, and
 	// that StartTicks was read in the host's initial time namespace.
@@ -142,7 +141,7 @@ type Recorded struct {
 //
 //   - The host has not been booted since.
 //   - The recording agent ran, and this agent runs, in the host's initial namespaces.
-//   - The recorded number now belongs to no process, to one that has exited, or to one
+//   - The recorded PID now belongs to no process, to one that has exited, or to one
 //     with another start time or inode.
 //
 // Anything else proves nothing, and Gone returns false. It may be asked again at any
@@ -162,16 +161,16 @@ func (k *Kernel) Gone(r Recorded) bool {
 	return k.startedOther(r) || k.isOtherOrExited(r)
 }
 
-// startedOther reports whether the process that has the recorded number now started at
+// startedOther reports whether the process that has the recorded PID now started at
 // another time than the recorded process.
 func (k *Kernel) startedOther(r Recorded) bool {
 	_, ticks, err := k.readStat(r.PID)
 	return err == nil && ticks != 0 && r.StartTicks != 0 && ticks != r.StartTicks
 }
 
-// isOtherOrExited opens a pidfd for the recorded number. It reports whether the process
+// isOtherOrExited opens a pidfd for the recorded PID. It reports whether the process
 // of that pidfd has exited, or is not the recorded one. If it has exited, the recorded
-// process has ended too: it is the same process, or one that had the number earlier.
+// process has ended too: it is the same process, or one that had the PID earlier.
 //
 // The state in /proc cannot replace this check. It says "zombie" as soon as the main
 // thread has ended, even if other threads of the process still run.
@@ -191,7 +190,7 @@ func (k *Kernel) isOtherOrExited(r Recorded) bool {
 }
 
 // peerPidfd opens a pidfd of the process that connected. With pidfd_open, it could be a
-// later process that got the same number. Here it cannot.
+// later process that reused the PID. Here it cannot.
 func peerPidfd(socket int) (int, error) {
 	return unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_PEERPIDFD)
 }
@@ -238,9 +237,9 @@ func inode(path string) uint64 {
 	return st.Ino
 }
 
-// inTimeNamespace reports whether this process is in the wanted time namespace, by
-// which /proc then tells start times. A kernel without time namespaces (before Linux
-// 5.6) has only one time, so the answer is true.
+// inTimeNamespace reports whether this process is in the wanted time namespace, which determines
+// the start times in /proc. A kernel without time namespaces (before Linux 5.6) has only one time,
+// so the answer is true.
 func inTimeNamespace(wanted uint64) bool {
 	found := inode("/proc/self/ns/time")
 	return found == 0 || found == wanted

@@ -37,7 +37,7 @@ type meter struct {
 	// frame that the meter has seen belongs to that call.
 	reader  *bufio.Reader
 	read    frameScanner
-	refused bool // the last call was past a limit
+	refused bool // the last call exceeded a limit
 
 	writing sync.Mutex // held during a write; guards written
 	written frameScanner

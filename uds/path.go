@@ -25,11 +25,10 @@ var (
 	ErrInUse = errors.New("in use by another process")
 	// ErrPathTooLong means that no client could connect, because the kernel does not
 	// accept such a long path.
-	ErrPathTooLong = errors.New("longer than the 107 bytes that a socket's path may have")
-	// ErrNotSocket means that there is something other than a socket at the path. A
-	// symbolic link counts as something other: to replace it would break it, and to
-	// follow it would let the link's owner choose which file is replaced. Symbolic
-	// links among the parent directories are followed.
+	ErrPathTooLong = errors.New("path too long: a Unix socket path can have at most 107 bytes")
+	// ErrNotSocket means that there is something other than a socket at the path. That includes a
+	// symbolic link: replacing it would break it, and following it would let the link's owner
+	// choose which file is replaced. Symbolic links among the parent directories are followed.
 	ErrNotSocket = errors.New("exists and is not a socket; remove it or choose another path")
 )
 
@@ -69,9 +68,9 @@ func listenAt(c Config) (_ *claim, _ *net.UnixListener, err error) {
 	return k, listener, nil
 }
 
-// listen creates the socket file. It needs the lock. The file gets its owner and mode
-// under a temporary name, and only then its final name. So any client that can connect
-// at the final path is allowed to.
+// listen creates the socket file. The caller holds the path's lock. The file gets its owner and
+// mode under a temporary name, and only then its final name. So any client that can connect at the
+// final path is allowed to.
 func (k *claim) listen(mode os.FileMode, gid int) (_ *net.UnixListener, err error) {
 	switch there, err := isSocket(k.path); {
 	case err != nil:
@@ -101,7 +100,7 @@ func (k *claim) listen(mode os.FileMode, gid int) (_ *net.UnixListener, err erro
 		}
 	}()
 	if err := os.Chown(fresh, -1, gid); err != nil {
-		return nil, fmt.Errorf("give it to group %d, which takes a member of it or root: %w", gid, err)
+		return nil, fmt.Errorf("change its group to %d (the agent must be root or a member of that group): %w", gid, err)
 	}
 	if err := os.Chmod(fresh, mode); err != nil {
 		return nil, err

@@ -293,8 +293,8 @@ func TestValidate(t *testing.T) {
 		config Config
 		want   []string
 	}{
-		{"nothing", Config{}, []string{"either a path or a listener"}},
-		{"both", Config{Path: "s", Listener: tcp}, []string{"either a path or a listener", "not a connection of a Unix socket"}},
+		{"nothing", Config{}, []string{"exactly one of Path and Listener"}},
+		{"both", Config{Path: "s", Listener: tcp}, []string{"exactly one of Path and Listener", "not a connection of a Unix socket"}},
 	}
 	for _, row := range table {
 		t.Run(row.name, func(t *testing.T) {

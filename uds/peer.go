@@ -21,7 +21,7 @@ type Peer struct {
 	// connect. An id that does not exist in this agent's user namespace is reported as
 	// 65534.
 	UID, GID uint32
-	// PID is the process's number as this agent sees it. It is 0 if the process is not
+	// PID is the process id as this agent sees it. It is 0 if the process is not
 	// visible from here.
 	PID int32
 	// StartTicks is the time at which the process started, in clock ticks since boot.
@@ -48,7 +48,7 @@ type Peer struct {
 // Identity names the peer's user, for limits and policy. An example is "uid:1000".
 func (p *Peer) Identity() string { return "uid:" + strconv.FormatUint(uint64(p.UID), 10) }
 
-// Recorded returns what an agent has to write down about the peer, so that
+// Recorded returns what an agent has to store about the peer, so that
 // [Kernel.Gone] can later tell whether the process has ended.
 func (p *Peer) Recorded() Recorded {
 	return Recorded{
@@ -117,20 +117,18 @@ func PeerFrom(ctx context.Context) (*Peer, bool) {
 	return nil, false
 }
 
-// peerOf asks the kernel which process connected, and lets e watch that process. Its
-// exit is held once. An error means that there is no answer at the moment, for example
-// because this agent has no descriptor left. Then the client must be refused. If the
-// agent served it without watching it, it could promise this client less than the next
-// one.
+// peerOf identifies the process that connected, and lets e watch it. The watch has one reference.
+// An error is temporary, for example because this agent is out of file descriptors. The client must
+// then be refused, because its exit would go unnoticed.
 func (k *Kernel) peerOf(c *net.UnixConn, e *exits) (*Peer, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
-		return nil, fmt.Errorf("ask who connected: %w", err)
+		return nil, fmt.Errorf("identify the peer process: %w", err)
 	}
 	var p *Peer
 	outer := raw.Control(func(fd uintptr) { p, err = k.peerOfSocket(int(fd), e) })
 	if err = errors.Join(outer, err); err != nil {
-		return nil, fmt.Errorf("ask who connected: %w", err)
+		return nil, fmt.Errorf("identify the peer process: %w", err)
 	}
 	return p, nil
 }
@@ -164,9 +162,9 @@ func (k *Kernel) peerOfSocket(socket int, e *exits) (*Peer, error) {
 	if k.pidfs {
 		p.inode = inodeOf(pidfd)
 	}
-	// The order matters: read the start time and the place first, then ask the pidfd. If the
-	// pidfd says that the process is still alive, its number cannot have gone to another
-	// process, so what was read is about the right one.
+	// The order matters: read the start time and the place first, then ask the pidfd. If the pidfd
+	// says that the process is still alive, its PID cannot have been reused, so what was read is
+	// about the right one.
 	command, ticks, err := k.readStat(p.PID)
 	var place Place
 	// Only with SO_PEERPIDFD is the pidfd certainly that of the process that connected.
@@ -207,13 +205,12 @@ func (k *Kernel) openPeer(socket int, p *Peer) (int, error) {
 	if k.pidfdOpen == nil || p.PID == 0 {
 		return -1, errUnwatched
 	}
-	return k.openNumber(p.PID)
+	return k.openPID(p.PID)
 }
 
-// openNumber opens a pidfd for a process number. While it does, the process may exit
-// and another one may get its number. To notice that, openNumber compares the start
-// time before and after.
-func (k *Kernel) openNumber(pid int32) (int, error) {
+// openPID opens a pidfd for a PID. The process may exit meanwhile and its PID be reused, so openPID
+// compares the start time before and after.
+func (k *Kernel) openPID(pid int32) (int, error) {
 	_, before, err := k.readStat(pid)
 	if err != nil {
 		return -1, err
@@ -221,7 +218,7 @@ func (k *Kernel) openNumber(pid int32) (int, error) {
 	fd, err := k.pidfdOpen(int(pid))
 	switch {
 	case errors.Is(err, unix.ESRCH), errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOENT):
-		// There is no such process, or the number now belongs to a thread that is not
+		// There is no such process, or the PID now belongs to a thread that is not
 		// the main thread of its process.
 		return -1, errGone
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES), errors.Is(err, unix.ENOSYS):
@@ -233,7 +230,7 @@ func (k *Kernel) openNumber(pid int32) (int, error) {
 	switch {
 	case err == nil && exited(fd):
 		// The pidfd's process has exited. Either it is the one that connected, or it
-		// got the number after that one had exited.
+		// reused the PID after that one had exited.
 	case err == nil && (before == 0 || after == 0):
 		err = errUnwatched
 	case err == nil && before != after:
@@ -246,15 +243,15 @@ func (k *Kernel) openNumber(pid int32) (int, error) {
 	return fd, nil
 }
 
-// readStat returns the name and the start time of a process, or nothing if this host does
-// not tell them. An error means that this agent has no descriptor or memory left to ask.
+// readStat returns the name and the start time of a process, or zero values if /proc does not show
+// them. An error means that this agent is out of file descriptors or memory.
 func (k *Kernel) readStat(pid int32) (command string, startTicks uint64, err error) {
 	if pid == 0 {
 		return "", 0, nil
 	}
 	line, err := k.stat(pid)
 	switch {
-	case outOfRoom(err):
+	case outOfResources(err):
 		return "", 0, err
 	case err == nil:
 		command, startTicks, _ = parseStat(line)

@@ -18,8 +18,8 @@ type Place struct {
 	// "user@1000.service": below that, users choose the names of control groups themselves.
 	// Pod is the uid of the Kubernetes pod. Both are empty if there is none.
 	Unit, Pod string
-	// Known: the agent could see the control group, and it certainly belongs to the process
-	// that connected.
+	// Known means that the agent could see the control group, and it certainly belongs to the
+	// process that connected.
 	Known bool
 }
 
@@ -27,16 +27,15 @@ type Place struct {
 // complete. Every kernel gives it this number.
 const initialCgroupNamespace = 0xEFFFFFFB
 
-// readPlace returns where a process runs. The caller has to make sure that the number still
-// belongs to the process. An error means that this agent has no descriptor or memory left to
-// ask.
+// readPlace returns where a process runs. The caller has to make sure that the PID has not been
+// reused. An error means that this agent is out of file descriptors or memory.
 func (k *Kernel) readPlace(pid int32) (Place, error) {
 	if pid == 0 {
 		return Place{}, nil
 	}
 	lines, err := k.cgroup(pid)
 	switch {
-	case outOfRoom(err):
+	case outOfResources(err):
 		return Place{}, err
 	case err != nil:
 		return Place{}, nil
@@ -46,8 +45,8 @@ func (k *Kernel) readPlace(pid int32) (Place, error) {
 		return Place{}, nil
 	}
 	p := placeOf(path)
-	// In a namespace of its own, the agent does not see the beginning of paths. What is left
-	// of them names a pod, but it may lack the pod or the unit.
+	// In its own cgroup namespace, the agent sees only the end of each path. A pod that is named
+	// there is certain, but a pod or a unit may be hidden.
 	hidden := !k.wholeCgroups && (path == "/" || strings.HasPrefix(path, "/.."))
 	p.Known = p.Pod != "" || !hidden
 	return p, nil
@@ -69,15 +68,15 @@ func systemdPath(lines string) (path string, ok bool) {
 	return path, ok
 }
 
-// podSlice and podFolder match the control group of a pod, as kubelet makes it with and
+// podSlice and podDirectory match the control group of a pod, as kubelet makes it with and
 // without systemd.
 var (
-	podSlice  = regexp.MustCompile(`(?:^|-)kubepods(?:-[a-z]+)?-pod([0-9a-f_]+)\.slice$`)
-	podFolder = regexp.MustCompile(`^pod([0-9a-f-]+)$`)
+	podSlice     = regexp.MustCompile(`(?:^|-)kubepods(?:-[a-z]+)?-pod([0-9a-f_]+)\.slice$`)
+	podDirectory = regexp.MustCompile(`^pod([0-9a-f-]+)$`)
 )
 
 // placeOf finds the unit and the pod in the path of a control group. It reads from the top,
-// and stops at the first one that is no slice, because a user may have made the ones below
+// and stops at the first name that is not a slice, because a user may have made the ones below
 // it. For example, the path
 //
 //	/user.slice/user-1000.slice/user@1000.service/app.slice/bank.service
@@ -85,12 +84,12 @@ var (
 // belongs to the unit user@1000.service, and not to bank.service.
 func placeOf(path string) (p Place) {
 	for name := range strings.SplitSeq(path, "/") {
-		slice, folder := podSlice.FindStringSubmatch(name), podFolder.FindStringSubmatch(name)
+		slice, directory := podSlice.FindStringSubmatch(name), podDirectory.FindStringSubmatch(name)
 		switch {
 		case slice != nil:
 			p.Pod = strings.ReplaceAll(slice[1], "_", "-")
-		case folder != nil:
-			p.Pod = folder[1]
+		case directory != nil:
+			p.Pod = directory[1]
 		case strings.HasSuffix(name, ".slice"):
 		default:
 			switch name {

@@ -33,7 +33,7 @@ var (
 // Limits on the memory of one gRPC connection. There are many of them, mostly idle, and a
 // Unix socket needs no large window.
 const (
-	callsMax         = 256 // under way; further ones wait at the client
+	callsMax         = 256 // in flight; further calls wait at the client
 	headerBytesMax   = 8 << 10
 	readBufferBytes  = 4 << 10
 	writeBufferBytes = 32 << 10
@@ -45,9 +45,8 @@ const (
 // connection.
 const acceptPause = 50 * time.Millisecond
 
-// lastAnswers is how long after the last connection a stopping server still waits for
-// connections that got no answer yet. It is long because on a busy host a client or a
-// handler may not run at once.
+// lastAnswers is how long a stopping server waits, from the last accept, for new connections to get
+// their first answer. It is long because a busy host may delay a client or a handler.
 const lastAnswers = time.Second
 
 // Server serves one socket. Listen makes it; then either Run or Close has to be
@@ -165,14 +164,14 @@ func (s *Server) Close() error {
 
 // Run serves clients until ctx ends. Then it first removes the socket file, if the file
 // is still its own. Clients that connected before that are still served, unless they
-// have sent nothing yet. Run returns nil when all calls have ended, or were cut after
+// have sent nothing yet. Run returns nil when all calls have ended, or were cancelled after
 // Config.StopTimeout, and all handlers have returned.
 //
 // If an error makes serving impossible, Run stops in the same way and returns the
 // error. Run can be called only once.
 func (s *Server) Run(ctx context.Context) error {
 	if !s.used.CompareAndSwap(false, true) {
-		return errors.New("uds: run or closed before")
+		return errors.New("uds: Run or Close was already called")
 	}
 	defer s.unlock()
 	watching, err := newExits()
@@ -289,7 +288,7 @@ func (s *Server) accept(ctx context.Context, serve func(net.Conn) error) error {
 		switch {
 		case ctx.Err() != nil && err != nil:
 			return nil
-		case outOfRoom(err):
+		case outOfResources(err):
 			// There may be room again when other connections have ended.
 			s.logNotServed(err)
 			if !wait(ctx, acceptPause) {
@@ -373,9 +372,9 @@ func (s *Server) logNotServed(err error) {
 	s.notServed.Do(func() { s.log.Warn("connection not served", "socket", s.Addr(), "err", err) })
 }
 
-// outOfRoom reports whether the process or the host has no descriptor or memory left,
+// outOfResources reports whether the process or the host has no descriptor or memory left,
 // or the client was gone before it was accepted.
-func outOfRoom(err error) bool {
+func outOfResources(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOBUFS) ||
 		errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.ECONNABORTED)
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-var errStat = errors.New("not a process's stat line")
+var errStat = errors.New("malformed /proc/PID/stat line")
 
 // startTicksField is the index of the start time among the fields that follow the
 // process's name. The start time is field 22 of the line, and the first field after the

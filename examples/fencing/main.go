@@ -4,7 +4,7 @@
 // writes. Here SIGSTOP pauses it. In real life it can be a long garbage collection,
 // memory that was swapped out, or a virtual machine that is moved. The worker's lease
 // runs out, and a second worker gets the lock and writes. Then the first worker
-// continues, and its write arrives late. No lock can call that write back. But the store
+// continues, and its write arrives late. No lock can recall that write. But the store
 // refuses it, because its token is lower than the highest one that the store has seen. If
 // the late write wins, the example fails (exit status 1).
 //
@@ -61,7 +61,7 @@ func main() {
 	fmt.Println("ok: the late write was refused, the report is the second worker's")
 }
 
-// A reportStore keeps one report. It stands for any system to which many hosts write. It
+// A reportStore keeps one report. It represents any system to which many hosts write. It
 // knows nothing about tokens: the last write wins.
 type reportStore struct {
 	mu     sync.Mutex
@@ -172,7 +172,7 @@ func story(ctx context.Context, withoutGuard bool) error {
 	}
 	fmt.Printf("the first worker goes on and writes: %d %s\n", status, http.StatusText(status))
 	if got := store.get(); got != "by the second worker" {
-		return fmt.Errorf("the report is %q: a worker whose time was over wrote last", got)
+		return fmt.Errorf("the report is %q: a worker whose lease had expired wrote last", got)
 	}
 	return nil
 }
@@ -229,7 +229,7 @@ func startFirst(ctx context.Context, store string) (*worker, error) {
 // hear reads the worker's next line, which consists of a word and a number.
 func (w *worker) hear(word string, number any) error {
 	if !w.out.Scan() {
-		return fmt.Errorf("the first worker ended before it said %q: is an agent there? (make run)", word)
+		return fmt.Errorf("the first worker ended before it said %q: is an agent running? (make run)", word)
 	}
 	if _, err := fmt.Sscanf(w.out.Text(), word+" %d", number); err != nil {
 		return fmt.Errorf("the first worker said %q: %w", w.out.Text(), err)

@@ -1,10 +1,9 @@
 // Command leader-election lets several processes elect a leader. It kills the leader and
 // shows that the next one takes over, until no candidate is left.
 //
-// The leader holds the lock "examples/leader", and the others wait in its queue. The next
-// one leads a few milliseconds after the leader's process has died, because no time-out
-// has to pass. If two processes ever lead at the same time, the example fails (exit
-// status 1).
+// The leader holds the lock "examples/leader", and the others wait in its queue. The next one leads
+// a few milliseconds after the leader's process has died, without waiting for a timeout. If two
+// processes ever lead at the same time, the example fails (exit status 1).
 //
 //	go run ./examples/leader-election
 //	go run ./examples/leader-election --without-lock    # this one fails
@@ -166,7 +165,7 @@ func story(n int, withoutLock bool) error {
 			leader.who = 0
 			ended++
 		case <-time.After(patience):
-			return fmt.Errorf("nobody leads for %s: is an agent there? (make run)", patience)
+			return fmt.Errorf("no leader was elected within %s: is an agent running? (make run)", patience)
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ except ImportError:
 
 ORDER = "order-42"
 LOCK = f"examples/payment/{ORDER}"
-# Short, so that the stopped client's lease soon runs out; in earnest it is
+# Short, so that the stopped client's lease soon expires. In production it must be
 # longer than an election (up to 3 s).
 TTL = 1.0
 PATIENCE = 30.0  # seconds; bounds every wait, so that it ends without an agent too
@@ -85,7 +85,7 @@ def say(*words: object) -> None:
 
 
 def told(word: str) -> None:
-    """Wait for the example's word, where something slow would be."""
+    """Wait for the example's signal. This simulates a slow step."""
     if sys.stdin.readline().strip() != word:
         sys.exit(1)
 
@@ -153,7 +153,7 @@ def story(args: argparse.Namespace, bank: Bank) -> None:
 
 
 def need_agent() -> None:
-    """End with one sentence if there is no agent, and not with an error of each process."""
+    """Exit with one message if there is no agent, rather than with an error from each process."""
     with raftlock.Client() as client:
         try:
             client.get(LOCK, timeout=5)

@@ -40,7 +40,7 @@ def database(path: str) -> Iterator[sqlite3.Connection]:
 
 @contextlib.contextmanager
 def transaction(path: str, place: int, token: int | None) -> Iterator[sqlite3.Connection]:
-    """Begin a transaction, and check in it that nobody has come with a higher token."""
+    """Begin a transaction, and check in it that the database has seen no higher token."""
     with database(path) as db:
         db.execute("BEGIN IMMEDIATE")
         if token is not None:
@@ -50,7 +50,7 @@ def transaction(path: str, place: int, token: int | None) -> Iterator[sqlite3.Co
 
 
 def booked(path: str, place: int, token: int | None) -> bool:
-    """Look whether the table is booked. After that, no guest with a lower token can book it any more."""
+    """Check whether the table is booked. After that, no guest with a lower token can book it any more."""
     with transaction(path, place, token) as db:
         return db.execute("SELECT 1 FROM bookings WHERE place = ?", (place,)).fetchone() is not None
 
@@ -65,7 +65,7 @@ def say(*words: object) -> None:
 
 
 def guest_comes(guest: str, path: str, without_lock: bool) -> None:
-    """All that one guest's program does."""
+    """Run one guest's program."""
     with raftlock.Client() as client:
         for place in range(1, TABLES + 1):
             try:
@@ -101,7 +101,7 @@ def says(guest: subprocess.Popen[str]) -> None:
 
 
 def evening(path: str, without_lock: bool) -> None:
-    """Let guests come, and look at the bookings."""
+    """Run the guests, and check the bookings."""
     first = start("Ada", path, without_lock)
     try:
         says(first)
@@ -133,7 +133,7 @@ def evening(path: str, without_lock: bool) -> None:
 
 
 def need_agent() -> None:
-    """End with one sentence if there is no agent, and not with an error of each process."""
+    """Exit with one message if there is no agent, rather than with an error from each process."""
     with raftlock.Client() as client:
         try:
             client.get(f"{PREFIX}1", timeout=5)

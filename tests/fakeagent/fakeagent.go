@@ -1,4 +1,4 @@
-// Package fakeagent is an agent for the tests of the command-line tool, so that they need
+// Package fakeagent is an agent for the tests of the CLI, so that they need
 // no cluster. It serves the sockets for applications and administrators as a real agent
 // does, but keeps everything in the memory of one process. No program that we ship
 // contains it.
@@ -46,7 +46,7 @@ type Agent struct {
 	silent      bool
 	reach       raftlockv1.Reason // if set, acquires are not answered
 	refuses     raftlockv1.Reason // if set, requests are refused with this reason
-	refusalText string            // of refused acquires in sessions
+	refusalText string            // the detail of refused acquires in sessions
 	deafTo      func(pid int) bool
 	events      []string
 	watched     []*os.File      // pidfds
@@ -61,14 +61,14 @@ type Agent struct {
 }
 
 type session struct {
-	agent  *Agent
-	id     []byte
-	secret []byte
-	ttl    time.Duration
-	v      time.Duration
-	out    func(*raftlockv1.SessionResponse)
-	living []int // the opener and the processes that joined
-	over   bool
+	agent    *Agent
+	id       []byte
+	secret   []byte
+	ttl      time.Duration
+	deadline time.Duration
+	out      func(*raftlockv1.SessionResponse)
+	living   []int // the opener and the processes that joined
+	over     bool
 }
 
 type lock struct {
@@ -79,7 +79,7 @@ type lock struct {
 }
 
 type claim struct {
-	s        *session // nil: a stranger, or a lock without a session
+	s        *session // nil for StrangerTakes, and for a lock without a session
 	seq      uint64
 	token    uint64
 	priority int32
@@ -87,7 +87,7 @@ type claim struct {
 	ttl      time.Duration
 	metadata map[string]string
 	mode     raftlockv1.Mode
-	asked    *raftlockv1.AskReleaseRequest // the last one
+	asked    *raftlockv1.AskReleaseRequest // the last AskRelease, or nil
 }
 
 // Listen starts an agent on the socket.
@@ -160,14 +160,6 @@ func (a *Agent) When(event string) time.Duration {
 	return 0
 }
 
-// Processes returns the living processes of the newest session: first the opener, then
-// those that joined.
-func (a *Agent) Processes() []int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.Clone(a.sessions[len(a.sessions)-1].living)
-}
-
 // note adds an event. The mutex must be held.
 func (a *Agent) note(format string, args ...any) {
 	a.events = append(a.events, fmt.Sprintf(format, args...))
@@ -184,13 +176,13 @@ func (a *Agent) Silence() time.Duration {
 	a.silent = true
 	v := time.Duration(0)
 	for _, s := range a.sessions {
-		v = max(v, s.v)
+		v = max(v, s.deadline)
 	}
 	return v
 }
 
-// LoseReach makes the agent leave acquires unanswered from now on. It gives the reason to
-// the clients.
+// LoseReach imitates an agent without a leader: it reports the reason, and leaves acquires
+// unanswered.
 func (a *Agent) LoseReach(reason raftlockv1.Reason) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -229,7 +221,7 @@ func (a *Agent) Revoke(name string) time.Duration {
 	l.revoked = true
 	a.note("revoke %s", name)
 	a.update(l.holder, name)
-	return l.holder.s.v
+	return l.holder.s.deadline
 }
 
 // EndSessions ends all sessions as if their leases had run out.
@@ -281,7 +273,7 @@ func (a *Agent) handle(s *session, m *raftlockv1.SessionRequest, out func(*raftl
 		}
 		s = &session{agent: a, id: r.Open.Session, secret: r.Open.Secret, ttl: time.Duration(r.Open.TtlNanos), out: out}
 		a.sessions = append(a.sessions, s)
-		s.v = time.Duration(r.Open.ClockNanos) + s.ttl/100*98
+		s.deadline = time.Duration(r.Open.ClockNanos) + s.ttl/100*98
 		a.watch(s, who)
 		a.note("open")
 		s.attached(r.Open.Seq)
@@ -289,9 +281,9 @@ func (a *Agent) handle(s *session, m *raftlockv1.SessionRequest, out func(*raftl
 		return a.join(r.Join, out, who)
 	case *raftlockv1.SessionRequest_Beat:
 		if s != nil && !a.silent && !s.over {
-			s.v = max(s.v, time.Duration(r.Beat.ClockNanos)+s.ttl/100*98)
+			s.deadline = max(s.deadline, time.Duration(r.Beat.ClockNanos)+s.ttl/100*98)
 			out(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Lease{
-				Lease: &raftlockv1.Lease{DeadlineNanos: uint64(s.v), ClockNanos: uint64(Clock())}}})
+				Lease: &raftlockv1.Lease{DeadlineNanos: uint64(s.deadline), ClockNanos: uint64(Clock())}}})
 		}
 	case *raftlockv1.SessionRequest_Acquire:
 		if a.reach != raftlockv1.Reason_REASON_UNSPECIFIED {
@@ -314,7 +306,7 @@ func (a *Agent) handle(s *session, m *raftlockv1.SessionRequest, out func(*raftl
 
 func (s *session) attached(seq uint64) {
 	s.out(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Attached{Attached: &raftlockv1.Attached{
-		Seq: seq, Reason: raftlockv1.Reason_REASON_OK, DeadlineNanos: uint64(s.v), TtlNanos: uint64(s.ttl), ClockNanos: uint64(Clock()), LongLists: true}}})
+		Seq: seq, Reason: raftlockv1.Reason_REASON_OK, DeadlineNanos: uint64(s.deadline), TtlNanos: uint64(s.ttl), ClockNanos: uint64(Clock()), LongLists: true}}})
 }
 
 func (a *Agent) join(j *raftlockv1.Join, out func(*raftlockv1.SessionResponse), who caller) *session {
@@ -323,7 +315,7 @@ func (a *Agent) join(j *raftlockv1.Join, out func(*raftlockv1.SessionResponse), 
 			a.watch(s, who)
 			a.note("join")
 			if a.deafTo == nil || !a.deafTo(who.pid) {
-				(&session{out: out, v: s.v, ttl: s.ttl}).attached(0)
+				(&session{out: out, deadline: s.deadline, ttl: s.ttl}).attached(0)
 			}
 			return nil
 		}
@@ -395,7 +387,7 @@ func (a *Agent) standing(c *claim, name string) *raftlockv1.Standing {
 	if l := a.lock(name); l.holder == c {
 		st.State, st.Token, st.Revoked = raftlockv1.Standing_STATE_HELD, c.token, l.revoked
 		if c.s != nil {
-			st.DeadlineNanos = uint64(c.s.v)
+			st.DeadlineNanos = uint64(c.s.deadline)
 		}
 		if c.asked != nil {
 			st.Asked, st.By, st.Why = true, "uid:7@web-1", c.asked.Why
@@ -598,7 +590,7 @@ func (a *Agent) Drain(_ context.Context, r *raftlockv1.DrainRequest) (*raftlockv
 	return answer, nil
 }
 
-// SetVoters wants two more agents.
+// SetVoters rejects even numbers, and otherwise asks for two more agents.
 func (a *Agent) SetVoters(_ context.Context, r *raftlockv1.SetVotersRequest) (*raftlockv1.SetVotersResponse, error) {
 	if r.Voters%2 == 0 {
 		return nil, refused(codes.InvalidArgument, raftlockv1.Reason_REASON_INVALID, "voters: must be 1, 3, 5 or 7")
@@ -617,7 +609,7 @@ func (a *Agent) RemoveServer(_ context.Context, r *raftlockv1.RemoveServerReques
 	return nil, refused(codes.FailedPrecondition, raftlockv1.Reason_REASON_UNSPECIFIED, r.Name+" answers; run raftlock admin drain on that host")
 }
 
-// FinishUpgrade finishes it.
+// FinishUpgrade reports cluster version 2.
 func (a *Agent) FinishUpgrade(context.Context, *raftlockv1.FinishUpgradeRequest) (*raftlockv1.FinishUpgradeResponse, error) {
 	return &raftlockv1.FinishUpgradeResponse{Version: 2, VersionPossible: 2}, nil
 }

@@ -15,14 +15,14 @@ import (
 // Child is the cluster that Recover makes and that Follow joins.
 const Child = "lost-1-5a5a5a5a"
 
-// Lost says what is left of the agent's cluster.
+// Lost sets the answer to a dry run of Recover or RestoreSnapshot.
 func (a *Agent) Lost(left *raftlockv1.RecoverResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.left = left
 }
 
-// Recover says what is left. If it is to do more, the agent belongs to Child afterwards.
+// Recover moves the agent to the cluster Child. A dry run only returns what Lost has set.
 func (a *Agent) Recover(_ context.Context, r *raftlockv1.RecoverRequest) (*raftlockv1.RecoverResponse, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -21,14 +21,14 @@ type lock struct {
 	Key   string `json:"key"`
 	Owner string `json:"owner"`
 	TTL   string `json:"ttl"`
-	// ExpiresAt is for people, by the host's wall clock. After a write, it is V, the
-	// holder's deadline. In a read, it is the end of the lease if nobody renews it. It
-	// is absent after a release, and in stale reads.
+	// ExpiresAt is wall-clock time, for display only. After a write, it is the holder deadline. In
+	// a read, it is when the lease expires unless it is renewed. It is absent after a release, and
+	// in stale reads.
 	ExpiresAt string `json:"expires_at,omitempty"`
 	// Version is the fencing token, below 2^53.
 	Version uint64 `json:"version"`
-	// Shared: others can share the lock. Permit is the number of the holder's permit; nil: the
-	// lock has none.
+	// Shared means that others can share the lock. Permit is the number of the holder's permit, or
+	// nil if the lock has no permits.
 	Shared bool `json:"shared,omitempty"`
 	Permit *int `json:"permit,omitempty"`
 }
@@ -39,7 +39,7 @@ func answerLock(w http.ResponseWriter, l *api.PlainLock, err error) {
 		return
 	}
 	out := lock{
-		Key: l.GetLock(), Owner: l.GetOwner(), TTL: spanText(l.GetTtlNanos()), Version: l.GetToken(),
+		Key: l.GetLock(), Owner: l.GetOwner(), TTL: durationText(l.GetTtlNanos()), Version: l.GetToken(),
 		Shared: l.GetMode() == api.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetPermit()),
 	}
 	if at := l.GetExpiresUnixNanos(); at != 0 {
@@ -57,16 +57,15 @@ type readLock struct {
 	Waiters   uint64            `json:"waiters"`
 	Revoked   bool              `json:"revoked"`
 	Metadata  map[string]string `json:"metadata"`
-	// Kept: the holder is gone, and the lock stays taken for so long at most.
+	// Kept is the rest of the minimum time of a lock whose holder is gone.
 	Kept string `json:"kept,omitempty"`
-	// Holders are all who hold a lock that several can hold. With people=true, every lock has
-	// them, and the Queue.
+	// Holders is set for shared locks and locks with permits. With people=true, Holders and Queue
+	// are set for every lock.
 	Holders []lockHolder `json:"holders,omitempty"`
 	Queue   []waiter     `json:"queue,omitempty"`
 }
 
-// lockHolder is a holder in the answer to a read. Only with people=true, it has more than the
-// fields of holder.
+// lockHolder is a holder in the answer to a read. Its own fields are set only with people=true.
 type lockHolder struct {
 	holder
 	// Process says whether the holder's process lives.
@@ -79,7 +78,7 @@ type lockHolder struct {
 	WaitsForOwner string `json:"waits_for_owner,omitempty"`
 }
 
-// waiter is somebody who waits for a lock.
+// waiter is a request in the queue of a lock.
 type waiter struct {
 	Owner    string `json:"owner"`
 	Agent    string `json:"agent,omitempty"`
@@ -93,7 +92,7 @@ type waiter struct {
 func (h *Handler) readLock(l *api.LockInfo) readLock {
 	out := readLock{
 		lock: lock{
-			Key: l.GetName(), Owner: l.GetHolder().GetOwner(), TTL: spanText(l.GetTtlNanos()), Version: l.GetHolder().GetToken(),
+			Key: l.GetName(), Owner: l.GetHolder().GetOwner(), TTL: durationText(l.GetTtlNanos()), Version: l.GetHolder().GetToken(),
 			Shared: l.GetMode() == api.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetHolder().GetPermit()),
 		},
 		Agent: l.GetHolder().GetAgent(), Session: hex.EncodeToString(l.GetHolder().GetSession()),
@@ -102,7 +101,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 	if out.Metadata == nil {
 		out.Metadata = map[string]string{}
 	}
-	out.Kept = spanOrNothing(l.GetKeptNanos())
+	out.Kept = durationOrEmpty(l.GetKeptNanos())
 	for _, h := range l.GetHeldBy() {
 		one := lockHolder{holder: holder{
 			Owner: h.GetOwner(), Version: h.GetToken(), Agent: h.GetAgent(), Session: hex.EncodeToString(h.GetSession()),
@@ -112,42 +111,41 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 			one.Process = strings.ToLower(strings.TrimPrefix(h.GetProcess().String(), "PROCESS_"))
 		}
 		if h.GetHeldNanos() != 0 {
-			one.HeldFor = leftText(h.GetHeldNanos())
+			one.HeldFor = roundedDurationText(h.GetHeldNanos())
 		}
 		if h.LeaseLeftNanos != nil {
-			one.LeaseLeft = leftText(h.GetLeaseLeftNanos())
+			one.LeaseLeft = roundedDurationText(h.GetLeaseLeftNanos())
 		}
 		out.Holders = append(out.Holders, one)
 	}
 	for _, w := range l.GetQueue() {
 		out.Queue = append(out.Queue, waiter{
 			Owner: w.GetOwner(), Agent: w.GetAgent(), Session: hex.EncodeToString(w.GetSession()), Priority: w.GetPriority(),
-			Shared: w.GetMode() == api.Mode_MODE_SHARED, ExpectedWait: spanOrNothing(w.GetExpectedWaitNanos()),
+			Shared: w.GetMode() == api.Mode_MODE_SHARED, ExpectedWait: durationOrEmpty(w.GetExpectedWaitNanos()),
 		})
 	}
 	if l.LeaseLeftNanos != nil {
-		out.LeaseLeft = leftText(l.GetLeaseLeftNanos())
+		out.LeaseLeft = roundedDurationText(l.GetLeaseLeftNanos())
 		out.ExpiresAt = stamp(h.c.Now().Add(time.Duration(l.GetLeaseLeftNanos())))
 	}
 	return out
 }
 
-// leftText writes what is left of a lease. Nobody needs it more exactly than to a millisecond.
-func leftText(nanos uint64) string {
-	return spanText(uint64(time.Duration(nanos).Round(time.Millisecond)))
+// roundedDurationText formats a duration, rounded to milliseconds.
+func roundedDurationText(nanos uint64) string {
+	return durationText(uint64(time.Duration(nanos).Round(time.Millisecond)))
 }
 
-func spanOrNothing(nanos uint64) string {
+func durationOrEmpty(nanos uint64) string {
 	if nanos == 0 {
 		return ""
 	}
-	return spanText(nanos)
+	return durationText(nanos)
 }
 
-// spanText writes a length of time in seconds, such as "30s" or "0.2s". Protobuf writes
-// them like that in JSON. Any program that can read "30s" can read them all, and needs
-// no minutes or hours.
-func spanText(nanos uint64) string {
+// durationText formats a duration in seconds, such as "30s" or "0.2s", as protobuf's JSON does. Clients
+// then need not parse minutes or hours.
+func durationText(nanos uint64) string {
 	text := fmt.Sprintf("%d.%09d", nanos/1e9, nanos%1e9)
 	return strings.TrimRight(strings.TrimRight(text, "0"), ".") + "s"
 }

@@ -18,15 +18,15 @@ import (
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
-// Bounds of the fields. The state machine has the same ones.
+// Limits of the fields. The state machine has the same ones.
 const (
 	nameBytesMax     = 512
 	metadataBytesMax = 4 << 10
 	ttlMin           = 200 * time.Millisecond
 	ttlMax           = 24 * time.Hour
 	versionLimit     = 1 << 53
-	// spanBytesMax is the longest text that is read as a length of time.
-	spanBytesMax = 100
+	// durationBytesMax is the longest string that is parsed as a duration.
+	durationBytesMax = 100
 )
 
 // fields says which fields a request must have, and which others it may have.
@@ -41,10 +41,10 @@ var (
 	releaseFields = fields{"release", []string{"key", "owner"}, []string{"ttl", "version"}}
 )
 
-// asked is the body of a request. An absent field is nil or zero. Zero is safe, because
+// requestBody is the body of a request. An absent field is nil or zero. Zero is safe, because
 // the API takes it for absent and a caller cannot send it: empty names and version 0
 // are refused.
-type asked struct {
+type requestBody struct {
 	key, owner, requestID string
 	ttl, wait             *uint64
 	priority              int32
@@ -52,14 +52,14 @@ type asked struct {
 	version               uint64
 	shared                bool
 	permits               uint32
-	least                 *uint64 // hold_at_least
+	holdAtLeast           *uint64
 }
 
 // terms returns how the lock is to be held, or nil for an ordinary exclusive lock.
-func (q *asked) terms() *api.Terms {
+func (q *requestBody) terms() *api.Terms {
 	t := &api.Terms{Permits: q.permits}
-	if q.least != nil {
-		t.LeastNanos = *q.least
+	if q.holdAtLeast != nil {
+		t.LeastNanos = *q.holdAtLeast
 	}
 	switch {
 	case q.shared:
@@ -72,36 +72,45 @@ func (q *asked) terms() *api.Terms {
 	return t
 }
 
-// takers has a function for each field, which reads its value.
-var takers = map[string]func(*asked, json.RawMessage) error{
-	"key":        func(q *asked, v json.RawMessage) (err error) { q.key, err = nameOf("key", v); return err },
-	"owner":      func(q *asked, v json.RawMessage) (err error) { q.owner, err = nameOf("owner", v); return err },
-	"request_id": func(q *asked, v json.RawMessage) (err error) { q.requestID, err = nameOf("request_id", v); return err },
-	"ttl":        func(q *asked, v json.RawMessage) (err error) { q.ttl, err = span("ttl", v, ttlMin); return err },
-	"wait":       func(q *asked, v json.RawMessage) (err error) { q.wait, err = span("wait", v, 0); return err },
-	"priority":   func(q *asked, v json.RawMessage) (err error) { q.priority, err = priorityOf(v); return err },
-	"metadata":   func(q *asked, v json.RawMessage) (err error) { q.metadata, err = metadataOf(v); return err },
-	"version":    func(q *asked, v json.RawMessage) (err error) { q.version, err = versionOf(v); return err },
-	"shared":     func(q *asked, v json.RawMessage) (err error) { q.shared, err = sharedOf(v); return err },
-	"permits":    func(q *asked, v json.RawMessage) (err error) { q.permits, err = permitsOf(v); return err },
-	"hold_at_least": func(q *asked, v json.RawMessage) (err error) {
-		q.least, err = span("hold_at_least", v, 0)
+// fieldParsers maps each field to the function that parses its value.
+var fieldParsers = map[string]func(*requestBody, json.RawMessage) error{
+	"key":   func(q *requestBody, v json.RawMessage) (err error) { q.key, err = nameOf("key", v); return err },
+	"owner": func(q *requestBody, v json.RawMessage) (err error) { q.owner, err = nameOf("owner", v); return err },
+	"request_id": func(q *requestBody, v json.RawMessage) (err error) {
+		q.requestID, err = nameOf("request_id", v)
+		return err
+	},
+	"ttl": func(q *requestBody, v json.RawMessage) (err error) {
+		q.ttl, err = parseDuration("ttl", v, ttlMin)
+		return err
+	},
+	"wait": func(q *requestBody, v json.RawMessage) (err error) {
+		q.wait, err = parseDuration("wait", v, 0)
+		return err
+	},
+	"priority": func(q *requestBody, v json.RawMessage) (err error) { q.priority, err = priorityOf(v); return err },
+	"metadata": func(q *requestBody, v json.RawMessage) (err error) { q.metadata, err = metadataOf(v); return err },
+	"version":  func(q *requestBody, v json.RawMessage) (err error) { q.version, err = versionOf(v); return err },
+	"shared":   func(q *requestBody, v json.RawMessage) (err error) { q.shared, err = sharedOf(v); return err },
+	"permits":  func(q *requestBody, v json.RawMessage) (err error) { q.permits, err = permitsOf(v); return err },
+	"hold_at_least": func(q *requestBody, v json.RawMessage) (err error) {
+		q.holdAtLeast, err = parseDuration("hold_at_least", v, 0)
 		return err
 	},
 }
 
 // decode reads the body of a request.
-func decode(w http.ResponseWriter, r *http.Request, f fields) (*asked, error) {
-	body, err := received(w, r)
+func decode(w http.ResponseWriter, r *http.Request, f fields) (*requestBody, error) {
+	body, err := readBody(w, r)
 	if err != nil {
 		return nil, err
 	}
 	return parse(body, f)
 }
 
-// received reads the body of a request to its end. This is necessary because net/http
+// readBody reads the body of a request to its end. This is necessary because net/http
 // notices only then that a caller closes the connection.
-func received(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyBytesMax))
 	var large *http.MaxBytesError
 	switch {
@@ -110,20 +119,20 @@ func received(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	case err != nil:
 		return nil, invalid("the body cannot be read (%v): send it again", err)
 	}
-	heardAll(w)
+	clearReadDeadline(w)
 	return asUTF8(body, r.Header.Get("Content-Type"))
 }
 
-func parse(body []byte, f fields) (*asked, error) {
-	if err := sound(body); err != nil {
+func parse(body []byte, f fields) (*requestBody, error) {
+	if err := checkEncoding(body); err != nil {
 		return nil, err
 	}
-	q := &asked{}
+	q := &requestBody{}
 	seen, err := object(body, f.named, func(field string, v json.RawMessage) error {
 		if string(v) == "null" && slices.Contains(f.other, field) {
 			return nil // many programs write null for a field that they leave out
 		}
-		return takers[field](q, v)
+		return fieldParsers[field](q, v)
 	})
 	switch {
 	case errors.Is(err, errNotJSON):
@@ -216,7 +225,7 @@ func object(text []byte, known func(given string) (field string, err error), tak
 			return nil, err
 		}
 		if seen[field] {
-			return nil, invalid("%s: is there twice, leave one", quoted(given))
+			return nil, invalid("%s: appears twice; give it only once", quoted(given))
 		}
 		seen[field] = true
 		if err := take(field, v); err != nil {
@@ -237,11 +246,11 @@ func text(field string, v json.RawMessage) (s string, err error) {
 	case len(v) > 0 && v[0] == '"' && json.Unmarshal(v, &s) == nil:
 		return s, nil
 	case string(v) == "null":
-		return "", invalid("%s: is null, and must be a text in quotes", field)
+		return "", invalid("%s: must be a string, got null", field)
 	case len(v) > 0 && (v[0] == '{' || v[0] == '['):
-		return "", invalid("%s: must be a text in quotes", field)
+		return "", invalid("%s: must be a string, got %s", field, quoted(string(v)))
 	}
-	return "", invalid("%s: must be a text, so write it in quotes: %s", field, quoted(string(v)))
+	return "", invalid("%s: must be a string, so write it in quotes: %s", field, quoted(string(v)))
 }
 
 func nameOf(field string, v json.RawMessage) (string, error) {
@@ -260,7 +269,7 @@ func name(field, s string) error {
 	case len(s) > nameBytesMax:
 		return invalid("%s: has %d bytes; a name has 1 to %d", field, len(s), nameBytesMax)
 	case !utf8.ValidString(s):
-		return invalid("%s: is not UTF-8; encode it so", field)
+		return invalid("%s: must be valid UTF-8", field)
 	}
 	if i := strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r >= 0x7f && r < 0xa0 }); i >= 0 {
 		return invalid("%s: has control characters, such as %q (a shell or a file may have added a line break); leave them out", field, string([]rune(s[i:])[:1]))
@@ -268,24 +277,24 @@ func name(field, s string) error {
 	return nil
 }
 
-// span reads a length of time, which must be at least least. Only 0 may be without a
+// parseDuration parses a duration of at least minimum. Only 0 may be without a
 // unit: for other numbers, some programs mean seconds and others milliseconds.
-func span(field string, v json.RawMessage, least time.Duration) (*uint64, error) {
+func parseDuration(field string, v json.RawMessage, minimum time.Duration) (*uint64, error) {
 	s := string(v)
 	if len(v) > 0 && v[0] == '"' {
 		_ = json.Unmarshal(v, &s) // it cannot fail: the decoder has accepted this text already
 	} else if len(v) > 0 && (v[0] == '{' || v[0] == '[' || v[0] == 't' || v[0] == 'f') {
-		return nil, invalid(`%s: must be a text with a unit, such as "30s"`, field)
+		return nil, invalid(`%s: must be a string with a unit, such as "30s", got %s`, field, quoted(s))
 	}
-	if len(s) > spanBytesMax {
-		return nil, invalid("%s: %s is not a length of time; write a number and its unit, such as \"30s\"", field, quoted(s))
+	if len(s) > durationBytesMax {
+		return nil, invalid("%s: %s is not a duration; write a number and its unit, such as \"30s\"", field, quoted(s))
 	}
 	d, err := typed.Duration(s)
 	switch {
 	case err != nil:
-		return nil, invalid(`%s: %v. It is a text with a unit, such as "30s"`, field, err)
-	case d < least || d > ttlMax:
-		return nil, invalid("%s: %s is out of bounds; give a length of time between %v and %v", field, quoted(s), least, ttlMax)
+		return nil, invalid(`%s: %v. It must be a string with a unit, such as "30s"`, field, err)
+	case d < minimum || d > ttlMax:
+		return nil, invalid("%s: %s is out of range; give a duration between %v and %v", field, quoted(s), minimum, ttlMax)
 	}
 	nanos := uint64(d)
 	return &nanos, nil
@@ -316,7 +325,7 @@ func sharedOf(v json.RawMessage) (bool, error) {
 func permitsOf(v json.RawMessage) (uint32, error) {
 	n, err := strconv.ParseUint(wholeOf(v), 10, 32)
 	if err != nil || n == 0 { // 0 would mean an ordinary lock
-		return 0, invalid("permits: %s is not a whole number above 0; it says how many can hold the lock at once", quoted(string(v)))
+		return 0, invalid("permits: %s is not a whole number above 0; it is the number of concurrent holders", quoted(string(v)))
 	}
 	return uint32(n), nil
 }
@@ -332,14 +341,14 @@ func priorityOf(v json.RawMessage) (int32, error) {
 func versionOf(v json.RawMessage) (uint64, error) {
 	n, err := strconv.ParseUint(wholeOf(v), 10, 64)
 	if err != nil || n == 0 || n >= versionLimit {
-		return 0, invalid("version: %s is not the whole number that acquire answered; leave it out for whichever is held", quoted(string(v)))
+		return 0, invalid("version: %s must be the positive integer that acquire returned; omit it to use the current version", quoted(string(v)))
 	}
 	return n, nil
 }
 
 func metadataOf(v json.RawMessage) (map[string]string, error) {
 	if len(v) == 0 || v[0] != '{' {
-		return nil, invalid(`metadata: must be an object of texts, such as {"host":"db1"}`)
+		return nil, invalid(`metadata: must be an object with string values, such as {"host":"db1"}`)
 	}
 	out, size := make(map[string]string), 0
 	_, err := object(v, func(key string) (string, error) { return key, name("metadata", key) }, func(key string, v json.RawMessage) error {
@@ -349,7 +358,7 @@ func metadataOf(v json.RawMessage) (map[string]string, error) {
 		}
 		out[key] = s
 		if size += len(key) + len(s); size > metadataBytesMax {
-			return invalid("metadata: has more than the %d bytes in all that it may have; leave some out", metadataBytesMax)
+			return invalid("metadata: keys and values exceed the limit of %d bytes", metadataBytesMax)
 		}
 		return nil
 	})

@@ -32,10 +32,10 @@
 //   - If the caller closes the connection, its request ends: the context that the API
 //     got is cancelled.
 //
-// A version is a fencing token: a whole number below 2^53, because every JSON reader
-// keeps such numbers exact. A length of time needs a unit ("30s"), because a bare
-// number means seconds to some programs and milliseconds to others. "expires_at" is for
-// people. Programs should not compute with it, but renew at a third of the TTL.
+// A version is a fencing token: a whole number below 2^53, because every JSON reader keeps such
+// numbers exact. A duration needs a unit ("30s"), because a bare number means seconds to some
+// programs and milliseconds to others. "expires_at" is for display only. Programs should ignore it,
+// and renew at a third of the TTL.
 //
 // # Over TCP
 //

@@ -68,9 +68,9 @@ func fromUTF16(text []byte, order binary.ByteOrder) ([]byte, error) {
 	return []byte(string(runes)), nil
 }
 
-// sound refuses text in which a JSON decoder would silently replace characters. Two
+// checkEncoding rejects a body in which a JSON decoder would silently replace characters. Two
 // different names could then become the same lock.
-func sound(body []byte) error {
+func checkEncoding(body []byte) error {
 	if !utf8.Valid(body) {
 		at := 0
 		for {

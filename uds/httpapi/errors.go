@@ -52,8 +52,7 @@ type failure struct {
 	error
 }
 
-// invalid makes the error for a request that is wrong in itself, and was not passed on
-// to the API.
+// invalid makes the error for a malformed request, which is not passed on to the API.
 func invalid(format string, args ...any) error {
 	return local(codes.InvalidArgument, api.Reason_REASON_INVALID, fmt.Sprintf(format, args...))
 }
@@ -63,8 +62,8 @@ func denied(message string) error {
 }
 
 func unknownPath(path string) error {
-	return local(codes.NotFound, api.Reason_REASON_NOT_FOUND, "nothing is at "+quoted(path)+
-		": there are /locks, /locks/{key}, /locks/acquire, /locks/renew, /locks/release, /events, /cluster/info, /healthz, /readyz and, where it is served, /metrics")
+	return local(codes.NotFound, api.Reason_REASON_NOT_FOUND, "unknown path "+quoted(path)+
+		": the paths are /locks, /locks/{key}, /locks/acquire, /locks/renew, /locks/release, /events, /cluster/info, /healthz, /readyz and, where it is served, /metrics")
 }
 
 func local(code codes.Code, why api.Reason, message string) error {
@@ -113,9 +112,8 @@ func explain(err error) (code int, p problem, later time.Duration) {
 	return code, p, later
 }
 
-// statusOf returns the HTTP status of a refusal. It is 504 (Gateway Timeout) if the
-// outcome is unknown, or if the time was up before the answer came. In both cases there
-// may be an answer by now.
+// statusOf returns the HTTP status of a refusal. It is 504 (Gateway Timeout) if the outcome is
+// unknown, or if the request timed out.
 func statusOf(code codes.Code, why api.Reason, applied string) int {
 	refusal, ok := reasons.Table[why]
 	switch {

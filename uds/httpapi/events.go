@@ -29,8 +29,8 @@ type change struct {
 	Reason  string `json:"reason,omitempty"`
 }
 
-// events sends the changes of locks as server-sent events, until the caller hangs up. A browser
-// that connects again names the last event that it got, and the stream goes on after it.
+// events sends the changes of locks as server-sent events, until the caller disconnects. A browser
+// that reconnects sends the id of its last event, and the stream resumes after it.
 func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	q := &api.WatchRequest{}
 	last := ""

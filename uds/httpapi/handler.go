@@ -27,13 +27,13 @@ type Config struct {
 	// statuses with an ErrorInfo of domain "raftlock".
 	API api.RaftLockServer
 	// Reach reports for /readyz whether this agent reaches a leader: REASON_OK if it
-	// does. It must be quick.
+	// does. It must not block.
 	Reach func() api.Reason
 	// Behind is how many entries of the log this voter still lacks; 0 if it has caught
-	// up. It is for /readyz and must be quick.
+	// up. It is for /readyz and must not block.
 	Behind func() uint64
 	// Starting says for /readyz why the agent has not been ready since its start; "" if it has.
-	// Draining reports whether it refuses new locks. Both must be quick.
+	// Draining reports whether it refuses new locks. Neither may block.
 	Starting func() string
 	Draining func() bool
 	// Metrics serves /metrics. If it is nil, that path does not exist.
@@ -93,7 +93,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		pattern = "/locks/{key}"
 	}
 	if h.c.TCP && path != "/healthz" && path != "/readyz" && !page.LoopbackHost(r.Host) {
-		refuse(w, denied("the Host header names no loopback host, as that of a web page would: ask http://127.0.0.1 or http://localhost"))
+		refuse(w, denied("the Host header must name a loopback host, got "+quoted(r.Host)+": use http://127.0.0.1 or http://localhost"))
 		return
 	}
 	method := r.Method
@@ -105,7 +105,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, unknownPath(path))
 	case serve == nil:
 		w.Header().Set("Allow", at.allow())
-		text := fmt.Sprintf("%s is not for this path: it takes %s", quoted(r.Method), at.allow())
+		text := fmt.Sprintf("method %s is not allowed for this path: use %s", quoted(r.Method), at.allow())
 		if strings.HasPrefix(path, "/locks") {
 			text += ". To take, renew or release a lock, POST to /locks/acquire, /locks/renew or /locks/release"
 		}
@@ -145,7 +145,7 @@ func (h *Handler) writes(write http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		if r.URL.RawQuery != "" {
-			refuse(w, invalid("the query %s: what is asked goes into the body", quoted(r.URL.RawQuery)))
+			refuse(w, invalid("unexpected query %s: send the fields in the JSON body", quoted(r.URL.RawQuery)))
 			return
 		}
 		write(w, r)
@@ -157,10 +157,10 @@ func keyOf(r *http.Request) (string, error) {
 	rest := strings.TrimPrefix(r.URL.EscapedPath(), "/locks/")
 	key, err := url.PathUnescape(rest)
 	if err != nil {
-		return "", invalid("the path: %v; write a percent sign as %%25", err)
+		return "", invalid("invalid path: %v; write a percent sign as %%25", err)
 	}
 	if key == "" {
-		return "", invalid("key: is empty; write the lock's name after /locks/, or ask /locks for a list")
+		return "", invalid("key: is empty; write the lock's name after /locks/, or GET /locks for a list")
 	}
 	return key, name("key", key)
 }
@@ -214,10 +214,12 @@ func deadlines(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	_ = c.SetWriteDeadline(time.Now().Add(answerTimeout))
 	if r.Body == http.NoBody || r.Body == nil {
-		heardAll(w)
+		clearReadDeadline(w)
 	} else {
 		_ = c.SetReadDeadline(time.Now().Add(bodyTimeout))
 	}
 }
 
-func heardAll(w http.ResponseWriter) { _ = http.NewResponseController(w).SetReadDeadline(time.Time{}) }
+func clearReadDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+}

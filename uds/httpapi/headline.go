@@ -19,7 +19,7 @@ const (
 	Down Health = "down"
 )
 
-// assess says how the cluster is, as far as this agent can see. "raftlock status" says the same in
+// assess summarizes the cluster's health as this agent sees it. "raftlock status" says the same in
 // other words.
 func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	var missing []string
@@ -71,7 +71,7 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	return Good, "All is well.", spare
 }
 
-// sentence makes a sentence of a message.
+// sentence capitalizes a message and adds a full stop.
 func sentence(text string) string {
 	if text == "" {
 		return "It belongs to no cluster yet."

@@ -13,24 +13,23 @@ import (
 //go:embed page
 var pageFiles embed.FS
 
-// Minute says how fast the agent answered requests for locks during one minute.
+// Minute is the agent's acquire latency during one minute.
 type Minute struct {
 	Start time.Time `json:"start"`
 	Count uint64    `json:"count"`
-	// Half of the answers took Median or less, and one of a hundred took Slow or longer. In JSON
-	// they are in seconds.
+	// Median and Slow are the p50 and p99 latency, in seconds.
 	Median float64 `json:"median"`
 	Slow   float64 `json:"slow"`
 }
 
-// addPage adds the web page. It gets the locks from /events and /locks, as any program can. What
-// else it needs is at /page/cluster, which is not for programs: the next version may change it.
+// addPage adds the web page. It gets the locks from /events and /locks, as any program can. It gets
+// the rest from /page/cluster, which is not a stable API.
 func (h *Handler) addPage() {
-	folder, err := fs.Sub(pageFiles, "page")
+	directory, err := fs.Sub(pageFiles, "page")
 	if err != nil {
-		panic(err) // the folder is part of the program
+		panic(err) // the directory is part of the program
 	}
-	p := page.New(folder)
+	p := page.New(directory)
 	h.fixed["/"] = route{http.MethodGet: func(w http.ResponseWriter, r *http.Request) { p.Serve(w, r, "index.html") }}
 	for _, name := range p.Names() {
 		h.fixed["/page/"+name] = route{http.MethodGet: func(w http.ResponseWriter, r *http.Request) { p.Serve(w, r, name) }}
@@ -43,7 +42,7 @@ type pageData struct {
 	Agent  string `json:"agent"`
 	Leader string `json:"leader"`
 	Health Health `json:"health"`
-	// Headline and Detail tell a person what is going on.
+	// Headline and Detail describe the health in words.
 	Headline string     `json:"headline"`
 	Detail   string     `json:"detail"`
 	Nodes    []pageNode `json:"nodes"`

@@ -57,9 +57,9 @@ func (h *Handler) getLock(w http.ResponseWriter, r *http.Request) {
 	if err := parameters(r, func(name, value string) (err error) {
 		switch name {
 		case "stale":
-			q.Stale, err = truth(name, value)
+			q.Stale, err = parseBool(name, value)
 		case "people":
-			q.People, err = truth(name, value)
+			q.People, err = parseBool(name, value)
 		default:
 			err = unknownParameter(name, "people, stale")
 		}
@@ -108,18 +108,18 @@ func listParameter(q *api.ListRequest, name, value string) (err error) {
 	case "after":
 		q.After = value
 	case "contested":
-		q.Contested, err = truth(name, value)
+		q.Contested, err = parseBool(name, value)
 	case "held":
-		q.Held, err = truth(name, value)
+		q.Held, err = parseBool(name, value)
 	case "people":
-		q.People, err = truth(name, value)
+		q.People, err = parseBool(name, value)
 	case "expiring":
 		var within *uint64
-		if within, err = span(name, json.RawMessage(value), 1); err == nil {
+		if within, err = parseDuration(name, json.RawMessage(value), 1); err == nil {
 			q.ExpiringNanos = *within
 		}
 	case "stale":
-		q.Stale, err = truth(name, value)
+		q.Stale, err = parseBool(name, value)
 	case "limit":
 		n, wrong := strconv.ParseUint(value, 10, 32)
 		if wrong != nil || n < 1 || n > limitMax {
@@ -145,12 +145,12 @@ func listParameter(q *api.ListRequest, name, value string) (err error) {
 func parameters(r *http.Request, take func(name, value string) error) error {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return invalid("the query (%v): write a percent sign as %%25, a semicolon as %%3B", err)
+		return invalid("invalid query (%v): write a percent sign as %%25, a semicolon as %%3B", err)
 	}
 	for name, all := range values {
 		switch {
 		case len(all) > 1:
-			return invalid("%s is there %d times, leave one", quoted(name), len(all))
+			return invalid("%s appears %d times; give it only once", quoted(name), len(all))
 		case all[0] == "" && !strings.HasPrefix(name, metadataPrefix):
 			return invalid("%s has no value: give one, or leave it out", quoted(name))
 		}
@@ -162,10 +162,10 @@ func parameters(r *http.Request, take func(name, value string) error) error {
 }
 
 func unknownParameter(name, known string) error {
-	return invalid("there is no parameter %s; there are: %s", quoted(name), known)
+	return invalid("unknown parameter %s; the parameters are: %s", quoted(name), known)
 }
 
-func truth(name, value string) (bool, error) {
+func parseBool(name, value string) (bool, error) {
 	b, err := strconv.ParseBool(value) // True and 1 are what some languages write
 	if err != nil {
 		return false, invalid("%s=%s: give true or false", name, quoted(value))

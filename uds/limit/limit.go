@@ -19,19 +19,18 @@ const (
 	ConcurrentDefault = 1024
 )
 
-// concurrentLater is the retry advice for an identity with too many requests under way.
-// Nobody knows when one of them will end, so it is a constant.
+// concurrentLater is the retry delay for an identity with too many requests in flight.
 const concurrentLater = 100 * time.Millisecond
 
 // Config has the limits of each identity. Each must be 1 or more, or Off. If Burst is
 // Off, Rate must be too.
 type Config struct {
-	// Rate is the number of requests a second. Renewals are counted separately, with
+	// Rate is the number of requests per second. Renewals are counted separately, with
 	// the same limit.
 	Rate int
-	// Burst is the number of requests that may come at once, after a pause.
+	// Burst is the size of the token bucket: how many requests may exceed the rate.
 	Burst int
-	// Concurrent is the number of requests that may be under way, including those
+	// Concurrent is the number of requests that may be in flight, including those
 	// that wait for a lock.
 	Concurrent int
 }
@@ -40,7 +39,7 @@ type Config struct {
 type Limiter struct {
 	c  Config
 	mu sync.Mutex // guards the rest
-	// of grows by some hundred bytes for each user that ever made a request.
+	// of has an entry of a few hundred bytes for each identity that ever made a request.
 	of map[string]*counts
 }
 
@@ -57,11 +56,11 @@ func New(c Config) *Limiter { return &Limiter{c: c, of: make(map[string]*counts)
 // request.
 func (l *Limiter) Limits() string {
 	if l.c.Rate == Off {
-		return fmt.Sprintf("one user may have %d requests under way (--limit-concurrent)", l.c.Concurrent)
+		return fmt.Sprintf("one user may have %d requests in flight (--limit-concurrent)", l.c.Concurrent)
 	}
-	text := fmt.Sprintf("one user may make %d requests a second (--limit-rate), %d at once after a pause (--limit-burst)", l.c.Rate, l.c.Burst)
+	text := fmt.Sprintf("one user may make %d requests per second (--limit-rate) in bursts of up to %d (--limit-burst)", l.c.Rate, l.c.Burst)
 	if l.c.Concurrent != Off {
-		text += fmt.Sprintf(", and have %d under way (--limit-concurrent)", l.c.Concurrent)
+		text += fmt.Sprintf(", and have %d in flight (--limit-concurrent)", l.c.Concurrent)
 	}
 	return text
 }
@@ -87,7 +86,7 @@ func (l *Limiter) Enter(identity string) (leave func(), later time.Duration, ok 
 }
 
 // Admit counts a request against the rate only. It is for requests on a session's
-// stream, because the session limits how many are under way.
+// stream, because the session limits how many are in flight.
 func (l *Limiter) Admit(identity string) (later time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,7 +112,7 @@ func take(bucket *rate.Limiter) (later time.Duration, ok bool) {
 	return 0, true
 }
 
-// find needs mu.
+// find returns the counts of an identity. The caller holds mu.
 func (l *Limiter) find(identity string) *counts {
 	n := l.of[identity]
 	if n == nil {

@@ -27,7 +27,7 @@ type Memory struct {
 	logged            rate.Sometimes
 
 	mu sync.Mutex // guards users, and the accounts of each
-	// users grows by some hundred bytes for each identity that ever connected.
+	// users grows by a few hundred bytes for each identity that ever connected.
 	users map[string]*user
 }
 
@@ -117,14 +117,14 @@ func (m *Memory) evict(u *user) (largest *Account) {
 	return largest
 }
 
-// Close gives back all that the account has counted. It may be called again.
+// Close frees the account's bytes. Safe to repeat.
 func (a *Account) Close() {
 	a.memory.mu.Lock()
 	defer a.memory.mu.Unlock()
 	a.close()
 }
 
-// close needs the mutex of the Memory.
+// close is Close for callers that hold Memory.mu.
 func (a *Account) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -5,28 +5,26 @@ import (
 	"sync"
 )
 
-// atOnce is how many pieces of work may run at once. It is low because this work shares
-// the processors with heartbeats, which must not wait long.
+// atOnce is how many tasks may run at once. It is low because they share the CPUs with heartbeats.
 const atOnce = 2
 
-// Turns lets only a few pieces of heavy work run at once, and the identities take turns.
-// For example, if one identity asks for a thousand pieces, another one has to wait for a
-// few of them, not for all.
+// Turns limits how many CPU-heavy tasks run at once, and is fair between identities. For example,
+// if one identity submits a thousand tasks, another one waits for a few of them, not for all.
 //
-// Some work has to wait for somebody else, such as a leader. It must not share a Turns
-// with work that does not.
+// Tasks that wait for the network, for example for a leader, must not share a Turns with tasks that
+// do not.
 type Turns struct {
-	running chan struct{} // has one element for each piece that runs
+	running chan struct{} // has one element for each running task
 
 	mu sync.Mutex // guards of
 	of map[string]*places
 }
 
-// places limits how many pieces of one identity run or are next in line. All others of
-// this identity wait behind them.
+// places limits how many tasks of one identity are running or next in line. Its other tasks wait
+// behind them.
 type places struct {
 	taken   chan struct{}
-	callers int // of Take, until their work is done
+	callers int // calls of Take whose tasks have not finished
 }
 
 // NewTurns makes a Turns.
