@@ -11,7 +11,7 @@ import (
 )
 
 // The lease logic of a session is in this file, lease_resume.go (opening and resuming) and
-// lease_ttl.go (TTL changes). No other file changes a deadline.
+// lease_ttl.go (TTL changes). No other file changes a deadline of a session or its locks.
 //
 // The holder deadline is the time, on this host's clock, until which a lock counts as held. The
 // agent computes it, and the leader grants the lock to nobody else before it (design section 5).
@@ -129,8 +129,7 @@ func (s *Session) holderDeadline(l *Lock) time.Duration {
 	return l.deadline
 }
 
-// freezeDeadline copies the renewals so far into l.deadline. Call it before they stop applying to
-// l.
+// freezeDeadline copies the renewals so far into l.deadline, before they stop applying to l.
 func (s *Session) freezeDeadline(l *Lock) { l.deadline = s.holderDeadline(l) }
 
 // startMaximumTime limits a held lock to atMost, counted from now. 0 means no limit.

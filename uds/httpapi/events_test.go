@@ -80,7 +80,7 @@ func TestEventsRefused(t *testing.T) {
 		{"no id", "/events?after=x", "", `"x" is not the id of an event, such as 1042-3`},
 		{"half an id", "/events?after=1042", "", "is not the id of an event"},
 		{"a strange header", "/events", "7-", "is not the id of an event"},
-		{"an unknown parameter", "/events?owner=me", "", "there are: prefix, pattern, after"},
+		{"an unknown parameter", "/events?owner=me", "", "the parameters are: prefix, pattern, after"},
 		{"nothing selected", "/events?prefix=", "", "has no value"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

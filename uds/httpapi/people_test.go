@@ -108,7 +108,7 @@ func TestPathsAsPeopleWriteThem(t *testing.T) {
 		{"GET", "/healthz/", 200, "alive"},
 		{"GET", "/locks/jobs/", 404, `nobody holds the lock \"jobs/\"`},
 		{"GET", "/locks/acquire", 404, `If you want to acquire a lock, send a POST with a body`},
-		{"GET", "/locks/", 400, "ask /locks for a list"},
+		{"GET", "/locks/", 400, "GET /locks for a list"},
 		{"GET", "/Locks/a", 404, `unknown path \"/Locks/a\": the paths are /locks`},
 		{"DELETE", "/locks/a", 405, "POST to /locks/acquire, /locks/renew or /locks/release"},
 		{"POST", "/locks/a", 405, "POST to /locks/acquire"},

@@ -135,7 +135,7 @@ func TestBadReads(t *testing.T) {
 		}
 	}
 	w := ask(config(&fake{}), http.MethodPost, "/locks/acquire?key=k", "{"+good+"}", nil)
-	if p := told(t, w); w.Code != 400 || !strings.Contains(p.Message, "the body") {
+	if p := told(t, w); w.Code != 400 || !strings.Contains(p.Message, "the JSON body") {
 		t.Errorf("a query on a write: %d %+v", w.Code, p)
 	}
 }

@@ -510,7 +510,7 @@ type LockInfo struct {
 	// Not 0: the holder is gone, and the lock stays taken for the rest of its minimum time, which
 	// is this long at most.
 	KeptNanos uint64 `protobuf:"varint,11,opt,name=kept_nanos,json=keptNanos,proto3" json:"kept_nanos,omitempty"`
-	// The holders, and the waiters in queue order. Set only if the request has people.
+	// The holders, and the waiters in queue order. Set only if the request's field people is true.
 	HeldBy        []*Holder `protobuf:"bytes,12,rep,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
 	Queue         []*Waiter `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -740,8 +740,8 @@ type Holder struct {
 	WaitsFor string `protobuf:"bytes,6,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	// Who holds that lock.
 	WaitsForOwner string `protobuf:"bytes,7,opt,name=waits_for_owner,json=waitsForOwner,proto3" json:"waits_for_owner,omitempty"`
-	// Whether the holder's process lives, as far as the leader knows. Set only if the request has
-	// people.
+	// Whether the holder's process lives, as far as the leader knows. Set only if the request's field
+	// people is true.
 	Process Process `protobuf:"varint,8,opt,name=process,proto3,enum=raftlock.v1.Process" json:"process,omitempty"`
 	// As in LockInfo, for this holder.
 	LeaseLeftNanos *uint64 `protobuf:"varint,9,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
