@@ -396,7 +396,7 @@ func TestAskWithin(t *testing.T) {
 		{append(held, change(raftlockv1.Change_WHAT_FREED, 10)), "--within 1m --json", 0, "{\n  \"released\": true\n}\n", ""},
 		{held, "--within 2s", 75, "", `"a" is still held after 2s; raftlock admin force-release`},
 		{held, "--within 2s --json", 75, "{\n  \"released\": false\n}\n", ""},
-		{nil, "--within 0s", 64, "", "must be above 0"},
+		{nil, "--within 0s", 64, "", "must be positive"},
 	} {
 		a.SetChanges(c.changes...)
 		code, out, errs := typed(append([]string{"ask", "a", "--why", "a hotfix", "--socket", socket}, strings.Fields(c.flags)...)...)
