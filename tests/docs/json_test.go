@@ -220,8 +220,8 @@ func jsonTypes(t *testing.T) map[string][]string {
 func TestJSONBoundsAreTheCode(t *testing.T) {
 	page := read(t, jsonPage)
 	for _, c := range []struct{ file, code, page string }{
-		{"decode", `nameBytesMax     = 512`, "text, 1 to 512 bytes"},
-		{"decode", `metadataBytesMax = 4 << 10`, "object of texts, 4 KiB"},
+		{"decode", `nameBytesMax     = 512`, "string, 1 to 512 bytes"},
+		{"decode", `metadataBytesMax = 4 << 10`, "object of strings, 4 KiB"},
 		{"decode", `ttlMin           = 200 * time.Millisecond`, "200 ms to 24 h"},
 		{"decode", `ttlMax           = 24 * time.Hour`, "200 ms to 24 h"},
 		{"decode", `versionLimit     = 1 << 53`, "below 2^53"},
