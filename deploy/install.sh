@@ -31,11 +31,11 @@ done
 install -D -m 0644 deploy/systemd/raftlock.sysusers.conf "$root$prefix/lib/sysusers.d/raftlock.conf"
 mkdir -p "$root/etc/raftlock" # for what the agent is told; its mode stays as it is
 
-# What the service's Documentation names.
+# The pages that the unit's Documentation= refers to.
 install -d "$root$prefix/share/doc/raftlock"
 install -m 0644 docs/*.{md,svg,png} "$root$prefix/share/doc/raftlock"
 
-# complete SHELL FILE: what the tool itself says.
+# complete SHELL FILE: install the completion script that the CLI generates.
 complete() {
 	install -d "$root$prefix/share/$(dirname "$2")"
 	"$bin/raftlock" completion "$1" >"$root$prefix/share/$2"

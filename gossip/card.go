@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// Bounds on the contents of a card. Even if every field has its full length, a card
+// Limits on the contents of a card. Even if every field has its full length, a card
 // fits into the 512 bytes that memberlist allows for the tags of a node.
 const (
 	nameBytesMax    = 128
@@ -39,7 +39,7 @@ const (
 	roleNoRaft    = "no-raft"   // it runs no Raft server now, but the leader may change that
 )
 
-// A card is what an agent says about itself.
+// A card is the metadata that an agent publishes in its Serf tags.
 type card struct {
 	name        string
 	incarnation uint64
@@ -99,20 +99,20 @@ func readCard(m *serf.Member) (card, error) {
 	}
 	var err error
 	if c.incarnation, err = strconv.ParseUint(m.Tags[tagIncarnation], 16, 64); err != nil {
-		return card{}, errors.New("its incarnation is no number")
+		return card{}, errors.New("its incarnation tag is not a number")
 	}
 	if c.started, err = strconv.ParseInt(m.Tags[tagStarted], 36, 64); err != nil {
-		return card{}, errors.New("its start is no number")
+		return card{}, errors.New("its start time tag is not a number")
 	}
 	switch {
 	case !isName(c.name):
-		return card{}, errors.New("its name cannot be one")
+		return card{}, errors.New("its name tag is not a valid agent name")
 	case c.node() != m.Name:
-		return card{}, errors.New("it has the name of another")
+		return card{}, errors.New("its node name does not match its tags")
 	case !isAddress(c.address):
-		return card{}, errors.New("its peer address is no host:port")
+		return card{}, errors.New("its peer address is not host:port")
 	case !isID(c.serverID), !isID(c.clusterID):
-		return card{}, errors.New("its ids cannot be ones")
+		return card{}, errors.New("its server id or cluster id is invalid")
 	}
 	return c, nil
 }

@@ -15,7 +15,7 @@ import (
 const (
 	// defaultPort is the gossip port if no other one is configured.
 	defaultPort = 7946
-	// joinTargetsMax bounds the list of join targets, each of which has a goroutine.
+	// joinTargetsMax limits the list of join targets, each of which has a goroutine.
 	joinTargetsMax = 64
 	// hostBytesMax is the longest host name that DNS allows.
 	hostBytesMax = 253
@@ -69,23 +69,22 @@ type Config struct {
 	Stranger error
 
 	Log *slog.Logger
-	// Reports says whether this agent logs at level info which agents come and go. One agent of a
+	// Reports says whether this agent logs joins, leaves and failures at level info. One agent of a
 	// cluster should; the others log it at level debug. If it is nil, the answer is always yes.
 	Reports func() bool
 
-	// JoinRetryMin is the pause after the first attempt that has not brought a target
-	// into view. It doubles after each further one. Every pause is made
-	// up to a quarter longer or shorter at random. The default is 500 ms.
+	// JoinRetryMin is the initial delay between attempts to join a target. It doubles after each
+	// attempt, with 25% jitter. The default is 500 ms.
 	JoinRetryMin time.Duration
-	// JoinRetryAlone is the longest such pause while this agent sees no other agent.
+	// JoinRetryAlone is the maximum delay while this agent sees no other agent.
 	// The default is 1 s.
 	JoinRetryAlone time.Duration
-	// JoinRetryMax is the longest such pause while it sees others. The default is 30 s.
+	// JoinRetryMax is the maximum delay while it sees others. The default is 30 s.
 	JoinRetryMax time.Duration
-	// JoinCheck is the pause between two checks of the targets, with new DNS lookups,
+	// JoinCheck is the interval between checks of the targets, with new DNS lookups,
 	// while all of them are in view. The default is 30 s.
 	JoinCheck time.Duration
-	// LeaveTimeout bounds the time in which Run tells the others that this agent
+	// LeaveTimeout limits the time in which Run tells the others that this agent
 	// leaves. An agent that does not get this message in time notices the end as a
 	// failure. The default is 2 s.
 	LeaveTimeout time.Duration
@@ -113,10 +112,10 @@ func (c Config) Validate() error {
 	}
 	bad(!isName(c.Name), "--name %.40q: give 1 to %d bytes that can be printed, without spaces and slashes", c.Name, nameBytesMax)
 	bad(c.Bind == "", "bind is empty: name the address to listen on with --bind")
-	bad(c.Bind != "" && !isHost(c.Bind), "bind %.40q is no IP address or host name (without port): change --bind", c.Bind)
-	bad(c.Advertise != "" && !isHost(c.Advertise), "advertise %.40q is no IP address or host name (without port): change --advertise", c.Advertise)
-	bad(isWildcard(c.Bind) && c.Advertise == "", "bind %s is every address of this host, so others cannot be told where it is: name one with --advertise", c.Bind)
-	bad(isWildcard(c.Advertise), "advertise %s is no address that others can dial: name one of this host's with --advertise", c.Advertise)
+	bad(c.Bind != "" && !isHost(c.Bind), "bind %.40q is not an IP address or host name (without port): change --bind", c.Bind)
+	bad(c.Advertise != "" && !isHost(c.Advertise), "advertise %.40q is not an IP address or host name (without port): change --advertise", c.Advertise)
+	bad(isWildcard(c.Bind) && c.Advertise == "", "bind %s is a wildcard: set --advertise to the address at which other agents reach this host", c.Bind)
+	bad(isWildcard(c.Advertise), "advertise %s is a wildcard: set --advertise to one address of this host", c.Advertise)
 	bad(c.Port < 0 || c.Port > 65535, "gossip port %d must be 0 to 65535: change --gossip-port", c.Port)
 	if err := checkPeerAddress(c.PeerAddress); err != nil {
 		errs = append(errs, err)
@@ -126,12 +125,12 @@ func (c Config) Validate() error {
 		_, err := parseTarget(text)
 		bad(err != nil, "--join %.60q: %w", text, err)
 	}
-	bad(c.Log == nil, "log must be handed in")
+	bad(c.Log == nil, "Log must not be nil")
 	for _, d := range []time.Duration{c.JoinRetryMin, c.JoinRetryAlone, c.JoinRetryMax, c.JoinCheck, c.LeaveTimeout} {
 		bad(d <= 0, "durations must be above zero")
 	}
 	bad(c.JoinRetryMin > c.JoinRetryAlone || c.JoinRetryAlone > c.JoinRetryMax,
-		"pauses of joining must not fall: min %s, alone %s, max %s", c.JoinRetryMin, c.JoinRetryAlone, c.JoinRetryMax)
+		"join retry delays must be in ascending order, got min %s, alone %s, max %s", c.JoinRetryMin, c.JoinRetryAlone, c.JoinRetryMax)
 	return errors.Join(errs...)
 }
 
@@ -140,9 +139,9 @@ func checkPeerAddress(address string) error {
 		return nil
 	}
 	if len(address) > addressBytesMax {
-		return fmt.Errorf("peer address has %d bytes, at most %d can be told to others: use an IP address or a shorter name", len(address), addressBytesMax)
+		return fmt.Errorf("peer address has %d bytes, but at most %d are allowed: use an IP address or a shorter name", len(address), addressBytesMax)
 	}
-	return fmt.Errorf("peer address %.60q must be host:port, as others dial it", address)
+	return fmt.Errorf("peer address %.60q must be a host:port that other agents can dial", address)
 }
 
 func isWildcard(host string) bool {
@@ -192,7 +191,7 @@ func parseTarget(text string) (target, error) {
 		return target{}, errors.New("give host or host:port; IPv6 with a port needs brackets")
 	}
 	if isWildcard(host) {
-		return target{}, errors.New("this means every address of a host, and is none to dial: give the address of another agent")
+		return target{}, errors.New("a wildcard address cannot be dialed: give the address of another agent")
 	}
 	if host == text || port == "" && !strings.HasSuffix(text, ":") {
 		return target{host: host}, nil

@@ -29,7 +29,7 @@ func TestConfigIsCheckedAllAtOnce(t *testing.T) {
 		"bind with a zone":         {func(c *Config) { c.Bind = "fe80::1%eth0" }, []string{"--bind"}},
 		"wildcard":                 {func(c *Config) { c.Bind = "0.0.0.0" }, []string{"--advertise"}},
 		"wildcard of IPv6":         {func(c *Config) { c.Bind = "::" }, []string{"--advertise"}},
-		"advertise is a wildcard":  {func(c *Config) { c.Advertise = "::" }, []string{"others can dial"}},
+		"advertise is a wildcard":  {func(c *Config) { c.Advertise = "::" }, []string{"is a wildcard"}},
 		"port":                     {func(c *Config) { c.Port = 65536 }, []string{"--gossip-port"}},
 		"no peer address":          {func(c *Config) { c.PeerAddress = "" }, []string{"peer address"}},
 		"peer address, no port":    {func(c *Config) { c.PeerAddress = "host" }, []string{"host:port"}},
@@ -38,11 +38,11 @@ func TestConfigIsCheckedAllAtOnce(t *testing.T) {
 		"join with port 0":         {func(c *Config) { c.Join = []string{"a:0"} }, []string{"--join", "1 to 65535"}},
 		"join with too many colon": {func(c *Config) { c.Join = []string{"a:1:2"} }, []string{"--join"}},
 		"join with a node name":    {func(c *Config) { c.Join = []string{"name/10.0.0.1"} }, []string{"--join"}},
-		"join nowhere":             {func(c *Config) { c.Join = []string{"0.0.0.0"} }, []string{"none to dial"}},
+		"join nowhere":             {func(c *Config) { c.Join = []string{"0.0.0.0"} }, []string{"cannot be dialed"}},
 		"join too many":            {func(c *Config) { c.Join = make([]string, joinTargetsMax+1) }, []string{"too many"}},
-		"no log":                   {func(c *Config) { c.Log = nil }, []string{"log"}},
+		"no log":                   {func(c *Config) { c.Log = nil }, []string{"Log must not be nil"}},
 		"no time":                  {func(c *Config) { c.LeaveTimeout = 0 }, []string{"above zero"}},
-		"falling pauses":           {func(c *Config) { c.JoinRetryMax = 1 }, []string{"must not fall"}},
+		"falling pauses":           {func(c *Config) { c.JoinRetryMax = 1 }, []string{"ascending order"}},
 		"several":                  {func(c *Config) { c.Name, c.Bind, c.PeerAddress = "", "", "" }, []string{"--name", "--bind", "peer address"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -2,10 +2,9 @@
 // what they say about themselves. It uses Serf, which uses memberlist. It knows nothing
 // about locks, Raft or links.
 //
-// A Pool is the part of one agent in the gossip. It publishes the agent's own card,
-// which is what the agent says about itself, in the tags of Serf. It never stops trying
-// to join the other agents. And it keeps a copy of what Serf knows, which can be read
-// at any time:
+// A Pool is one agent's membership in the gossip pool. It publishes the agent's metadata (its
+// card) in Serf's tags. It never stops trying to join the other agents. And it keeps a copy of
+// what Serf knows, which can be read at any time:
 //
 //	pool, err := gossip.New(config)
 //	go pool.Run(ctx)
@@ -28,8 +27,8 @@
 //     Names are resolved again at each attempt. Join adds an agent that is no target.
 //   - What unknown nodes say is limited in size and checked before it is returned or
 //     logged.
-//   - If there is a Guard, nobody takes part whom it does not accept. Until a connection
-//     has proved who it is, it gets 5 s, and one of 128 places.
+//   - If there is a Guard, only agents that it accepts take part. A connection has 5 s to
+//     authenticate, and at most 128 may be unauthenticated at a time.
 //   - Strangers names the join targets that answer, but do not belong to this cluster.
 //
 // # What it does not promise
@@ -55,7 +54,7 @@
 //   - watchMembers copies Serf's members into the view when they change, and warns if a name is used twice;
 //   - sendCard passes published values to Serf, which waits until they are broadcast;
 //   - the joiner has one for each join target;
-//   - the exchanger exchanges everything it knows with a few other agents, soon after
+//   - the exchanger syncs the full state with a few other agents, soon after
 //     this agent has found any;
 //   - watchKeys publishes the ids of this agent's keys when they change;
 //   - the transport has one that unseals packets, one that accepts connections, and one for

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// duplicateWarningPause is the pause between two warnings about the same name.
-	duplicateWarningPause = time.Minute
-	// duplicateWarningsMax bounds the warnings of one check, and so the number of log
+	// duplicateWarningInterval is the interval between warnings about the same name.
+	duplicateWarningInterval = time.Minute
+	// duplicateWarningsMax limits the warnings of one check, and so the number of log
 	// lines in a minute.
 	duplicateWarningsMax = 8
 )
@@ -47,7 +47,7 @@ func (t *duplicateNames) check(now time.Time, twins map[string][]sighting, log *
 			t.surelySince[name] = now
 		}
 		last, ok := t.warned[name]
-		if !t.due(name, now) || ok && now.Sub(last) < duplicateWarningPause || warnings == duplicateWarningsMax {
+		if !t.due(name, now) || ok && now.Sub(last) < duplicateWarningInterval || warnings == duplicateWarningsMax {
 			continue
 		}
 		t.warned[name] = now

@@ -13,12 +13,12 @@ import (
 // exchangePauses are the pauses before each exchange, after an agent has found others.
 var exchangePauses = []time.Duration{time.Second, time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second}
 
-// exchanger makes this agent and another one, chosen at random, send each other
-// everything they know. It does this a few times after this agent has found any other.
+// exchanger runs a few extra full state syncs (push/pull) with random agents, after this agent
+// has found its first peer.
 //
-// The reason is that Serf sends a piece of news only a few times, and how often depends
+// The reason is that Serf retransmits an update only a few times, and how often depends
 // on the size of the pool at that moment. While many agents start together, the pool is
-// still small and changes quickly, so some news does not reach every agent. Serf
+// still small and changes quickly, so some updates do not reach every agent. Serf
 // repairs this with such an exchange every 30 seconds, but the first start of a cluster
 // should not have to wait for that.
 type exchanger struct {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// unreachableWarningPause is the pause between two warnings that no target can be joined.
-	unreachableWarningPause = time.Minute
+	// unreachableWarningInterval is the interval between warnings that no target can be joined.
+	unreachableWarningInterval = time.Minute
 	// headStart is the time between the first attempts at two targets. One answer usually brings
 	// all other targets into view, and then they need not be dialled.
 	headStart = 50 * time.Millisecond
@@ -25,7 +25,7 @@ const (
 // node. After a restart it remembers no nodes at all. And it dials only addresses that
 // it has seen before.
 //
-// Each target has its own goroutine and pauses. A DNS cache may name dead addresses for half a
+// Each target has its own goroutine and backoff. A DNS cache may name dead addresses for half a
 // minute, and dialling those must not hold up a target that works.
 type joiner struct {
 	pool *Pool
@@ -66,8 +66,8 @@ func (j *joiner) run(ctx context.Context) {
 // follow joins one target whenever it is not in view, until ctx ends.
 //
 // A target may answer and still not be in view, because the address belongs to NAT or to a load
-// balancer such as a Kubernetes Service. Its pauses grow like those after a failure: the first
-// answers may have come from this agent itself, or from only a part of the cluster.
+// balancer such as a Kubernetes Service. It is retried with the same backoff as after a failure:
+// the first answers may have come from this agent itself, or from only a part of the cluster.
 func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 	cfg := j.pool.cfg
 	var pause time.Duration
@@ -143,7 +143,8 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 	return err
 }
 
-// report tells the pool and the log how an attempt has ended, once every target has had its first.
+// report publishes and logs the result of an attempt. It does so only after every target was
+// tried once.
 func (j *joiner) report(first bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -176,13 +177,13 @@ func (j *joiner) mayTryDefaultPort(ctx context.Context, at netip.AddrPort) bool 
 func (j *joiner) alone() bool { return j.pool.view.Load().others == 0 }
 
 func (j *joiner) warnUnreachable(err error) {
-	if now := time.Now(); now.Sub(j.lastWarning) >= unreachableWarningPause {
+	if now := time.Now(); now.Sub(j.lastWarning) >= unreachableWarningInterval {
 		j.lastWarning = now
 		attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(keyError, err)}
 		if port := j.pool.cfg.Port; port != 0 && port != defaultPort && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
 			attrs = append(attrs, slog.String("hint", fmt.Sprintf("a --join without a port means port %d, as this agent's --gossip-port; write host:port if the other has another one", port)))
 		}
-		j.pool.log.Warn("no join target answers and no other agent is in view: trying on", attrs...)
+		j.pool.log.Warn("no --join address answers and no other agent is known: retrying", attrs...)
 	}
 }
 

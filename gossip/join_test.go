@@ -183,7 +183,7 @@ func TestJoiningAloneIsQuickAndForEver(t *testing.T) {
 		if n < 480 || n > 800 {
 			t.Errorf("%d tries in ten minutes alone", n)
 		}
-		if warnings := s.log.count("level=WARN", "no join target answers"); warnings < 8 || warnings > 10 {
+		if warnings := s.log.count("level=WARN", "no --join address answers"); warnings < 8 || warnings > 10 {
 			t.Errorf("%d warnings in ten minutes", warnings)
 		}
 		s.set(func() { s.answer["10.0.0.2:7946"] = true })

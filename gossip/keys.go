@@ -17,7 +17,7 @@ const (
 // take more than twice the space, and the tags have little.
 type keyIDs string
 
-// packKeyIDs takes the ids as text. It leaves out what is no id.
+// packKeyIDs takes the ids as text. It skips invalid ones.
 func packKeyIDs(ids []string) keyIDs {
 	var packed strings.Builder
 	for _, id := range ids {

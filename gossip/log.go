@@ -17,13 +17,13 @@ const (
 	keyError     = key.Error
 )
 
-// lineBytesMax bounds a log line of Serf, because the line may quote what an unknown node
+// lineBytesMax limits a log line of Serf, because the line may quote what an unknown node
 // has sent.
 const lineBytesMax = 1024
 
 // serfLog passes the log lines of Serf and memberlist on to slog, at level debug. Every agent
 // gets some for each change of any other, and every packet from an unknown node can cause one.
-// What an operator has to know, this package logs itself.
+// This package has its own log lines for what an operator has to know.
 type serfLog struct{ log *slog.Logger }
 
 func newSerfLogger(to *slog.Logger) *log.Logger {

@@ -19,16 +19,16 @@ var (
 	// the flags. When the reason is gone, call Run on a new Pool.
 	ErrListen = errors.New("gossip cannot listen")
 	// ErrRan: Run was called before. A Pool can run only once.
-	ErrRan = errors.New("gossip ran already")
+	ErrRan = errors.New("the gossip pool has already run")
 )
 
 // refreshInterval is how often a name that is used twice is checked again. That check measures
 // time, so it must run even when nothing changes.
 const refreshInterval = 5 * time.Second
 
-// Making a view takes time in proportion to the number of members, here and for everybody who
-// waits for a change. So after each view there is a pause of pauseShare for each member, and of
-// pauseMax at most. The changes that come meanwhile go into one view.
+// Building a view, and reacting to it, takes time in proportion to the number of members. So
+// watchMembers sleeps after each view, pauseShare per member and pauseMax at most. Changes during
+// the sleep are batched into the next view.
 const (
 	pauseShare = 2 * time.Millisecond
 	pauseMax   = time.Second
@@ -47,7 +47,7 @@ const (
 	surelyDuplicateAfter = 4 * time.Second
 )
 
-// Pool is the part of this agent in the gossip. All methods may be called from any
+// Pool is this agent's membership in the gossip pool. All methods may be called from any
 // goroutine.
 type Pool struct {
 	cfg     Config
@@ -166,7 +166,7 @@ func (p *Pool) NameOfStopped(serverID string) string {
 // Ready returns a channel that is closed as soon as others can join this agent.
 func (p *Pool) Ready() <-chan struct{} { return p.ready }
 
-// Join joins the agent at ip:port once, beside the join targets. That merges the two pools for
+// Join joins the agent at ip:port once, in addition to the join targets. That merges the two pools for
 // good, so the caller must know that the agent is the right one. ctx ends only the wait for Run;
 // the connection has its own timeout.
 func (p *Pool) Join(ctx context.Context, address string) error {
@@ -282,13 +282,12 @@ func (p *Pool) Run(ctx context.Context) error {
 	p.serf = s
 	close(p.ready)
 	work.Wait()
-	// Tell the others first. If an agent vanishes without a word, the others probe and
-	// suspect it for seconds. drain must run until the end, because without it Serf
-	// cannot even leave.
+	// Leave first. Otherwise the other agents probe and suspect this one for seconds. drain must run
+	// until the end, because without it Serf cannot even leave.
 	err = errors.Join(s.Leave(), s.Shutdown())
 	drain.Wait()
 	if err != nil {
-		p.log.Warn("gossip ended without goodbye", slog.Any(keyError, err))
+		p.log.Warn("could not leave the gossip pool cleanly", slog.Any(keyError, err))
 	}
 	return nil
 }
@@ -304,7 +303,7 @@ func (p *Pool) drain(events <-chan serf.Event, shutdown <-chan struct{}) {
 			}
 		case <-shutdown:
 			// Serf may still want to send a few events. Empty the buffer, so that they
-			// have room and no goroutine of Serf waits for ever.
+			// have room and no goroutine of Serf waits forever.
 			for len(events) > 0 {
 				<-events
 			}
@@ -387,7 +386,7 @@ func (p *Pool) sendCard(ctx context.Context, s *serf.Serf) {
 		// An error only means that the wait was too long. Serf continues to send the
 		// card.
 		if err := s.SetTags(tags); err != nil {
-			p.log.Debug("news are slow to go out", slog.Any(keyError, err))
+			p.log.Debug("broadcasting the tags timed out", slog.Any(keyError, err))
 		}
 	}
 }

@@ -263,7 +263,7 @@ func TestGarbageIsLeftOut(t *testing.T) {
 	good := run(t, testConfig("good", newIP(), a.GossipAddress()))
 	a.sees("a", "good")
 	good.sees("a", "good")
-	eventually(t, "a word about the odd one", func() bool { return log.count("level=WARN", "not understood", "odd#") == 1 })
+	eventually(t, "a word about the odd one", func() bool { return log.count("level=WARN", "invalid tags", "odd#") == 1 })
 }
 
 // Even if every field has its full length, the card fits into the space that memberlist

@@ -26,7 +26,7 @@ const (
 	// this can learn it from this agent. Nothing else needs the node, because its name
 	// is never used again.
 	keepLeft = time.Hour
-	// resolveTimeout bounds the lookup of one name.
+	// resolveTimeout limits the lookup of one name.
 	resolveTimeout = 5 * time.Second
 	// addressesMax is how many addresses of one name are used.
 	addressesMax = 16
@@ -41,7 +41,7 @@ func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf,
 	advertise := bind
 	if p.cfg.Advertise != "" {
 		if advertise, err = p.resolveOne(ctx, p.cfg.Advertise); err != nil {
-			return nil, nil, fmt.Errorf("gossip address for others: %w: change --advertise", err)
+			return nil, nil, fmt.Errorf("gossip address to advertise: %w: change --advertise", err)
 		}
 	}
 	logger := newSerfLogger(p.cfg.Log)

@@ -14,8 +14,8 @@ const (
 	// as one. It is longer than the pauses of joining, so that one lost answer does not
 	// make the target forgotten.
 	strangerMemory = 2 * time.Minute
-	// strangerWarningPause is the pause between two warnings about the same stranger.
-	strangerWarningPause = 10 * time.Minute
+	// strangerWarningInterval is the interval between warnings about the same stranger.
+	strangerWarningInterval = 10 * time.Minute
 )
 
 // A stranger is a join target that answers, but does not belong to this cluster: it has
@@ -42,7 +42,7 @@ func (s *strangers) note(at netip.AddrPort, isStranger bool, err error) {
 	}
 	now, known := time.Now(), s.known[at]
 	known.why, known.answered = at.String()+": "+err.Error(), now
-	if now.Sub(known.warned) >= strangerWarningPause {
+	if now.Sub(known.warned) >= strangerWarningInterval {
 		known.warned = now
 		s.log.Warn("a join target does not belong to this cluster", slog.String(keyAddress, at.String()), slog.Any(keyError, err))
 	}

@@ -37,7 +37,7 @@ func TestStrangers(t *testing.T) {
 		if n := s.log.count("level=WARN", "a join target does not belong to this cluster", "address=10.0.0.2:7946", "it has another key"); n != 3 {
 			t.Errorf("%d warnings in half an hour", n)
 		}
-		if n := s.log.count("level=WARN", "no join target answers"); n > 1 {
+		if n := s.log.count("level=WARN", "no --join address answers"); n > 1 {
 			t.Errorf("%d warnings that none answers, although one does", n)
 		}
 		s.set(func() { delete(s.strange, "10.0.0.2:7946") })

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// dialTimeoutMax bounds the time for one connection, with the proof of who this agent
-	// is. The addresses of one name are joined one after the other, so one that does not
-	// answer would otherwise hold up the rest.
+	// dialTimeoutMax limits one connection attempt, including authentication. The addresses of one
+	// name are joined one after the other, so one that does not answer would otherwise hold up the
+	// rest.
 	dialTimeoutMax = 2 * time.Second
-	// acceptTimeout is how long an agent that has dialled may take to prove who it is.
+	// acceptTimeout is how long an agent that has dialled may take to authenticate.
 	acceptTimeout = 5 * time.Second
-	// undecidedMax is the maximum number of connections that have not proved it yet.
+	// undecidedMax is the maximum number of connections that have not authenticated yet.
 	undecidedMax = 128
 	// bindTries is how many random ports are tried. The port must be free for both UDP and
 	// TCP.
@@ -51,13 +51,13 @@ type transport struct {
 	packets   chan *memberlist.Packet
 	streams   chan net.Conn
 	undecided *undecided.Conns
-	// strangers has an error for each address that was dialled without a node name, if it
-	// has shown that a stranger is there. takeStranger removes it.
+	// strangers maps a join address to the error that showed that it belongs to another cluster.
+	// takeStranger removes the entry.
 	strangers sync.Map
 
 	shutdown sync.Once
-	// closing is closed when nobody takes packets and connections any more, and closed when
-	// the sockets bring none.
+	// The channel closing is closed when Shutdown begins, and the channel closed once the sockets
+	// have shut down.
 	closing, closed chan struct{}
 	work            sync.WaitGroup
 }
@@ -80,7 +80,7 @@ func listen(running context.Context, bind string, port int, p *Pool, logger *log
 			return newTransport(running, sockets, p), nil
 		}
 	}
-	return nil, fmt.Errorf("%w on %s port %d (UDP and TCP): %v: the address must be one of this host's and the port free: change --bind or --gossip-port", ErrListen, bind, port, err)
+	return nil, fmt.Errorf("%w on %s port %d (UDP and TCP): %v: the address must belong to this host and the port must be free: change --bind or --gossip-port", ErrListen, bind, port, err)
 }
 
 func newTransport(running context.Context, sockets *memberlist.NetTransport, p *Pool) *transport {
@@ -166,8 +166,7 @@ func (t *transport) noteStranger(a memberlist.Address, err error) {
 	}
 }
 
-// takeStranger returns the error that has shown since the last call that a stranger is at
-// the address, or nil.
+// takeStranger returns and clears the error that noteStranger stored for the address, or nil.
 func (t *transport) takeStranger(address string) error {
 	err, _ := t.strangers.LoadAndDelete(address)
 	found, _ := err.(error)

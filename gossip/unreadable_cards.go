@@ -29,6 +29,6 @@ func (s *unreadableCards) logOnce(m *serf.Member, why error) {
 		clear(s.seen)
 	}
 	s.seen[name] = true
-	s.log.Warn("a gossip member is not understood, and left out", slog.String("node", name),
+	s.log.Warn("ignoring a gossip member with invalid tags", slog.String("node", name),
 		slog.String("gossip", addressText(addressOf(m))), slog.Any(keyError, why))
 }

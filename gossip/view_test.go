@@ -304,7 +304,7 @@ func TestStrangersAreLoggedOnceInBoundedMemory(t *testing.T) {
 	if len(s.seen) > unreadableMax {
 		t.Errorf("%d are remembered", len(s.seen))
 	}
-	if lines := log.count("not understood"); lines > 3*unreadableMax || lines < 150 {
+	if lines := log.count("invalid tags"); lines > 3*unreadableMax || lines < 150 {
 		t.Errorf("%d lines", lines)
 	}
 }

@@ -37,13 +37,13 @@ func (v *volume) move(from, to string) {
 	}
 	folder := v.folders[from]
 	delete(v.folders, from)
-	if from == recovery.RaftFolder {
+	if from == recovery.RaftDir {
 		folder = newVolume(v.d)
 		folder.raftFiles, v.raftFiles = v.raftFiles, noRaftFiles()
 	}
 	switch {
 	case folder == nil:
-	case to == recovery.RaftFolder:
+	case to == recovery.RaftDir:
 		v.raftFiles = folder.raftFiles
 	default:
 		v.folders[to] = folder

@@ -6,7 +6,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// cancellableExporter is an exporter whose attempts to send also end when sending ends.
+// cancellableExporter is an exporter whose exports are also canceled when the context sending ends.
 // The SDK sends what is left in its queue from a goroutine that Shutdown's context does
 // not reach. If the collector is dead, that goroutine would go on for half a minute
 // after Shutdown.

@@ -1,4 +1,4 @@
-// Package telemetry sets up what makes an agent visible: metrics, traces, and the ids
+// Package telemetry sets up an agent's observability: metrics, traces, and the ids
 // that connect the log with the traces. Each part of the agent that measures something
 // is given [Instruments]. There is no global instance.
 //
@@ -9,7 +9,7 @@
 // Labels have few values; names of locks, sessions and owners are never labels. Every
 // method of Instruments is safe on a nil receiver, safe from any goroutine, does not
 // allocate for heartbeats and requests, and never blocks, so it may be called with a
-// mutex held. [Telemetry.Shutdown] ends within its bound, even if a collector does not
+// mutex held. [Telemetry.Shutdown] ends within its timeout, even if a collector does not
 // answer.
 //
 // It does not promise that spans and metrics arrive: if the queue of spans is full,

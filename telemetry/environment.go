@@ -118,7 +118,7 @@ func wrongEndpoint(endpoint, protocol string) error {
 	if err == nil && (u.Host != "" || protocol == "grpc") {
 		return nil
 	}
-	return fmt.Errorf("%q is no URL: write it with http:// or https://, such as http://localhost:4318", endpoint)
+	return fmt.Errorf("%q is not a URL: write it with http:// or https://, such as http://localhost:4318", endpoint)
 }
 
 // identity returns the attributes that describe this process. The environment may

@@ -9,9 +9,9 @@ import (
 	"go.opentelemetry.io/otel"
 )
 
-// sendErrorPause is how often a failure to send is logged: a collector that is down
+// sendErrorInterval is how often a failure to send is logged: a collector that is down
 // for a day must not fill the disk.
-const sendErrorPause = time.Minute
+const sendErrorInterval = time.Minute
 
 // logSDKErrors sends the SDK's own messages to the log. Without it, the SDK would print
 // them itself. The SDK has only one such setting for the whole process, so the last
@@ -52,7 +52,7 @@ func (c *sdkErrors) Handle(err error) {
 		return
 	}
 	now := time.Now()
-	if !c.last.IsZero() && now.Sub(c.last) < sendErrorPause {
+	if !c.last.IsZero() && now.Sub(c.last) < sendErrorInterval {
 		c.suppressed++
 		c.mu.Unlock()
 		return
@@ -60,5 +60,5 @@ func (c *sdkErrors) Handle(err error) {
 	suppressed := c.suppressed
 	c.last, c.suppressed = now, 0
 	c.mu.Unlock()
-	c.log.Warn("telemetry is not sent as it should", "error", err, "suppressed", suppressed)
+	c.log.Warn("cannot export telemetry", "error", err, "suppressed", suppressed)
 }

@@ -12,8 +12,8 @@ const minutesKept = 60
 // Minute says how fast this agent answered acquires during one minute.
 type Minute struct {
 	Start time.Time
-	// Count is the number of answers. Half of them took Median or less, and one of a hundred took
-	// Slow or longer. Both are estimated from the buckets of the histogram.
+	// Count is the number of answers. Median is their p50 latency, and Slow their p99. Both are
+	// estimated from the buckets of the histogram.
 	Count        uint64
 	Median, Slow time.Duration
 }
@@ -65,8 +65,7 @@ func (i *Instruments) LastHour(now time.Time) []Minute {
 	return out
 }
 
-// quantile estimates the time that a part of the answers took at most. It assumes that the answers
-// of a bucket are spread evenly.
+// quantile estimates a latency quantile by linear interpolation within a bucket.
 func (m *bucketsOfMinute) quantile(count uint64, part float64) time.Duration {
 	rank, below := part*float64(count), 0.
 	for bucket, n := range m.counts {

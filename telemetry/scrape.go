@@ -11,7 +11,7 @@ const unreadMax = 256
 
 // buffered lets next write its whole answer to memory, and sends the answer after next
 // has returned. promhttp serves only a few scrapes at once. With buffered, a client
-// that does not read its answer does not keep one of these places.
+// that does not read its answer does not block other scrapes.
 func buffered(next http.Handler) http.Handler {
 	unread := make(chan struct{}, unreadMax)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -25,9 +25,9 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// shutdownBound is how long Shutdown may take. It must be short: the agent waits for
+// shutdownTimeout is how long Shutdown may take. It must be short: the agent waits for
 // Shutdown before it stops, and a supervisor waits for the agent.
-const shutdownBound = 5 * time.Second
+const shutdownTimeout = 5 * time.Second
 
 // Config has the settings of Setup. Log is required.
 type Config struct {
@@ -37,8 +37,8 @@ type Config struct {
 	// Log gets messages about failures to send. Danger: it must not itself send its
 	// lines through the telemetry that Setup makes.
 	Log *slog.Logger
-	// ShutdownBound is the longest time that Shutdown may take, default 5 s.
-	ShutdownBound time.Duration
+	// ShutdownTimeout is the longest time that Shutdown may take, default 5 s.
+	ShutdownTimeout time.Duration
 }
 
 // Telemetry has the traces and metrics of one process. Setup makes it, and Shutdown
@@ -76,9 +76,9 @@ type Telemetry struct {
 // must not depend on telemetry. An error means that the metrics themselves could not be
 // made, and then nothing was started.
 func Setup(ctx context.Context, cfg Config) (*Telemetry, error) {
-	t := &Telemetry{registry: prometheus.NewRegistry(), log: cfg.Log, bound: cfg.ShutdownBound}
+	t := &Telemetry{registry: prometheus.NewRegistry(), log: cfg.Log, bound: cfg.ShutdownTimeout}
 	if t.bound == 0 {
-		t.bound = shutdownBound
+		t.bound = shutdownTimeout
 	}
 	defer logSDKErrors(cfg.Log).setupDone()
 	env := readEnvironment(cfg.Log)
@@ -87,7 +87,7 @@ func Setup(ctx context.Context, cfg Config) (*Telemetry, error) {
 		return nil, fmt.Errorf("set up metrics: %w", err)
 	}
 	t.makeTraces(ctx, who, env)
-	t.log.Info("telemetry", "traces", t.traces != nil, "metrics_sent", env.metrics)
+	t.log.Info("telemetry configured", "traces", t.traces != nil, "metrics_sent", env.metrics)
 	return t, nil
 }
 
@@ -191,7 +191,7 @@ func (t *Telemetry) Handler() http.Handler {
 }
 
 // Shutdown sends what is queued, and ends the goroutines that Setup started. It returns
-// when ctx ends or Config.ShutdownBound has passed, at the latest. What a collector has
+// when ctx ends or Config.ShutdownTimeout has passed, at the latest. What a collector has
 // not accepted by then is lost. Shutdown may be called more than once.
 func (t *Telemetry) Shutdown(ctx context.Context) error {
 	if t == nil {
@@ -204,7 +204,7 @@ func (t *Telemetry) Shutdown(ctx context.Context) error {
 func (t *Telemetry) shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, t.bound)
 	defer cancel()
-	// Both run at the same time, because each may need all the time there is.
+	// Both run at the same time, because each may need the whole timeout.
 	var traces, metrics error
 	var both sync.WaitGroup
 	if t.traces != nil {

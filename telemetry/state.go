@@ -21,9 +21,9 @@ type State struct {
 	ClusterID string
 	// Serving says whether this host's applications can get a lock.
 	Serving bool
-	// Problems says for ProblemDraining and the others whether the agent has it.
+	// Problems is true for each Problem constant that applies to the agent.
 	Problems map[string]bool
-	// Missing says for the name of each voter whether the leader misses it. It is nil if this
+	// Missing is true for each voter, by name, that the leader finds unavailable. It is nil if this
 	// agent does not lead.
 	Missing map[string]bool
 }
@@ -61,8 +61,8 @@ func (b *builder) stateGauges() stateGauges {
 	return o
 }
 
-// Observe makes every scrape and every export call look for the agent's state, until
-// stop is called. look may be called from any goroutine, and must be quick.
+// Observe registers the function look, which every scrape and export calls to get the agent's
+// state, until stop is called. look may be called from any goroutine, and must be quick.
 func (i *Instruments) Observe(look func() State) (stop func(), err error) {
 	if i == nil {
 		return func() {}, nil

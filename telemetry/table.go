@@ -60,7 +60,7 @@ var (
 	roles    = []string{Voter, Standby, Forwarder, Fresh}
 )
 
-// The names that design section 10 fixes. Each agent counts only what its own
+// The metric names that design section 10 specifies. Each agent counts only what its own
 // applications do, wherever the leader is. The sum over all agents is that of the
 // cluster.
 const (
@@ -74,7 +74,7 @@ const (
 	raftElections = "raft_election_count"
 )
 
-// The others.
+// The other metric names.
 const (
 	acquireSeconds = "raftlock_acquire_duration_seconds"
 	waitSeconds    = "raftlock_wait_duration_seconds"

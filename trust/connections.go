@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// proofTimeout is how long both sides may take to prove their keys to each other.
+	// proofTimeout limits the handshake in which both sides authenticate.
 	proofTimeout = 5 * time.Second
 	// unprovedMax is how many bytes a dialer may send before it has proved its key.
 	unprovedMax = 16 << 10
-	// goodbyeTimeout is how long closing a connection may take.
-	goodbyeTimeout = 100 * time.Millisecond
+	// closeTimeout is how long closing a connection may take.
+	closeTimeout = 100 * time.Millisecond
 	// strangerEvery is how often the same refusal is logged.
 	strangerEvery = 10 * time.Minute
 )
@@ -248,13 +248,13 @@ func (c *provedConn) acceptedWith(credentials []credential) bool {
 	return used != nil && used.check(state.PeerCertificates, time.Time{}) == nil
 }
 
-// Close implements net.Conn. TLS says goodbye to the other side, and would wait five seconds
-// for one that does not read.
+// Close implements net.Conn. TLS sends close_notify, and would wait five seconds for a peer that
+// does not read.
 func (c *provedConn) Close() error {
 	c.guard.mu.Lock()
 	delete(c.guard.connections, c)
 	c.guard.mu.Unlock()
-	defer time.AfterFunc(goodbyeTimeout, func() { _ = c.NetConn().Close() }).Stop()
+	defer time.AfterFunc(closeTimeout, func() { _ = c.NetConn().Close() }).Stop()
 	return c.Conn.Close()
 }
 
@@ -308,4 +308,4 @@ func (c *peekedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-var errTooMuch = fmt.Errorf("it sent %d bytes and proved no key", unprovedMax)
+var errTooMuch = fmt.Errorf("the peer sent %d bytes without authenticating", unprovedMax)

@@ -18,7 +18,7 @@ import (
 type credential struct {
 	// protocol is the name of the credential in TLS's list of protocols (ALPN, RFC 7301).
 	protocol string
-	// own is what this agent proves.
+	// own is the certificate that this agent presents.
 	own *tls.Certificate
 	// check returns an error if it does not accept the chain of the other agent at a time. If
 	// the time is zero, the dates of the certificates do not matter.

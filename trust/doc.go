@@ -4,13 +4,13 @@
 //   - keyfile.go: the lines of the key file, and what is derived from each
 //   - packets.go: gossip packets, which are sealed
 //   - connections.go: connections, on which both sides prove a key in a TLS 1.3 handshake
-//   - credentials.go: what can be proved there: a key, or a certificate of the user's own
+//   - credentials.go: what authenticates a connection: a key, or the user's own certificate
 //   - guard.go: reading the files, at the start and when they change
 //
 // Agents can have different keys for a while. A packet can be opened with each of the
-// sender's keys, and two agents that connect agree on a key that both have. So nothing has
-// to be in step when a key is replaced: the new line is added on all hosts, in any order, and
-// then the old one is deleted on all hosts, in any order.
+// sender's keys, and two agents that connect agree on a key that both have. So key rotation needs
+// no coordination: the new line is added on all hosts, in any order, and then the old one is
+// deleted on all hosts, in any order.
 //
 // # What it promises
 //

@@ -55,7 +55,7 @@ type Guard struct {
 	plaintext bool
 	// keyFile and certificateFiles are the contents that Open has read.
 	keyFile, certificateFiles []string
-	// strangers are the refusals that were logged a short time ago.
+	// strangers has the recently logged refusals, so that they are not logged again.
 	strangers recent
 
 	mu          sync.Mutex // guards the rest
@@ -94,7 +94,7 @@ func (g *Guard) Run(ctx context.Context) error {
 	reload := func(load func([]string, error) error) func([]string, error) {
 		return func(contents []string, err error) {
 			if err := load(contents, err); err != nil {
-				g.log.Error("a changed file cannot be used; the agent goes on with what it had before", key.Error, err)
+				g.log.Error("cannot reload the key file or certificates: keeping the previous ones", key.Error, err)
 			}
 		}
 	}
@@ -118,13 +118,13 @@ func Exposed(keyFile string) string {
 	if err != nil || info.Mode().Perm()&0o004 == 0 {
 		return ""
 	}
-	return "every user of this host can read the key file, and with it act as an agent: take the right away with chmod o-r"
+	return "every user of this host can read the key file, and with it act as an agent: run chmod o-r on it"
 }
 
-// loadKeys takes over the keys of the file. If err or the content is an error, it changes
+// loadKeys applies the key file's contents. If err is not nil or the contents are invalid, it changes
 // nothing.
 func (g *Guard) loadKeys(contents []string, err error) error {
-	if errors.Is(err, fs.ErrPermission) { // root can read it, so people do not notice this before
+	if errors.Is(err, fs.ErrPermission) { // easy to miss, because root can read the file
 		return fmt.Errorf("--key-file: %w: let the agent's user read it (user id %d)", err, os.Geteuid())
 	}
 	if err != nil {

@@ -108,7 +108,7 @@ func unseal(keys []clusterKey, packet []byte) ([]byte, error) {
 		}
 		return aead(secret).Open(nil, zeroNonce, sealed, nil)
 	}
-	return nil, stranger("the packet is sealed with other keys than this agent has")
+	return nil, stranger("the packet is encrypted with keys that this agent does not have")
 }
 
 var errMalformed = errors.New("the packet is damaged or forged")

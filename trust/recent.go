@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// recentMax bounds how many names a recent remembers.
+// recentMax limits how many names a recent remembers.
 const recentMax = 1000
 
 // recent remembers names for a while. The zero value is empty.

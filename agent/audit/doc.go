@@ -7,7 +7,7 @@
 //   - [Log.Record] never waits for the file. Events wait in a bounded queue, and one
 //     goroutine writes them. A disk that hangs, a full disk, a full pipe or a deleted file
 //     delays nobody.
-//   - No line is missing without a trace. If the queue is full, events are left out, and a
+//   - No line is dropped silently. If the queue is full, events are left out, and a
 //     line at that place of the log says how many.
 //   - A line is whole, and says only what happened. Names that users choose are text in it,
 //     whatever characters they have.

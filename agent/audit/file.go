@@ -16,13 +16,13 @@ const (
 	sparePart  = 20
 )
 
-var errFull = errors.New("the disk is almost full, and the audit log leaves the rest to others")
+var errFull = errors.New("the disk is almost full, and the audit log does not use the remaining space")
 
 // file is the file that the log is written to. It can also be a named pipe.
 type file struct {
 	path string
 	f    *os.File
-	// part is how many bytes of an unfinished line the file has.
+	// part is how many bytes of the current line are already written.
 	part int
 	// spare says how many more bytes the log may use.
 	spare func(*unix.Statfs_t) int64

@@ -23,8 +23,8 @@ const (
 	refusalsMax = 100
 	// retryEvery is the pause before a write that failed is tried again.
 	retryEvery = 100 * time.Millisecond
-	// closeBound is how long Close waits for the last lines.
-	closeBound = time.Second
+	// closeTimeout is how long Close waits for the last lines.
+	closeTimeout = time.Second
 )
 
 // A Log writes events to a file. Its methods may be called from any goroutine. If the *Log is
@@ -41,7 +41,7 @@ type Log struct {
 	mu    sync.Mutex // guards the rest
 	queue []Line
 	bytes int // in queue
-	// left counts the events that were left out because the queue was full.
+	// left counts the events that were dropped because the queue was full.
 	left missing
 	// refused counts the refusals of each user in the current second.
 	refused map[string]int
@@ -103,7 +103,7 @@ func (l *Log) add(x Line) {
 	if l.bytes+x.size() > room {
 		if l.left.events == 0 {
 			l.left.since = x.Time
-			l.log.Warn("events are missing in the audit log: it is not written, or not fast enough")
+			l.log.Warn("audit log queue is full: dropping events")
 		}
 		l.left.events++
 		return
@@ -121,7 +121,7 @@ func (l *Log) endGap(now time.Time) {
 	}
 }
 
-// push needs mu.
+// push appends a line to the queue. The caller holds mu.
 func (l *Log) push(x Line) {
 	l.queue = append(l.queue, x)
 	l.bytes += x.size()
@@ -155,7 +155,7 @@ func (l *Log) wakeUp() {
 	}
 }
 
-// Reopen has the goroutine open the file again. So after logrotate has renamed the old file,
+// Reopen makes the writer open the file again. So after logrotate has renamed the old file,
 // new lines go to a new one.
 func (l *Log) Reopen() {
 	if l != nil {
@@ -164,7 +164,7 @@ func (l *Log) Reopen() {
 	}
 }
 
-// Close writes what is in the queue, and takes closeBound at most. It must be called once,
+// Close writes what is in the queue, and takes closeTimeout at most. It must be called once,
 // and nothing may be recorded after it.
 func (l *Log) Close() {
 	if l == nil {
@@ -176,8 +176,8 @@ func (l *Log) Close() {
 	close(l.closing)
 	select {
 	case <-l.done:
-	case <-time.After(closeBound):
-		l.log.Warn("the last events are missing in the audit log: its file does not answer")
+	case <-time.After(closeTimeout):
+		l.log.Warn("audit log write timed out at shutdown: the last events are lost")
 	}
 }
 
@@ -198,7 +198,7 @@ func (l *Log) run() {
 			lines := l.next()
 			more = len(lines) > 0
 			text := encode(lines)
-			clear(lines) // the array may be in use for long
+			clear(lines) // the queue's backing array would keep them alive
 			if !l.write(text) {
 				return
 			}
@@ -245,7 +245,7 @@ func (l *Log) write(lines []byte) bool {
 		}
 		select {
 		case <-l.closing:
-			l.log.Warn("the last events are missing in the audit log", key.Error, err)
+			l.log.Warn("audit log write failed at shutdown: the last events are lost", key.Error, err)
 			return false
 		case <-time.After(retryEvery):
 		}

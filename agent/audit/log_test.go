@@ -111,7 +111,7 @@ func TestFullPipe(t *testing.T) {
 	for n := range events {
 		l.Record(Event{What: Took, Token: uint64(n + 1), Detail: strings.Repeat("x", 1000)})
 	}
-	if !strings.Contains(said.String(), "events are missing") {
+	if !strings.Contains(said.String(), "dropping events") {
 		t.Errorf("the agent's log has no warning: %s", said)
 	}
 	f, err := os.Open(path)
@@ -155,7 +155,7 @@ func TestCloseIsBounded(t *testing.T) {
 		t.Fatal("Record waits for the pipe")
 	}
 	l.Close()
-	if !strings.Contains(said.String(), "last events are missing") {
+	if !strings.Contains(said.String(), "the last events are lost") {
 		t.Errorf("the agent's log has no warning: %s", said)
 	}
 	f, err := os.Open(path)
@@ -193,7 +193,7 @@ func TestFullDisk(t *testing.T) {
 		free.Store(0)
 		l.Record(Event{What: Took, Lock: "b"})
 		l.Close()
-		if !strings.Contains(said.String(), "last events are missing") {
+		if !strings.Contains(said.String(), "the last events are lost") {
 			t.Errorf("nothing said about the lost event: %s", said)
 		}
 	})

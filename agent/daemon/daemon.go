@@ -34,8 +34,7 @@ import (
 const (
 	// transferTimeout limits how long a stopping leader tries to hand leadership over.
 	transferTimeout = 2 * time.Second
-	// devStill is short, because an agent that is alone on one host need not wait for
-	// others to appear.
+	// devStill is Config.Still for --dev. It is short, because no other agent will appear.
 	devStill = 100 * time.Millisecond
 )
 
@@ -44,8 +43,8 @@ type Daemon struct {
 	opt    Options
 	log    *slog.Logger
 	data   *dataDir
-	member bool          // it ran Raft before this start
-	stores *hraft.Stores // a member's, until the agent takes them
+	member bool          // this agent ran Raft before this start
+	stores *hraft.Stores // opened early for a Raft member; nil once the agent owns them
 	disk   diskProbe
 	kernel *kernel
 	trust  *trust.Guard
@@ -67,8 +66,8 @@ type Daemon struct {
 	undo []func()
 }
 
-// Open takes the data directory, the ports and the sockets. If it fails, it gives back
-// what it took. It starts nothing: Run must follow.
+// Open locks the data directory and opens the ports and sockets. If it fails, it closes them
+// again. It starts nothing: Run must follow.
 func Open(opt Options) (_ *Daemon, err error) {
 	if err := opt.Validate(); err != nil {
 		opt.closeActivated()
@@ -77,7 +76,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 	d := &Daemon{opt: opt, log: opt.Log, undo: []func(){opt.closeActivated}}
 	defer func() {
 		if err != nil {
-			d.giveBack()
+			d.closeOpened()
 		}
 	}()
 	for _, take := range []func() error{d.openTrust, d.openData, d.openPeer, d.openAgent, d.openMember, d.openSockets, d.openMetrics, d.openHTTP} {
@@ -88,7 +87,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 	return d, nil
 }
 
-func (d *Daemon) giveBack() {
+func (d *Daemon) closeOpened() {
 	for i := len(d.undo) - 1; i >= 0; i-- {
 		d.undo[i]()
 	}
@@ -133,7 +132,7 @@ func (d *Daemon) advise(err error) error {
 	}
 	for _, lost := range []error{ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
 		if errors.Is(err, lost) {
-			return fmt.Errorf("%w\nnothing was deleted. If it is lost for good, move %s away and start with an empty directory, as a new server. "+
+			return fmt.Errorf("%w\nnothing was deleted. If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
 				"If the cluster has other hosts, --join must name one that runs, or this agent may start a second cluster: "+
 				"\"Data that cannot be used\" in recover.md says what that means", err, d.opt.DataDir)
 		}
@@ -295,10 +294,9 @@ func (d *Daemon) openSockets() (err error) {
 	return nil
 }
 
-// unlessActivated returns the path at which to make a socket. It is empty if a socket was
-// handed in.
-func unlessActivated(path string, handedIn net.Listener) string {
-	if handedIn != nil {
+// unlessActivated returns the path at which to make a socket. It is empty if systemd passed a socket.
+func unlessActivated(path string, activated net.Listener) string {
+	if activated != nil {
 		return ""
 	}
 	return path
@@ -338,8 +336,7 @@ type part struct {
 }
 
 // Run runs the agent until ctx ends, and then returns nil. If a part of the agent fails,
-// Run stops the rest and returns the error. It is called once, and gives back everything
-// that Open took.
+// Run stops the rest and returns the error. It is called once, and closes everything that Open opened.
 func (d *Daemon) Run(ctx context.Context) error {
 	ctx, failed := context.WithCancel(ctx)
 	defer failed()
@@ -353,7 +350,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 			if err := run(own); err != nil && own.Err() == nil {
 				p.err = fmt.Errorf("%s: %w", name, err)
 			} else if err != nil {
-				d.log.Warn("did not end cleanly", "part", name, "error", err)
+				d.log.Warn("component did not stop cleanly", "part", name, "error", err)
 			}
 			failed()
 		}()
@@ -383,18 +380,18 @@ func (d *Daemon) Run(ctx context.Context) error {
 		core = append(core, begin("metrics", d.metrics.run))
 		d.log.Info("serving metrics", key.Address, d.metrics.listener.Addr().String())
 	}
-	telling := []*part{begin("health", d.report), begin("watchdog", d.guard), begin("status", d.show), begin("data directory", d.watchData), begin("disk", d.watchDisk)}
+	monitors := []*part{begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus), begin("data directory", d.watchData), begin("disk", d.watchDisk)}
 	d.log.Info("started", "name", d.opt.Name, "version", d.opt.Version, "socket", d.app.Addr(),
 		"peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
-	d.tell("READY=1")
+	d.notify("READY=1")
 
 	<-ctx.Done()
 	d.log.Info("stopping")
-	d.tell("STOPPING=1")
-	end(telling)
+	d.notify("STOPPING=1")
+	end(monitors)
 	d.handOver()
-	// Gossip needs half a second to spread its goodbye. The agent serves its applications
-	// until that is done, because their pause begins when the sockets close.
+	// Leaving the gossip pool takes half a second. The agent serves its applications meanwhile,
+	// because their downtime begins when the sockets close.
 	end([]*part{pool})
 	d.awaitHolders()
 	end(core)
@@ -404,7 +401,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		end(network[i : i+1])
 	}
 	var errs []error
-	for _, p := range slices.Concat([]*part{pool}, network, core, telling) {
+	for _, p := range slices.Concat([]*part{pool}, network, core, monitors) {
 		errs = append(errs, p.err)
 	}
 	d.closeStores()
@@ -428,7 +425,7 @@ func (d *Daemon) handOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // a cleanup, bounded
 	defer cancel()
 	if err := d.agent.HandOver(ctx); err != nil {
-		d.log.Info("leadership not handed over", "error", err)
+		d.log.Info("could not transfer leadership before stopping", "error", err)
 	}
 }
 

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Delay is a length of time after which something happens, or never. 0 does not mean never.
+// Delay is a duration after which something happens, or never. 0 does not mean never.
 type Delay time.Duration
 
 // never is written "off".
 const never Delay = -1
 
-// String writes it as Set reads it.
+// String implements pflag.Value.
 func (d Delay) String() string {
 	if d == never {
 		return "off"
@@ -19,7 +19,7 @@ func (d Delay) String() string {
 	return time.Duration(d).String()
 }
 
-// Set reads a length of time or "off".
+// Set parses a duration or "off".
 func (d *Delay) Set(text string) error {
 	if text == "off" {
 		*d = never
@@ -27,11 +27,11 @@ func (d *Delay) Set(text string) error {
 	}
 	length, err := time.ParseDuration(text)
 	if err != nil || length < 0 {
-		return fmt.Errorf("%q: give a length of time such as 10m, or off", text)
+		return fmt.Errorf("%q: give a duration such as 10m, or off", text)
 	}
 	*d = Delay(length)
 	return nil
 }
 
-// Type names it in a flag's help.
+// Type implements pflag.Value.
 func (*Delay) Type() string { return "duration|off" }

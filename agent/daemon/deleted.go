@@ -19,10 +19,10 @@ var ErrDeleted = errors.New("the data directory was deleted or moved away while 
 const (
 	// deletedFile is left in a directory that was deleted under a running member.
 	deletedFile = "deleted"
-	// deletedPause is the pause between two checks whether the directory is still there.
-	deletedPause = 2 * time.Second
-	// deletedLoud is the pause between two log lines about a deleted directory.
-	deletedLoud = time.Minute
+	// deletedCheckInterval is the interval between checks whether the directory is still there.
+	deletedCheckInterval = 2 * time.Second
+	// deletedLogInterval is the interval between log lines about a deleted directory.
+	deletedLogInterval = time.Minute
 )
 
 // deleted reports whether the directory, or what was in it, is gone.
@@ -35,8 +35,7 @@ func (d *dataDir) deleted() bool {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(ours, there)
 }
 
-// mark leaves a file because of which the next start fails, until a person has decided
-// what to do.
+// mark writes deletedFile, which makes the next start fail until an operator removes it.
 func (d *dataDir) mark() error {
 	if err := os.MkdirAll(d.path, 0o700); err != nil {
 		return err
@@ -44,17 +43,17 @@ func (d *dataDir) mark() error {
 	return d.write(deletedFile, []byte("Data was deleted here while its agent ran.\n"))
 }
 
-// unmarked fails if there is such a file.
+// unmarked returns an error if deletedFile exists.
 func (d *dataDir) unmarked() error {
 	if mark, err := d.Load(deletedFile); err != nil || mark == nil {
 		return err
 	}
-	return fmt.Errorf("%w, and with it what it knew of locks and tokens\n"+
-		"move the directory back if you still have it; to begin anew, as a new server, delete %s and start the agent again. "+
+	return fmt.Errorf("%w, so its locks and fencing tokens are lost\n"+
+		"move the directory back if you still have it; to start as a new server, delete %s and start the agent again. "+
 		"If the cluster has other hosts, --join must name one that runs, or this agent may start a second cluster", ErrDeleted, d.file(deletedFile))
 }
 
-// watchData reports it when somebody deletes the data of the running agent. The agent
+// watchData reports a problem when somebody deletes the data of the running agent. The agent
 // goes on with what it has in memory, so its applications lose nothing until it stops.
 func (d *Daemon) watchData(ctx context.Context) error {
 	var logged time.Time
@@ -63,7 +62,7 @@ func (d *Daemon) watchData(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-chore.After(deletedPause):
+		case <-chore.After(deletedCheckInterval):
 		}
 		if !d.data.deleted() {
 			continue
@@ -71,13 +70,13 @@ func (d *Daemon) watchData(ctx context.Context) error {
 		if d.agent.Node() != nil && !marked {
 			err := d.data.mark()
 			if marked = err == nil; err != nil {
-				d.log.Warn("nothing can be written where the data directory was: the next start will begin anew", "error", err)
+				d.log.Warn("cannot mark the deleted data directory: the agent will start as a new server next time", "error", err)
 			}
 		}
-		d.agent.ReportProblem("the data directory " + d.opt.DataDir + " was deleted or moved away: when this agent stops, what it knows of locks and tokens is lost")
-		if time.Since(logged) >= deletedLoud {
+		d.agent.ReportProblem("the data directory " + d.opt.DataDir + " was deleted or moved away: its copy of the locks and tokens is lost when this agent stops")
+		if time.Since(logged) >= deletedLogInterval {
 			logged = time.Now()
-			d.log.Error("the data directory was deleted or moved away; all that this agent knows is lost when it stops", "path", d.opt.DataDir)
+			d.log.Error("the data directory was deleted or moved away; this agent's state is lost when it stops", "path", d.opt.DataDir)
 		}
 	}
 }

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// diskPause is the pause between two test writes of a Raft member.
-	diskPause = 2 * time.Second
+	// diskProbeInterval is the interval between test writes of a Raft member.
+	diskProbeInterval = 2 * time.Second
 	// diskTimeout is how long a test write may take before the disk counts as hanging.
 	diskTimeout = 2 * time.Second
 )
 
-// diskProbe notices a disk that hangs. Raft does not while no lock changes: heartbeats need no
+// diskProbe detects a hung disk. An idle Raft would not: heartbeats need no
 // disk, so the cluster looks healthy until an application asks for a lock.
 type diskProbe struct {
-	began atomic.Pointer[time.Time] // of the write that is under way; nil: there is none
+	began atomic.Pointer[time.Time] // start of the write in progress, or nil
 }
 
 // start calls write, unless the last call has not returned. Nobody waits for the goroutine,
@@ -38,13 +38,13 @@ func (p *diskProbe) hangs() bool {
 	return began != nil && time.Since(*began) >= diskTimeout
 }
 
-// watchDisk tests the disk of a Raft member until ctx ends. Other agents serve without theirs.
+// watchDisk tests the disk of a Raft member until ctx ends. Forwarders do not need their disk.
 func (d *Daemon) watchDisk(ctx context.Context) error {
 	for hung := false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-chore.After(diskPause):
+		case <-chore.After(diskProbeInterval):
 		}
 		switch hangs := d.disk.hangs(); {
 		case hangs && !hung:

@@ -1,5 +1,5 @@
-// Package daemon runs one agent on a real host. It gives [agent.Agent] its disk, its peer
-// port, its gossip and its sockets, and starts and stops all of them.
+// Package daemon runs one agent on a real host. It gives [agent.Agent] its data directory, peer
+// port, gossip pool and sockets, and starts and stops all of them.
 //
 // It promises that [Open] either takes everything that the agent needs (data directory,
 // peer port, sockets, HTTP port), or takes nothing and returns an error that says what to
@@ -9,7 +9,7 @@
 // it runs.
 //
 // The daemon stops in a fixed order. If the agent leads, it first hands leadership over,
-// so that the others need not wait for an election. Then gossip says goodbye, while the
+// so that the others need not wait for an election. Then it leaves the gossip pool, while the
 // agent still serves its applications. Then the sockets close and the agent ends, with
 // Raft and its stores last. The peer port closes at the end. No lock of a living process
 // is released: the holders live on, and resume their sessions when the agent starts

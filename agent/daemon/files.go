@@ -21,8 +21,8 @@ var ErrInUse = errors.New("the data directory is in use")
 // forgotten its votes.
 var ErrIncomplete = errors.New("the data directory is incomplete")
 
-// HoldsState reports whether a folder holds the state of an agent: whether one ever
-// ran on it. It also says yes where this user may not look.
+// HoldsState reports whether a directory holds the state of an agent: whether one ever
+// ran on it. It also returns true if permission to check is denied.
 func HoldsState(dir string) bool {
 	for _, name := range membership.Files() {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil || errors.Is(err, fs.ErrPermission) {
@@ -53,7 +53,7 @@ func openDataDir(path string) (*dataDir, error) {
 		return nil, fmt.Errorf("data directory (--data-dir): %w", err)
 	}
 	if err := os.Chmod(path, 0o700); err != nil {
-		return nil, fmt.Errorf("data directory (--data-dir) must be this user's own: %w", err)
+		return nil, fmt.Errorf("data directory (--data-dir) must be owned by the agent's user: %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -76,7 +76,7 @@ func openDataDir(path string) (*dataDir, error) {
 func (d *dataDir) close() error { return d.lock.Close() }
 
 // raft returns the directory of Raft's stores.
-func (d *dataDir) raft() string { return d.file(recovery.RaftFolder) }
+func (d *dataDir) raft() string { return d.file(recovery.RaftDir) }
 
 // member reports whether the agent of this directory has ever run Raft. If it has, member
 // fails if one of the files from that time is missing or empty.
@@ -103,7 +103,7 @@ func (d *dataDir) Load(key string) ([]byte, error) {
 		return nil, nil
 	}
 	if err == nil && data == nil {
-		data = []byte{} // an empty value was saved, which is not the same as none
+		data = []byte{} // an empty value differs from a missing one
 	}
 	return data, err
 }
@@ -138,7 +138,7 @@ func (d *dataDir) write(key string, value []byte) (err error) {
 	return syncDir(d.path)
 }
 
-// syncDir makes the names of the files in a folder durable.
+// syncDir makes the names of the files in a directory durable.
 func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -138,9 +138,9 @@ func (s *httpServer) run(ctx context.Context) error {
 	return err
 }
 
-// report tells the gRPC health service and the log whether the agent reaches a
+// reportHealth tells the gRPC health service and the log whether the agent reaches a
 // leader, whenever that changes.
-func (d *Daemon) report(ctx context.Context) error {
+func (d *Daemon) reportHealth(ctx context.Context) error {
 	last := api.Reason_REASON_UNSPECIFIED
 	reached := d.opt.Reached
 	for {
@@ -153,9 +153,9 @@ func (d *Daemon) report(ctx context.Context) error {
 			d.app.Health().SetServingStatus("", status)
 			d.app.Health().SetServingStatus(api.RaftLock_ServiceDesc.ServiceName, status)
 			if now == api.Reason_REASON_OK {
-				d.log.Info("the leader answers: locks are available")
+				d.log.Info("leader is reachable: locks are available")
 			} else if last != api.Reason_REASON_UNSPECIFIED { // every agent starts without a leader
-				d.log.Info("locks are unavailable until a leader answers", key.Reason, reasons.Name(now))
+				d.log.Info("no leader is reachable: locks are unavailable", key.Reason, reasons.Name(now))
 			}
 			last = now
 			if now == api.Reason_REASON_OK && reached != nil {

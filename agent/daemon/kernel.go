@@ -56,8 +56,8 @@ func peerIn(ctx context.Context) (*uds.Peer, bool) {
 	return uds.PeerFrom(ctx)
 }
 
-// caller returns the process that sent a request over a Unix socket, for the audit log. Of
-// requests over TCP, nothing is known.
+// caller returns the process that sent a request over a Unix socket, for the audit log. For a
+// request over TCP, the process is unknown.
 func caller(ctx context.Context) audit.Caller {
 	p, ok := uds.PeerFrom(ctx)
 	if !ok {

@@ -29,12 +29,12 @@ func (o Options) validateKeys() error {
 		missing = errors.New("--require-key needs --key-file: this agent has no key itself")
 	}
 	c := o.trust()
-	c.Log = slog.New(slog.DiscardHandler) // the start says it again
+	c.Log = slog.New(slog.DiscardHandler) // openTrust logs the same lines later
 	_, err := trust.Open(c)
 	return errors.Join(missing, err)
 }
 
-// openTrust takes the keys.
+// openTrust loads the keys and certificates.
 func (d *Daemon) openTrust() (err error) {
 	d.trust, err = trust.Open(d.opt.trust())
 	return err
@@ -59,8 +59,8 @@ const (
 	// expiryInterval is how often the agent checks whether its certificate expires soon. Some
 	// certificates are valid for an hour only.
 	expiryInterval = time.Minute
-	// expiryWarnings is the pause between two warnings about the same certificate.
-	expiryWarnings = 24 * time.Hour
+	// expiryWarningInterval is the interval between warnings about the same certificate.
+	expiryWarningInterval = 24 * time.Hour
 )
 
 // watchExpiry calls warn when a certificate expires soon, and once a day after that, until
@@ -70,7 +70,7 @@ func watchExpiry(ctx context.Context, soon func() bool, warn func()) {
 		switch {
 		case !soon():
 			warned = time.Time{}
-		case time.Since(warned) >= expiryWarnings:
+		case time.Since(warned) >= expiryWarningInterval:
 			warned = time.Now()
 			warn()
 		}
@@ -82,8 +82,7 @@ func watchExpiry(ctx context.Context, soon func() bool, warn func()) {
 	}
 }
 
-// dial connects to another agent, and lets both sides prove that they belong to the
-// cluster.
+// dial connects to another agent, with mutual authentication.
 func (d *Daemon) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.trust.Dial(ctx, addr, func(ctx context.Context, addr string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)

@@ -8,46 +8,46 @@ import (
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
-// Bound is a limit that can be switched off with unbounded. 0 does not switch it
+// Limit is a limit that can be switched off with noLimit. 0 does not switch it
 // off.
-type Bound int
+type Limit int
 
-// unbounded switches a Bound off. As text it is "off".
-const unbounded Bound = limit.Off
+// noLimit switches a Limit off. As text it is "off".
+const noLimit Limit = limit.Off
 
-// String writes it as Set reads it.
-func (b Bound) String() string {
-	if b == unbounded {
+// String implements pflag.Value.
+func (b Limit) String() string {
+	if b == noLimit {
 		return "off"
 	}
 	return strconv.Itoa(int(b))
 }
 
 // Set reads a number or "off".
-func (b *Bound) Set(text string) error {
+func (b *Limit) Set(text string) error {
 	if text == "off" {
-		*b = unbounded
+		*b = noLimit
 		return nil
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 {
 		return fmt.Errorf("%q: give a number, or off", text)
 	}
-	*b = Bound(n)
+	*b = Limit(n)
 	return nil
 }
 
-// Type names it in a flag's help.
-func (*Bound) Type() string { return "number|off" }
+// Type implements pflag.Value.
+func (*Limit) Type() string { return "number|off" }
 
 func (o Options) validateLimits(bad complain) {
 	for _, l := range []struct {
 		flag string
-		b    Bound
+		b    Limit
 	}{{"--limit-rate", o.LimitRate}, {"--limit-burst", o.LimitBurst}, {"--limit-concurrent", o.LimitConcurrent}} {
-		bad(l.b < 1 && l.b != unbounded, "%s %s would refuse every request: give 1 or more, or off", l.flag, l.b)
+		bad(l.b < 1 && l.b != noLimit, "%s %s would refuse every request: give 1 or more, or off", l.flag, l.b)
 	}
-	bad(o.LimitBurst == unbounded && o.LimitRate != unbounded, "--limit-burst off with --limit-rate %s: give a number, or switch the rate off too", o.LimitRate)
+	bad(o.LimitBurst == noLimit && o.LimitRate != noLimit, "--limit-burst off with --limit-rate %s: give a number, or switch the rate off too", o.LimitRate)
 }
 
 func (o Options) limits() limit.Config {

@@ -7,14 +7,14 @@ import (
 )
 
 func TestBoundIsANumberOrOff(t *testing.T) {
-	for text, want := range map[string]Bound{"off": unbounded, "1": 1, "20000": 20000, "0": 0} {
-		var b Bound
+	for text, want := range map[string]Limit{"off": noLimit, "1": 1, "20000": 20000, "0": 0} {
+		var b Limit
 		if err := b.Set(text); err != nil || b != want || b.String() != text {
 			t.Errorf("%q is read as %d, and written %q: %v", text, b, b, err)
 		}
 	}
 	for _, text := range []string{"", "-1", "on", "1.5", "OFF", "1e3"} {
-		var b Bound
+		var b Limit
 		if b.Set(text) == nil {
 			t.Errorf("%q is taken", text)
 		}
@@ -27,7 +27,7 @@ func TestLimitsOfNothingAreRefused(t *testing.T) {
 		"--limit-rate":       func(o *Options) { o.LimitRate = 0 },
 		"--limit-burst":      func(o *Options) { o.LimitBurst = 0 },
 		"--limit-concurrent": func(o *Options) { o.LimitConcurrent = 0 },
-		"--limit-burst off":  func(o *Options) { o.LimitBurst = unbounded },
+		"--limit-burst off":  func(o *Options) { o.LimitBurst = noLimit },
 		"--http-writes":      func(o *Options) { o.HTTPWrites = true },
 	} {
 		o := DevOptions(t.TempDir())
@@ -41,7 +41,7 @@ func TestLimitsOfNothingAreRefused(t *testing.T) {
 		}
 	}
 	o := DevOptions(t.TempDir())
-	o.Name, o.LimitRate, o.LimitBurst, o.LimitConcurrent = "a", unbounded, unbounded, unbounded
+	o.Name, o.LimitRate, o.LimitBurst, o.LimitConcurrent = "a", noLimit, noLimit, noLimit
 	if err := o.Validate(); err != nil {
 		t.Errorf("all off: %v", err)
 	}

@@ -35,7 +35,7 @@ const (
 // leader sends a heartbeat after a tenth to a fifth of that timeout.
 const heartbeatsMissed = 10
 
-// zoneBytesMax is more than any zone's name has.
+// zoneBytesMax is the maximum length of a zone name.
 const zoneBytesMax = 100
 
 // replaceAfterMin keeps a voter that only restarts from being replaced.
@@ -70,10 +70,10 @@ type Options struct {
 	// the zones. Empty: unknown.
 	Zone string
 	// ReplaceAfter is how long a voter must be away before another agent takes its place. The
-	// leader's value counts.
+	// leader's setting applies.
 	ReplaceAfter Delay
-	// ReplaceAfterGiven: an administrator has set ReplaceAfter, so it also holds while a starting
-	// agent waits for a voter.
+	// ReplaceAfterGiven is true if the operator set ReplaceAfter. If not, a silent voter is replaced
+	// sooner while a starting agent waits for it.
 	ReplaceAfterGiven bool
 	// AwaitHolders is how long a stopping agent keeps serving while processes hold or wait for locks.
 	AwaitHolders time.Duration
@@ -105,7 +105,7 @@ type Options struct {
 	// the user may make at once after a quiet time. LimitConcurrent is how many may be
 	// unfinished, including those that wait for a lock. Releases, cancels, ends of
 	// sessions and what keeps sessions alive are never refused.
-	LimitRate, LimitBurst, LimitConcurrent Bound
+	LimitRate, LimitBurst, LimitConcurrent Limit
 	// ElectionTimeout is how long a Raft candidate waits for votes.
 	ElectionTimeout time.Duration
 	// HeartbeatInterval is the shortest pause between two heartbeats of a Raft leader;
@@ -178,7 +178,7 @@ func (o Options) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	bad(o.DataDir == "", "--data-dir is empty: give a directory that is this agent's alone")
+	bad(o.DataDir == "", "--data-dir is empty: give a directory that only this agent uses")
 	o.validateSockets(bad)
 	o.validateGroup(bad)
 	o.validateNetwork(bad)
@@ -189,8 +189,8 @@ func (o Options) Validate() error {
 	return errors.Join(errors.Join(errs...), o.validateKeys(), o.validatePolicy(), o.validateGossip())
 }
 
-// validateGroup checks that the group for the application socket exists. A socket that
-// was handed in has its group already.
+// validateGroup checks that the group for the application socket exists. A socket from systemd
+// has its group already.
 func (o Options) validateGroup(bad complain) {
 	if o.SocketGroup == "" || o.AppListener != nil {
 		return
@@ -208,9 +208,8 @@ func (o Options) validateGossip() error {
 	return c.Validate()
 }
 
-// Remarks returns warnings about options that are allowed, but were hardly meant: rules of
-// the policy that decide nothing and, if the agent belongs to no cluster yet, what will hardly
-// bring it into one.
+// Remarks returns warnings about options that are valid but probably mistakes: policy rules that
+// have no effect and, if the agent has no cluster yet, settings that keep it from joining one.
 func (o Options) Remarks() (remarks []string) {
 	remarks = o.policyRemarks()
 	if o.Dev || membership.Belongs(&dataDir{path: o.DataDir}) {
@@ -223,7 +222,7 @@ func (o Options) Remarks() (remarks []string) {
 		return remarks
 	}
 	if host, _, _ := strings.Cut(o.Name, "."); host == "localhost" {
-		remarks = append(remarks, fmt.Sprintf("--name is %q, as on every host that was given no name: each agent needs another one", o.Name))
+		remarks = append(remarks, fmt.Sprintf("--name is %q, as on every host that was given no name: each agent needs a unique name", o.Name))
 	}
 	if bind, err := netip.ParseAddr(o.Bind); err == nil && bind.IsLoopback() && len(o.Join) == 0 {
 		remarks = append(remarks, fmt.Sprintf("--expect %d waits for that many agents, but --join names none, and --bind %s keeps other hosts out: "+
@@ -238,28 +237,28 @@ func (o Options) validateSockets(bad complain) {
 	// A path in the kernel's sockaddr_un has at most 107 bytes, and a NUL at its end.
 	for _, s := range []struct{ flag, path string }{{"--socket", o.Socket}, {"--admin-socket", o.AdminSocket}} {
 		bad(s.path == "", "%s is empty: give a path", s.flag)
-		bad(len(s.path) > 107, "%s %q has %d bytes, and a socket's path at most 107: give a shorter one", s.flag, s.path, len(s.path))
+		bad(len(s.path) > 107, "%s %q has %d bytes, but a socket path may have at most 107", s.flag, s.path, len(s.path))
 	}
 	bad(o.Socket != "" && o.Socket == o.AdminSocket, "--socket and --admin-socket are both %q: give two paths", o.Socket)
-	bad(o.HTTPWrites && o.HTTP == "", "--http-writes without --http: give the address to serve, or leave it out")
+	bad(o.HTTPWrites && o.HTTP == "", "--http-writes without --http: set --http too, or remove --http-writes")
 	host, _, err := net.SplitHostPort(o.HTTP)
 	bad(o.HTTP != "" && err != nil, "--http %q: give host:port, such as 127.0.0.1:7951", o.HTTP)
 	bad(o.HTTP != "" && err == nil && !loopback(host),
-		"--http %q is not on loopback: it has no access control, so give 127.0.0.1:PORT and put a proxy of yours in front. For metrics and probes, use --metrics-addr", o.HTTP)
+		"--http %q is not on loopback: it has no access control, so give 127.0.0.1:PORT and put your own proxy in front. For metrics and probes, use --metrics-addr", o.HTTP)
 }
 
 func (o Options) validateNetwork(bad complain) {
 	bind, err := netip.ParseAddr(o.Bind)
 	bad(err != nil, "--bind %q is not an IP address: give one of this host's, without a port, such as 127.0.0.1", o.Bind)
 	advertise, aerr := netip.ParseAddr(o.Advertise)
-	bad(o.Advertise != "" && aerr != nil, "--advertise %q is not an IP address: give the one that the other agents reach this host at, without a port", o.Advertise)
-	bad(aerr == nil && advertise.IsUnspecified(), "--advertise %s is nobody's address: give the one that the other agents reach this host at", o.Advertise)
+	bad(o.Advertise != "" && aerr != nil, "--advertise %q is not an IP address: give the address at which other agents reach this host, without a port", o.Advertise)
+	bad(aerr == nil && advertise.IsUnspecified(), "--advertise %s is a wildcard: give the address at which other agents reach this host", o.Advertise)
 	bad(err == nil && bind.IsUnspecified() && o.Advertise == "",
-		"--bind %s is every address of this host: say with --advertise which one the other agents reach it at", o.Bind)
+		"--bind %s is a wildcard: set --advertise to the address at which other agents reach this host", o.Bind)
 	bad(err == nil && !bind.IsLoopback() && o.KeyFile == "" && !o.InsecurePlaintext,
 		"--bind %s can be reached by others, so the agents need a key: make one with \"raftlock-sidecar key new > cluster.key\", copy this file to every host, and name it with --key-file. "+
 			"Or trust everybody who reaches the ports, with --insecure-plaintext", o.Bind)
-	bad(o.Dev && err == nil && !bind.IsLoopback(), "--dev is one host on loopback: leave --bind %s out, or --dev", o.Bind)
+	bad(o.Dev && err == nil && !bind.IsLoopback(), "--dev listens on loopback only: remove either --bind %s or --dev", o.Bind)
 	for _, p := range []struct {
 		flag string
 		port int
@@ -270,9 +269,9 @@ func (o Options) validateNetwork(bad complain) {
 	if _, port, err := net.SplitHostPort(o.HTTP); err == nil && port != "0" {
 		_, err := net.LookupPort("tcp", port)
 		bad(err != nil, "--http %q: give a port from 1 to 65535", o.HTTP)
-		bad(port == strconv.Itoa(o.PeerPort) || port == strconv.Itoa(o.GossipPort), "--http %s has the port of another flag: give it one of its own", o.HTTP)
+		bad(port == strconv.Itoa(o.PeerPort) || port == strconv.Itoa(o.GossipPort), "--http %s has the same port as --peer-port or --gossip-port: give another one", o.HTTP)
 	}
-	bad(o.Dev && len(o.Join) > 0, "--dev is one host alone: leave --join out, or --dev")
+	bad(o.Dev && len(o.Join) > 0, "--dev runs a single agent: remove either --join or --dev")
 	if o.MetricsAddr != "" {
 		o.validateMetricsAddr(bad)
 	}
@@ -291,14 +290,14 @@ func (o Options) validateMetricsAddr(bad complain) {
 func (o Options) validateFounding(bad complain) {
 	bad(o.Role != RoleAuto && o.Role != RoleForwarder, "--role %q: give auto or forwarder", o.Role)
 	bad(o.Expect != 1 && o.Expect != 3 && o.Expect != 5, "--expect %d: give the number of voters to begin with, 1, 3 or 5, the same on every agent", o.Expect)
-	bad(o.Dev && o.Expect != 1, "--dev is one host alone: leave --expect %d out, or --dev", o.Expect)
-	bad(o.Dev && o.Role == RoleForwarder, "--dev needs its one host to vote: leave --role forwarder out, or --dev")
+	bad(o.Dev && o.Expect != 1, "--dev runs a single agent: remove either --expect %d or --dev", o.Expect)
+	bad(o.Dev && o.Role == RoleForwarder, "--dev runs a single voter: remove either --role forwarder or --dev")
 	bad(len(o.Initial) > 0 && len(o.Initial) != o.Expect, "--expect says %d, and --initial names %d: make them agree", o.Expect, len(o.Initial))
 	for i, name := range o.Initial {
-		bad(name == "" || slices.Contains(o.Initial[:i], name), "--initial has %q twice or empty: name each agent once", name)
+		bad(name == "" || slices.Contains(o.Initial[:i], name), "--initial has the duplicate or empty name %q: name each agent once", name)
 	}
 	bad(o.Role == RoleForwarder && slices.Contains(o.Initial, o.Name), "--initial names %s, which --role forwarder keeps from voting: drop one of them", o.Name)
-	bad(o.Role == RoleForwarder && len(o.Join) == 0, "--role forwarder finds nobody without --join: give the gossip address of another agent")
+	bad(o.Role == RoleForwarder && len(o.Join) == 0, "--role forwarder needs --join: give the gossip address of another agent")
 }
 
 func (o Options) validateReplacing(bad complain) {

@@ -45,7 +45,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"HTTP on a taken port", func(o *Options) { o.HTTP = "127.0.0.1:7950" }, []string{"--http"}},
 		{"elections faster than heartbeats", func(o *Options) { o.ElectionTimeout = 500 * time.Millisecond }, []string{"--election-timeout", "--heartbeat-interval"}},
 		{"initial and expect differ", func(o *Options) { o.Initial = []string{"a", "b"} }, []string{"--initial", "--expect"}},
-		{"a name twice", func(o *Options) { o.Expect, o.Initial = 3, []string{"a", "a", "b"} }, []string{`"a" twice`}},
+		{"a name twice", func(o *Options) { o.Expect, o.Initial = 3, []string{"a", "a", "b"} }, []string{`duplicate or empty name "a"`}},
 		{"a forwarder that shall vote", func(o *Options) {
 			o.Name, o.Role, o.Join, o.Expect, o.Initial = "a", RoleForwarder, []string{"b"}, 1, []string{"a"}
 		}, []string{"--role forwarder"}},
@@ -86,7 +86,7 @@ func TestRemarks(t *testing.T) {
 		want   string
 	}{
 		{"the defaults", func(*Options) {}, "--expect 1 for a cluster of this host alone"},
-		{"a host without a name", func(o *Options) { o.Name, o.Join = "localhost.localdomain", []string{"b"} }, "each agent needs another one"},
+		{"a host without a name", func(o *Options) { o.Name, o.Join = "localhost.localdomain", []string{"b"} }, "each agent needs a unique name"},
 		{"a short name and a full one", func(o *Options) {
 			o.Name, o.Join, o.Initial = "b1.example.com", []string{"b"}, []string{"b1", "b2", "b3", "b4", "b5"}
 		}, `--initial names "b1"`},

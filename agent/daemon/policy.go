@@ -9,7 +9,7 @@ import (
 	"github.com/raftlock/raftlock/uds"
 )
 
-// This file answers the questions of packages session and service about the policy.
+// This file implements session.Policy and service.Policy.
 
 // Changed implements service.Policy.
 func (r *rules) Changed() <-chan struct{} { return *r.changes.Load() }
@@ -25,7 +25,7 @@ func (r *rules) refusal(c policy.Caller, v policy.Verb, lock string) string {
 	if d.Allowed {
 		return ""
 	}
-	return d.String() + "; ask who administers " + r.host
+	return d.String() + "; ask the administrator of " + r.host
 }
 
 // sessionRules implements session.Policy.

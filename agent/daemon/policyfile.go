@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// namesPatience is how long a new policy waits for the host to say who its users and groups
-	// are. It counts without the missing answers then.
-	namesPatience = 2 * time.Second
-	// namesInterval is how often the host is asked again, because users are made and deleted.
+	// namesTimeout limits the lookup of a new policy's users and groups. After it, the policy takes
+	// effect without the missing ids.
+	namesTimeout = 2 * time.Second
+	// namesInterval is how often the lookup is repeated, because users are created and deleted.
 	namesInterval = time.Minute
-	// namesRetry is the same, while the host gives no answer about some of them.
+	// namesRetry replaces namesInterval while some lookups fail.
 	namesRetry = 5 * time.Second
 	// namesAtOnce is how many names are looked up at the same time.
 	namesAtOnce = 8
@@ -37,22 +37,23 @@ type rules struct {
 	host string // for the texts of refusals
 	log  *slog.Logger
 	now  atomic.Pointer[policy.Policy]
-	// counts has what each user has, for the quotas. clock reads the host's CLOCK_BOOTTIME.
+	// counts tracks each user's quota usage. clock reads the host's CLOCK_BOOTTIME.
 	counts *policy.Counts
 	clock  func() time.Duration
-	// forgetGone is that of service.API.
+	// forgetGone is service.API.ForgetGone.
 	forgetGone func(ctx context.Context, lock string) bool
-	// changes is closed and replaced when now changes. After that, told is called.
+	// When the policy in the field now is replaced, changes is closed and replaced, and then told is
+	// called.
 	changes atomic.Pointer[chan struct{}]
 	told    func()
 
 	known []string // the file's content at the start, for the watch
 
-	// mu guards the rest, and each change of now. It is held while the host is asked for its
-	// users, so nobody else may need it.
+	// mu guards the rest, and each write to the field now. It is held during slow user lookups, so
+	// requests must not take it.
 	mu     sync.Mutex
 	ids    map[policy.Name]policy.ID
-	silent bool     // the host gave no answer about some names
+	silent bool     // some lookups failed
 	logged []string // the remarks that were logged last
 }
 
@@ -88,8 +89,8 @@ func readPolicy(path string) (*policy.Policy, []string, error) {
 	return p, content, err
 }
 
-// openRules reads the policy. It waits a moment for the host to say who the users are. It logs
-// no remarks: see Options.Remarks.
+// openRules reads the policy. It waits up to namesTimeout for the lookup of its users and groups.
+// It logs no remarks: see Options.Remarks.
 func openRules(o Options, clock func() time.Duration) (*rules, error) {
 	p, content, err := readPolicy(o.PolicyFile)
 	if err != nil {
@@ -103,7 +104,7 @@ func openRules(o Options, clock func() time.Duration) (*rules, error) {
 	return r, nil
 }
 
-// use makes p the policy that counts; nil: the present one, with the present users.
+// use makes p the active policy. If p is nil, it only looks up the active policy's users again.
 func (r *rules) use(ctx context.Context, p *policy.Policy) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,7 +117,7 @@ func (r *rules) use(ctx context.Context, p *policy.Policy) {
 	if !slices.Equal(remarks, r.logged) {
 		r.logged = remarks
 		for _, remark := range remarks {
-			r.log.Warn("look at the policy", "reason", remark)
+			r.log.Warn("possible mistake in the policy", "reason", remark)
 		}
 	}
 	if changed || !maps.Equal(ids, r.ids) {
@@ -127,9 +128,9 @@ func (r *rules) use(ctx context.Context, p *policy.Policy) {
 	}
 }
 
-// install looks up the users of p, and makes p the policy that counts. The caller holds mu.
+// install looks up the users of p, and makes p the active policy. The caller holds mu.
 func (r *rules) install(ctx context.Context, p *policy.Policy) (remarks []string) {
-	ctx, cancel := context.WithTimeout(ctx, namesPatience)
+	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
 	r.lookUp(ctx, p.Names())
 	p = p.WithIDs(r.ids)
@@ -137,8 +138,8 @@ func (r *rules) install(ctx context.Context, p *policy.Policy) (remarks []string
 	return p.Remarks()
 }
 
-// lookUp asks the host who the users and groups are. If it does not answer, what it said
-// before still counts. The caller holds mu.
+// lookUp resolves user and group names to ids. If a lookup fails, the previous id is kept. The
+// caller holds mu.
 func (r *rules) lookUp(ctx context.Context, names []policy.Name) {
 	ids := make(map[policy.Name]policy.ID, len(names))
 	var found sync.Mutex // guards ids
@@ -164,9 +165,8 @@ func (r *rules) lookUp(ctx context.Context, names []policy.Name) {
 	r.ids, r.silent = ids, len(ids) < len(names)
 }
 
-// lookUpOne asks the host for the number of a user or a group. If the host does not know the
-// name any more, it was deleted, or the directory (LDAP, SSSD) is out of order: that looks
-// the same. So old counts until somebody else has its number.
+// lookUpOne resolves a user or group name to its id. A deleted name looks the same as an outage
+// of the directory service (LDAP, SSSD). So the old id is kept until another name has it.
 func lookUpOne(ctx context.Context, name policy.Name, old policy.ID) (id policy.ID, answered bool) {
 	in := uds.Users
 	if name.Group {
@@ -217,7 +217,7 @@ func (r *rules) pause() time.Duration {
 	return namesInterval
 }
 
-// changed takes over a new content of the file. If it is wrong, the old policy stays.
+// changed applies the file's new content. If it is invalid, the old policy stays.
 func (r *rules) changed(ctx context.Context, content []string, err error) {
 	var p *policy.Policy
 	if err == nil {
@@ -225,10 +225,10 @@ func (r *rules) changed(ctx context.Context, content []string, err error) {
 	}
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
-			r.log.Error("the new policy is not used, and the old one stays", "reason", line)
+			r.log.Error("invalid policy file: keeping the previous policy", "reason", line)
 		}
 		return
 	}
 	r.use(ctx, p)
-	r.log.Info("the policy has changed", "file", r.path)
+	r.log.Info("reloaded the policy", "file", r.path)
 }

@@ -33,7 +33,7 @@ func TestPolicyFileIsFollowed(t *testing.T) {
 		defer running.Wait()
 		defer stop()
 		for _, step := range []struct{ file, may, says string }{
-			{"rules:\n- who: user:8\n  may: [take]\n", "8", "the policy has changed"},
+			{"rules:\n- who: user:8\n  may: [take]\n", "8", "reloaded the policy"},
 			{"rules:\n- whom: user:9\n  may: [taek]\n", "8", path + `:2: unknown key`},
 			{"", "8", "there are no rules"},
 			{"rules:\n- who: user:9\n  may: [take]\n- who: anyone\n  may: []\n- who: user:8\n  may: [take]\n", "9", path + ":6: this rule never decides anything"},
@@ -51,7 +51,7 @@ func TestPolicyFileIsFollowed(t *testing.T) {
 				t.Errorf("after %q, the log has no %q: %s", step.file, step.says, &text)
 			}
 		}
-		want := "user 8 may not take x: " + path + ":4 refuses it; ask who administers web-1"
+		want := "user 8 may not take x: " + path + ":4 refuses it; ask the administrator of web-1"
 		if got := r.refusal(policy.Caller{UID: 8}, policy.Take, "x"); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -99,7 +99,7 @@ func TestUsersOfAPolicy(t *testing.T) {
 	t.Setenv("PATH", t.TempDir()) // there is no getent
 	r.ids = nil
 	r.use(t.Context(), nil)
-	if why := r.refusal(policy.Caller{UID: 70001}, policy.Take, "x"); !strings.Contains(why, "this host does not answer who user:bank-of-ldap is") {
+	if why := r.refusal(policy.Caller{UID: 70001}, policy.Take, "x"); !strings.Contains(why, "the lookup of user:bank-of-ldap failed") {
 		t.Error(why)
 	}
 	if r.pause() != namesRetry {

@@ -16,7 +16,7 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort
 	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == RoleForwarder
 	cfg.Join, cfg.Log = d.opt.Join, d.log
-	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // the agent publishes while it is made
+	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // agent.New publishes before d.agent is set
 	cfg.Guard, cfg.Plaintext, cfg.Stranger = d.trust, d.opt.trust().Plaintext, trust.ErrStranger
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
 		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())

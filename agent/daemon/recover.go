@@ -38,11 +38,11 @@ func (d recoveryDisk) Move(from, to string) error {
 }
 
 // NewRaft implements recovery.Disk.
-func (d recoveryDisk) NewRaft(folder string) (*hraft.Stores, error) {
-	if err := os.RemoveAll(d.file(folder)); err != nil {
+func (d recoveryDisk) NewRaft(directory string) (*hraft.Stores, error) {
+	if err := os.RemoveAll(d.file(directory)); err != nil {
 		return nil, err
 	}
-	stores, err := hraft.OpenStores(d.file(folder), d.log)
+	stores, err := hraft.OpenStores(d.file(directory), d.log)
 	if err != nil {
 		return nil, err
 	}

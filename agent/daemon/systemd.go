@@ -14,14 +14,14 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 )
 
-// The names of sockets that are handed in: FileDescriptorName= of a socket unit.
+// The names of the sockets that systemd passes: FileDescriptorName= of a socket unit.
 const (
 	activatedApp   = "app"
 	activatedAdmin = "admin"
 )
 
-// handedInMax bounds the descriptors that are looked at.
-const handedInMax = 16
+// listenFDsMax is the highest accepted value of LISTEN_FDS.
+const listenFDsMax = 16
 
 // Errors of Options.FromSystemd.
 var (
@@ -38,13 +38,13 @@ var (
 // service manager it changes nothing. Call it once, before the process starts
 // others.
 func (o *Options) FromSystemd() error {
-	if err := fewHandedIn(); err != nil {
+	if err := checkListenFDs(); err != nil {
 		return fmt.Errorf("%w: %w", ErrActivation, err)
 	}
 	files := activation.Files(true) // closed on exec from here on
 	err := o.activate(files)
 	for _, f := range files {
-		_ = f.Close() // net.FileListener has its own
+		_ = f.Close() // net.FileListener has duplicated the descriptor
 	}
 	if err != nil {
 		o.closeActivated()
@@ -57,12 +57,12 @@ func (o *Options) FromSystemd() error {
 	return nil
 }
 
-// fewHandedIn checks LISTEN_FDS before the library uses it: the library creates as
+// checkListenFDs checks LISTEN_FDS before the library uses it: the library creates as
 // many files as the variable says, and there are only two names for sockets.
-func fewHandedIn() error {
+func checkListenFDs() error {
 	n, err := strconv.Atoi(os.Getenv("LISTEN_FDS"))
-	if err == nil && n > handedInMax && os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) {
-		return fmt.Errorf("LISTEN_FDS is %d, and no more than %d sockets make sense: give the service two", n, handedInMax)
+	if err == nil && n > listenFDsMax && os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) {
+		return fmt.Errorf("LISTEN_FDS must be at most %d, got %d: the agent uses two sockets", listenFDsMax, n)
 	}
 	return nil
 }
@@ -79,18 +79,18 @@ func (o *Options) activate(files []*os.File) error {
 		case name == activatedAdmin:
 			to, flag = &o.AdminListener, "administrator's"
 		default:
-			return fmt.Errorf("a socket named %q was handed in: set FileDescriptorName= of its unit to %s or %s", name, activatedApp, activatedAdmin)
+			return fmt.Errorf("systemd passed a socket with the unknown name %q: set FileDescriptorName= of its unit to %s or %s", name, activatedApp, activatedAdmin)
 		}
 		if *to != nil {
-			return fmt.Errorf("two %s sockets were handed in: give one unit one ListenStream=", flag)
+			return fmt.Errorf("systemd passed two %s sockets: give each socket unit one ListenStream=", flag)
 		}
 		l, err := net.FileListener(f)
 		if err != nil {
-			return fmt.Errorf("the %s socket that was handed in does not listen: use ListenStream=, and Accept=no: %w", flag, err)
+			return fmt.Errorf("the %s socket from systemd is not listening: use ListenStream=, and Accept=no: %w", flag, err)
 		}
 		if l.Addr().Network() != "unix" {
 			_ = l.Close()
-			return fmt.Errorf("the %s socket that was handed in is at %s %s: give a path to ListenStream=", flag, l.Addr().Network(), l.Addr())
+			return fmt.Errorf("the %s socket from systemd is not a Unix socket, but %s %s: give a path to ListenStream=", flag, l.Addr().Network(), l.Addr())
 		}
 		*to = l
 	}
@@ -129,9 +129,9 @@ func (o *Options) notifying() error {
 // datagram. If the service manager does not take it within a second, it gives up:
 // the agent's work is more important.
 func newNotifier(conn *net.UnixConn) func(string) error {
-	const patience = time.Second
+	const timeout = time.Second
 	return func(state string) error {
-		if err := conn.SetWriteDeadline(time.Now().Add(patience)); err != nil {
+		if err := conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 			return err
 		}
 		_, err := conn.Write([]byte(state))
@@ -139,8 +139,8 @@ func newNotifier(conn *net.UnixConn) func(string) error {
 	}
 }
 
-// tell notifies the service manager, and logs a failure.
-func (d *Daemon) tell(state string) {
+// notify sends a state to the service manager, and logs a failure.
+func (d *Daemon) notify(state string) {
 	if d.opt.Notify == nil {
 		return
 	}

@@ -100,7 +100,7 @@ func TestHandedInSockets(t *testing.T) {
 func TestManyHandedInAreRefused(t *testing.T) {
 	t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()))
 	t.Setenv("LISTEN_FDNAMES", "app")
-	t.Setenv("LISTEN_FDS", strconv.Itoa(handedInMax+1))
+	t.Setenv("LISTEN_FDS", strconv.Itoa(listenFDsMax+1))
 	var o Options
 	// No files were created, so none of this process's own descriptors was closed.
 	if err := o.FromSystemd(); !errors.Is(err, ErrActivation) || !strings.Contains(err.Error(), "LISTEN_FDS") {

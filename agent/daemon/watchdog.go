@@ -16,16 +16,16 @@ const (
 	statusInterval = time.Second
 )
 
-// guard reports to the watchdog, each time after every part of the agent that can
+// feedWatchdog reports to the watchdog, each time after every part of the agent that can
 // hang has answered (agent.Agent.Progress). If a part hangs, the reports stop,
 // and the service manager restarts the agent.
-func (d *Daemon) guard(ctx context.Context) error {
+func (d *Daemon) feedWatchdog(ctx context.Context) error {
 	if d.opt.Watchdog == 0 || d.opt.Notify == nil {
 		<-ctx.Done()
 		return nil
 	}
-	return feed(ctx, d.opt.Watchdog/watchdogFeeds, d.agent.Progress, func() { d.tell("WATCHDOG=1") }, func(err error) {
-		d.log.Error("no progress: the watchdog is not fed", "error", err)
+	return feed(ctx, d.opt.Watchdog/watchdogFeeds, d.agent.Progress, func() { d.notify("WATCHDOG=1") }, func(err error) {
+		d.log.Error("the agent hangs: not notifying systemd's watchdog", "error", err)
 	})
 }
 
@@ -52,16 +52,16 @@ func feed(ctx context.Context, every time.Duration, progress func(context.Contex
 	}
 }
 
-// show keeps the line in "systemctl status" up to date.
-func (d *Daemon) show(ctx context.Context) error {
+// updateStatus keeps the line in "systemctl status" up to date.
+func (d *Daemon) updateStatus(ctx context.Context) error {
 	if d.opt.Notify == nil {
 		<-ctx.Done()
 		return nil
 	}
 	last := ""
 	for {
-		if now := d.doing(); now != last {
-			d.tell("STATUS=" + now)
+		if now := d.statusLine(); now != last {
+			d.notify("STATUS=" + now)
 			last = now
 		}
 		select {
@@ -72,8 +72,8 @@ func (d *Daemon) show(ctx context.Context) error {
 	}
 }
 
-// doing describes the agent in one line, such as "follower of b, 3 sessions".
-func (d *Daemon) doing() string {
+// statusLine describes the agent in one line, such as "follower of b, 3 sessions".
+func (d *Daemon) statusLine() string {
 	sessions, _, _ := d.agent.Sessions().Count()
 	served := fmt.Sprintf("%d sessions", sessions)
 	if sessions == 1 {

@@ -75,7 +75,7 @@ func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.Fo
 		return nil
 	}
 	b.noteFounder()
-	b.log.Info("promised", "list", l.ClusterID, "founder", l.Founder)
+	b.log.Info("bootstrap: agreed to join the founder's new cluster", "list", l.ClusterID, "founder", l.Founder)
 	return &linkpb.FoundingAnswer{Ok: true}
 }
 
@@ -144,7 +144,7 @@ func (b *Bootstrap) freeLocked(id string) error {
 		return true
 	})
 	if freed {
-		b.log.Info("promise given back", "list", id)
+		b.log.Info("bootstrap: the founder abandoned its attempt, waiting for another", "list", id)
 	}
 	return err
 }
@@ -178,9 +178,8 @@ func (b *Bootstrap) answerInquiryLocked(q *linkpb.Inquire) *linkpb.FoundingAnswe
 		a.Ok, a.Standing = true, linkpb.FoundingAnswer_STANDING_COMPLETE
 	case q.GetFounderId() != b.cfg.ServerID:
 	case b.rec.Own != nil && b.rec.Own.ClusterID == id:
-		// The list may be complete but not yet stored by Raft. The answer is still
-		// "stands": if this disk were lost now, no agent should belong to a cluster
-		// that has never existed.
+		// The list may be complete but not yet stored by Raft. The answer is still "open": if this disk
+		// were lost now, no agent should belong to a cluster that has never existed.
 		a.Ok, a.Standing = true, linkpb.FoundingAnswer_STANDING_STANDS
 	default:
 		// A founder saves a list before it asks for promises, and it keeps only the

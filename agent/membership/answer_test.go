@@ -92,7 +92,7 @@ func TestPromise(t *testing.T) {
 		{name: "an abandon of nothing", ask: abandonMessage("x"), ok: true},
 		{name: "a member of a cluster, out of sight of it", record: &record{Cluster: "c9"}, ask: promiseMessage(listOf("x")), member: "c9"},
 		{name: "a voter of a cluster", record: &record{Cluster: "y", Listed: true, Promise: listOf("y")}, ask: promiseMessage(listOf("x")), bound: "y", member: "y"},
-		{name: "a cluster is in view", view: []Member{elsewhere}, ask: promiseMessage(listOf("x")), member: "c9"},
+		{name: "gossip shows an existing cluster", view: []Member{elsewhere}, ask: promiseMessage(listOf("x")), member: "c9"},
 		{name: "a cluster came in view since", before: []*linkpb.Founding{promiseMessage(listOf("x"))}, view: []Member{elsewhere},
 			ask: promiseMessage(listOf("x")), member: "c9"},
 		{name: "a forwarder", config: func(c *Config) { c.Forwarder = true }, ask: promiseMessage(listOf("x"))},
@@ -313,8 +313,8 @@ func TestValidate(t *testing.T) {
 		{"no server id", func(c *Config) { c.ServerID = "" }, "server id must have"},
 		{"too few initial", func(c *Config) { c.Initial = []string{"n1"} }, "expect says 3, and initial names 1"},
 		{"one initial twice", func(c *Config) { c.Initial = []string{"n1", "n2", "n1"} }, `initial names "n1" twice`},
-		{"no store", func(c *Config) { c.Store = nil }, "must be handed in"},
-		{"never still", func(c *Config) { c.Still = 0 }, "above zero"},
+		{"no store", func(c *Config) { c.Store = nil }, "must not be nil"},
+		{"never still", func(c *Config) { c.Still = 0 }, "must be positive"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := newMemory().config()

@@ -10,10 +10,10 @@ import (
 
 // errOtherServer: the agent that answers at the address is not the one that was asked.
 // Either its data directory was emptied, or another agent has the address now.
-var errOtherServer = errors.New("another server answers there")
+var errOtherServer = errors.New("the address belongs to another server")
 
 // errNoAnswer: the answer does not contain the part that this package needs.
-var errNoAnswer = errors.New("answer lacks its part on founding")
+var errNoAnswer = errors.New("the answer has no bootstrap part")
 
 // ask sends one question to one peer. If another agent answers, that is an error.
 func (b *Bootstrap) ask(ctx context.Context, to peer, f *linkpb.Founding) (*linkpb.FoundingAnswer, error) {

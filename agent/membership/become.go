@@ -11,7 +11,7 @@ import (
 type Identity struct {
 	ServerID  string `json:"server_id"`
 	ClusterID string `json:"cluster_id"`
-	// Member: the agent runs a Raft server.
+	// Member is true if the agent runs a Raft server.
 	Member bool `json:"member,omitempty"`
 	// Version is the lowest cluster version that a program must know to use the data. See
 	// Bootstrap.Mark.
@@ -31,7 +31,7 @@ func VersionFirstOf(store Store) uint32 {
 	return r.VersionFirst
 }
 
-// Become gives the agent that owns a store a new identity. The agent must not be running.
+// Become writes a new identity to an agent's store. The agent must not be running.
 // Become is safe to repeat, and has to be repeated after an error.
 func Become(store Store, id Identity) error {
 	record, err := json.Marshal(record{

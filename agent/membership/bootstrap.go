@@ -24,12 +24,12 @@ var (
 	// Stop the agent and start it again.
 	ErrStore = errors.New("bootstrap record cannot be saved")
 	// ErrNotPromised: Forget was called with a list that this agent is not promised to.
-	ErrNotPromised = errors.New("not promised to that list")
+	ErrNotPromised = errors.New("this agent has made no promise to that list")
 	// ErrBelongs: Forget was called, but this agent belongs to a cluster already.
 	ErrBelongs = errors.New("already belongs to a cluster")
 	// ErrFounderLives: Forget was called, but this agent is the founder itself, or it
 	// heard from the founder a moment ago.
-	ErrFounderLives = errors.New("the founder lives")
+	ErrFounderLives = errors.New("the founder is still running")
 	// ErrNotFounder: Founded was called on an agent that is not the founder.
 	ErrNotFounder = errors.New("not the founder")
 )
@@ -63,7 +63,7 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", int(k))
 }
 
-// Decision is the result of a first start.
+// Decision is the result of Bootstrap.Run.
 type Decision struct {
 	Kind      Kind
 	ClusterID string
@@ -76,7 +76,7 @@ type Decision struct {
 	Added bool
 }
 
-// Bootstrap is the part of one agent in the first start.
+// Bootstrap runs one agent's side of the protocol that starts a new cluster. See the package comment.
 type Bootstrap struct {
 	cfg Config
 	log *slog.Logger
@@ -246,7 +246,7 @@ func (b *Bootstrap) updateLocked(change func(*record) bool) (bool, error) {
 	err := b.save(next)
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrStore, err)
-		b.log.Error("stopped: the record cannot be saved", "error", err)
+		b.log.Error("cannot save the bootstrap record: stopping", "error", err)
 	}
 	b.publish(next, err)
 	return err == nil, err
@@ -290,7 +290,7 @@ func (b *Bootstrap) pause(ctx context.Context, wait time.Duration, changed <-cha
 	}
 }
 
-// jitter returns a random time between zero and most.
+// jitter returns a random duration between zero and most.
 func (b *Bootstrap) jitter(most time.Duration) time.Duration {
 	var r [8]byte
 	if _, err := io.ReadFull(b.cfg.Rand, r[:]); err != nil {
@@ -301,9 +301,9 @@ func (b *Bootstrap) jitter(most time.Duration) time.Duration {
 }
 
 // mayWarn reports whether the warning with this name should be logged now. It then returns
-// false until warnPause is over.
+// false until warnInterval is over.
 func (b *Bootstrap) mayWarn(name string) bool {
-	if last, ok := b.warnedAt[name]; ok && time.Since(last) < warnPause {
+	if last, ok := b.warnedAt[name]; ok && time.Since(last) < warnInterval {
 		return false
 	}
 	b.warnedAt[name] = time.Now()
@@ -329,7 +329,7 @@ func (b *Bootstrap) Forget(clusterID string) error {
 	case b.rec.Own != nil:
 		return fmt.Errorf("forget %s: %w: it is this agent", clusterID, ErrFounderLives)
 	}
-	if seen := b.Status().FounderHeard; !seen.IsZero() && time.Since(seen) < warnPause {
+	if seen := b.Status().FounderHeard; !seen.IsZero() && time.Since(seen) < warnInterval {
 		return fmt.Errorf("forget %s: %w: heard from at %s", clusterID, ErrFounderLives, seen)
 	}
 	_, err := b.updateLocked(func(r *record) bool {
@@ -339,7 +339,7 @@ func (b *Bootstrap) Forget(clusterID string) error {
 		return true
 	})
 	if err == nil {
-		b.log.Warn("promise forgotten by the operator's word", "list", clusterID)
+		b.log.Warn("bootstrap: an administrator canceled the promise to the founder", "list", clusterID)
 	}
 	return err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Bounds on the texts that a peer may send.
+// Limits on the texts that a peer may send.
 const (
 	nameBytesMax    = 255
 	addressBytesMax = 512
@@ -21,20 +21,20 @@ const (
 
 const (
 	askTimeout = 2 * time.Second // for the answer to one question
-	// roundPause is the time between two rounds in which a founder asks for promises,
-	// and between two questions of a promised agent to its founder.
+	// roundPause is the interval between rounds in which a founder asks for promises,
+	// and between two polls of the founder by an agent that has promised.
 	roundPause = time.Second
-	// patience is how long a founder waits for missing promises before it abandons its
+	// promiseTimeout is how long a founder waits for missing promises before it abandons its
 	// list. Until then it also blocks the agents that have promised. Up to half of this
 	// time is added at random.
-	patience = 10 * time.Second
+	promiseTimeout = 10 * time.Second
 	// leaveOutTime is how long a founder that has abandoned a list leaves out the agents
 	// that did not promise. If too few other agents are left, it waits until this time
 	// is over.
 	leaveOutTime = 15 * time.Second
-	// warnPause is the time between two warnings about the same problem that a person
+	// warnInterval is the interval between warnings about the same problem that a person
 	// must solve.
-	warnPause = 10 * time.Second
+	warnInterval = 10 * time.Second
 )
 
 // Member is an entry of the gossip view. It is only a hint: no lasting decision is
@@ -125,7 +125,7 @@ type Config struct {
 	// cryptographic. Only the goroutine that runs Run or Watch reads it.
 	Rand io.Reader
 
-	// Still is how long the candidates in the view must stay the same before this agent
+	// Still is how long the set of candidates must be stable before this agent
 	// becomes a founder. The default is 3 s.
 	Still time.Duration
 }
@@ -151,8 +151,8 @@ func (c Config) Validate() error {
 		bad(slices.Contains(c.Initial[:i], name), "initial names %q twice", name)
 	}
 	bad(c.View == nil || c.Store == nil || c.Ask == nil || c.Log == nil || c.Rand == nil,
-		"view, store, asker, log and randomness must be handed in")
-	bad(c.Still <= 0, "still must be above zero")
+		"View, Store, Ask, Log and Rand must not be nil")
+	bad(c.Still <= 0, "Still must be positive, got %s", c.Still)
 	return errors.Join(errs...)
 }
 

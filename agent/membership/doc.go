@@ -54,7 +54,7 @@
 //   - Gossip is never the only reason for a lasting decision. The agent that it names
 //     is asked directly, and the answer contains the agent's server id.
 //
-// # Life
+// # Lifecycle
 //
 // First call New, then serve Answer on the peer port, then call Run, which returns when
 // there is a decision. If this agent is the founder, call Founded as soon as Raft has

@@ -2,7 +2,7 @@ package membership
 
 import "sync"
 
-// askedAtOnce bounds how many agents are asked at the same time.
+// askedAtOnce limits how many agents are asked at the same time.
 const askedAtOnce = 64
 
 // Each calls f for all items, for several at the same time, and waits. The results are in the

@@ -24,7 +24,7 @@ func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapsh
 		return
 	}
 	if b.mayWarn("unconfirmed") && ctx.Err() == nil {
-		b.log.Warn("no member of the cluster in view answers", "cluster", clusterID)
+		b.log.Warn("gossip shows a cluster, but none of its agents answers", "cluster", clusterID)
 	}
 }
 
@@ -32,7 +32,7 @@ func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapsh
 func (b *Bootstrap) hasLeader(ctx context.Context, clusterID string, v snapshot) bool {
 	members := slices.DeleteFunc(slices.Clone(v.members), func(m Member) bool { return m.ClusterID != clusterID || b.isSelf(m) || !m.MayRunRaft() })
 	members = members[:min(len(members), askedAtOnce)]
-	return slices.Contains(Each(members, func(m Member) chance { return b.askForLeader(ctx, m) }), works)
+	return slices.Contains(Each(members, func(m Member) leaderState { return b.askForLeader(ctx, m) }), works)
 }
 
 // clusterExists asks the agents that say they belong to the cluster, one after another,
@@ -62,8 +62,8 @@ func (b *Bootstrap) awaitFounder(ctx context.Context, l *list, v snapshot) time.
 	pause := roundPause + b.jitter(roundPause)
 	founder := l.byName(l.Founder)
 	if founder == nil {
-		b.log.Error("promised to a list without its founder", "list", l.ClusterID)
-		return warnPause
+		b.log.Error("invalid bootstrap record: the founder is not among the first voters", "list", l.ClusterID)
+		return warnInterval
 	}
 	a, err := b.ask(ctx, v.atCurrentAddress(*founder), inquireMessage(l.ClusterID, founder.ServerID))
 	if err == nil {
@@ -95,14 +95,14 @@ func (b *Bootstrap) founderAnswered(l *list, a *linkpb.FoundingAnswer) {
 // person.
 func (b *Bootstrap) warnSilentFounder(l *list, founder peer, err error) {
 	since := b.founderSilentSince()
-	if time.Since(since) < warnPause || !b.mayWarn("silent") {
+	if time.Since(since) < warnInterval || !b.mayWarn("silent") {
 		return
 	}
 	hint := "start it again; only if its data is lost for ever, run raftlock admin forget-founder with the list at each agent that waits"
 	if errors.Is(err, errOtherServer) {
 		hint = "another server has its address: if its data directory was emptied, run raftlock admin forget-founder with the list at each agent that waits"
 	}
-	b.log.Warn("promised to a founder that does not answer", "founder", founder.Name, "address", founder.Address,
+	b.log.Warn("bootstrap is blocked: the agent that starts the cluster does not answer", "founder", founder.Name, "address", founder.Address,
 		"list", l.ClusterID, "since", since, "error", err, "hint", hint)
 }
 

@@ -37,7 +37,7 @@ func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
 	return roundPause
 }
 
-// settling is what an agent does that may soon make a list.
+// settling is the status of an agent that is about to become the founder.
 const settling = "waiting for the list of agents to settle"
 
 // makeList makes a list if it is this agent's turn. Otherwise it returns how long to
@@ -49,7 +49,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 			of = []string{v.strangers[0], fmt.Sprintf("(and %d more)", more)}
 		}
 		b.setDoing("not starting a cluster, because a join target does not belong to it:", of...)
-		return warnPause
+		return warnInterval
 	}
 	now := time.Now()
 	p := b.chooseMembers(v, now)
@@ -68,8 +68,8 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 	}
 	id, err := NewID(b.cfg.Rand)
 	if err != nil {
-		b.log.Error("no randomness for a cluster id", "error", err)
-		return warnPause
+		b.log.Error("cannot generate a cluster id", "error", err)
+		return warnInterval
 	}
 	own := &list{ClusterID: id, Founder: b.cfg.Name, Members: p.list}
 	made, _ := b.update(func(r *record) bool {
@@ -81,7 +81,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return true
 	})
 	if made {
-		b.log.Info("stands as founder", "list", id, "members", names(p.list))
+		b.log.Info("bootstrap: asking the first voters to form a cluster", "list", id, "members", names(p.list))
 	}
 	return 0
 }
@@ -90,7 +90,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 type choice struct {
 	list []peer
 	why  string
-	// detail is shown between why and of, in Status only.
+	// why is the reason, and of names the agents concerned. Status shows detail between them.
 	detail string
 	of     []string
 	wait   time.Duration
@@ -100,19 +100,19 @@ type choice struct {
 // names.
 func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 	if b.cfg.Forwarder {
-		return choice{why: "waiting for a cluster: this agent may not vote, since its --role is forwarder", wait: warnPause}
+		return choice{why: "waiting for a cluster: this agent may not vote, since its --role is forwarder", wait: warnInterval}
 	}
 	if !b.allowed(b.cfg.Name) {
-		return choice{why: "waiting for a cluster: --initial does not name this agent", detail: strings.Join(append([]string{""}, b.misnamed(v)...), " "), wait: warnPause}
+		return choice{why: "waiting for a cluster: --initial does not name this agent", detail: strings.Join(append([]string{""}, b.misnamed(v)...), " "), wait: warnInterval}
 	}
 	if len(v.candidates) < b.cfg.Expect {
 		detail := fmt.Sprintf(", found %d of %d voters:", len(v.candidates), b.cfg.Expect)
-		return choice{why: "waiting for more agents", detail: detail, of: append(names(v.candidates), b.misnamed(v)...), wait: warnPause}
+		return choice{why: "waiting for more agents", detail: detail, of: append(names(v.candidates), b.misnamed(v)...), wait: warnInterval}
 	}
 	if lowest := v.candidates[0]; lowest.Name != b.cfg.Name {
-		return choice{why: "waiting for another agent to start the cluster:", of: []string{lowest.Name}, wait: warnPause}
+		return choice{why: "waiting for another agent to start the cluster:", of: []string{lowest.Name}, wait: warnInterval}
 	}
-	list, wait := make([]peer, 0, b.cfg.Expect), warnPause
+	list, wait := make([]peer, 0, b.cfg.Expect), warnInterval
 	for _, p := range v.candidates {
 		if until := b.leftOut[p.ServerID]; now.Before(until) {
 			wait = min(wait, until.Sub(now))
@@ -137,7 +137,7 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) time.Duration {
 	if b.attempt.clusterID != l.ClusterID {
 		b.noteRival("")
-		b.attempt = attempt{clusterID: l.ClusterID, giveUp: time.Now().Add(patience + b.jitter(patience/2))}
+		b.attempt = attempt{clusterID: l.ClusterID, giveUp: time.Now().Add(promiseTimeout + b.jitter(promiseTimeout/2))}
 	}
 	if why := b.reasonToAbandon(l, v); why != "" {
 		b.abandon(ctx, l, v, why)
@@ -167,7 +167,7 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 	self := l.byName(b.cfg.Name)
 	switch {
 	case len(v.clusters) > 0:
-		return "a cluster is in view"
+		return "gossip shows an existing cluster"
 	case len(v.strangers) > 0:
 		return "a join target does not belong to this cluster"
 	case b.cfg.Forwarder, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
@@ -245,14 +245,14 @@ func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t pr
 		b.notBefore = time.Now().Add(leaveOutTime)
 		return 0
 	case now.After(b.attempt.giveUp):
-		b.abandon(ctx, l, v, "not all have promised", t.without...)
+		b.abandon(ctx, l, v, "not all agents agreed", t.without...)
 		return 0
 	case !b.attempt.yield.IsZero() && !now.Before(b.attempt.yield):
-		b.abandon(ctx, l, v, "a lower-named founder stands", t.without...)
+		b.abandon(ctx, l, v, "an agent with a lower name is starting a cluster", t.without...)
 		return 0
 	}
 	if b.mayWarn("incomplete") {
-		b.log.Warn("list lacks promises", "list", l.ClusterID, "lacks", strings.Join(t.why, "; "))
+		b.log.Warn("bootstrap: not all of the first voters have agreed yet", "list", l.ClusterID, "lacks", strings.Join(t.why, "; "))
 	}
 	wait := roundPause
 	if !b.attempt.yield.IsZero() {
@@ -283,7 +283,7 @@ func (b *Bootstrap) complete(ctx context.Context, l *list) {
 		return true
 	})
 	if done {
-		b.log.Info("every promise is there", "cluster", l.ClusterID, "members", names(l.Members))
+		b.log.Info("bootstrap: all first voters agreed, creating the cluster", "cluster", l.ClusterID, "members", names(l.Members))
 	}
 }
 
@@ -301,7 +301,7 @@ func (b *Bootstrap) abandon(ctx context.Context, l *list, v snapshot, why string
 	if err != nil || !done {
 		return
 	}
-	b.log.Info("list abandoned", "list", l.ClusterID, "why", why)
+	b.log.Info("bootstrap: abandoned this attempt to start a cluster", "list", l.ClusterID, "why", why)
 	for _, p := range leaveOut {
 		b.leftOut[p.ServerID] = time.Now().Add(leaveOutTime)
 	}

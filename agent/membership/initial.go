@@ -41,7 +41,7 @@ func plainHost(name string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.TrimSpace(name), "."))
 }
 
-// misnamed returns such an explanation for every agent in the view to which it applies,
+// misnamed returns such an explanation forevery agent in the view to which it applies,
 // this one included.
 func (b *Bootstrap) misnamed(v snapshot) (why []string) {
 	for _, m := range append([]Member{{Name: b.cfg.Name, Forwarder: b.cfg.Forwarder}}, v.members...) {

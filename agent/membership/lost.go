@@ -12,13 +12,13 @@ import (
 // agent takes the cluster for lost. An election takes much less.
 const leaderlessMin = 20 * time.Second
 
-// chance says whether an agent's cluster may still work, as far as that agent knows.
-type chance int
+// leaderState is an agent's answer to the question whether it reaches a leader.
+type leaderState int
 
 const (
-	unknown chance = iota // no answer, or it had a leader a moment ago
-	works                 // it reaches a leader
-	lost                  // it has reached none for leaderlessMin
+	unknown leaderState = iota // no answer, or it had a leader a moment ago
+	works                      // it reaches a leader
+	lost                       // it has reached none for leaderlessMin
 )
 
 // earlierLost reports whether the clusters from which the given one was made are lost, as far
@@ -30,7 +30,7 @@ func (b *Bootstrap) earlierLost(ctx context.Context, clusterID string, v snapsho
 	earlier := slices.DeleteFunc(slices.Clone(v.members), func(m Member) bool {
 		return b.isSelf(m) || !Descends(clusterID, m.ClusterID)
 	})
-	for i, c := range Each(earlier, func(m Member) chance { return b.askForLeader(ctx, m) }) {
+	for i, c := range Each(earlier, func(m Member) leaderState { return b.askForLeader(ctx, m) }) {
 		switch m := earlier[i]; {
 		case c == works:
 			v.clusters = []string{m.ClusterID, clusterID}
@@ -48,7 +48,7 @@ func (b *Bootstrap) earlierLost(ctx context.Context, clusterID string, v snapsho
 }
 
 // askForLeader asks an agent whether it reaches a leader.
-func (b *Bootstrap) askForLeader(ctx context.Context, m Member) chance {
+func (b *Bootstrap) askForLeader(ctx context.Context, m Member) leaderState {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	a, err := b.cfg.Ask.Ask(ctx, m.Address, &linkpb.Question{

@@ -10,7 +10,7 @@ import (
 // one name are seen for longer than this, two hosts have that name.
 const overlapMax = time.Minute
 
-// Names watches which agent has which name. A pod that is made anew has an empty disk and a new
+// Names watches which agent has which name. A recreated pod has an empty disk and a new
 // address, but the old name. So the name can prove that the old agent is gone. It proves nothing
 // if two hosts have one name by mistake, for example because a machine was cloned. Names
 // remembers that, also for the time when one of the two is down.
@@ -23,7 +23,7 @@ type Names struct {
 // named is what is known of one name.
 type named struct {
 	living
-	since  time.Time // since when living has been as it is
+	since  time.Time // when living last changed
 	shared bool      // two hosts have this name
 }
 

@@ -21,12 +21,12 @@ const (
 	peersKey = "peers"
 	// peersMax is how many agents are remembered: all voters and standbys, and at least seven others.
 	peersMax = 16
-	// savePause is the shortest time between two writes.
-	savePause = time.Second
+	// saveInterval is the shortest time between two writes.
+	saveInterval = time.Second
 	// votersAge is the shortest time between two questions for the list of voters.
 	votersAge = 30 * time.Second
-	// searchPause is the time between two attempts to find the remembered agents.
-	searchPause = 2 * time.Second
+	// searchInterval is the interval between attempts to find the remembered agents.
+	searchInterval = 2 * time.Second
 )
 
 // PeersConfig is what NewPeers needs. All fields are required.
@@ -72,8 +72,8 @@ type remembered struct {
 	Gossip   string `json:"gossip"`
 }
 
-// NewPeers reads the remembered agents. They are only hints, so a file that cannot be used
-// costs a warning and nothing else.
+// NewPeers reads the remembered agents. They are only hints, so an unreadable file only causes a
+// warning.
 func NewPeers(cfg PeersConfig) *Peers {
 	known, err := loadPeers(cfg.Store)
 	if err != nil {
@@ -136,7 +136,7 @@ func (p *Peers) Remember(ctx context.Context) error {
 		p.save(p.choose(ctx))
 		select {
 		case <-ctx.Done():
-		case <-time.After(savePause):
+		case <-time.After(saveInterval):
 		}
 		select {
 		case <-ctx.Done():
@@ -149,7 +149,7 @@ func (p *Peers) Remember(ctx context.Context) error {
 
 // choose returns the agents to remember: the voters, then the living agents whose server ids
 // follow this agent's, then those that were remembered before. So the agents of a large cluster
-// form a ring, and an agent that is away is forgotten only when its place is needed.
+// form a ring, and an absent agent is dropped only when the list is full.
 func (p *Peers) choose(ctx context.Context) []remembered {
 	var next []remembered
 	unlisted := len(p.voters) == 0 // there may be a voter that is not in p.voters
@@ -217,11 +217,11 @@ func (p *Peers) save(next []remembered) {
 	p.unsaved = err != nil
 }
 
-// Search joins the remembered agents that are not in view, until ctx ends. It rests while this
+// Search joins the remembered agents that are not in view, until ctx ends. It is idle while this
 // agent reaches a leader and gossip shows that leader: if all agents do, they are in one pool.
 func (p *Peers) Search(ctx context.Context) error {
-	var seen string             // the leader that gossip has shown
-	var changed <-chan struct{} // that was before this change
+	var seen string             // the leader that was last found in the gossip view
+	var changed <-chan struct{} // closed when that view is out of date
 	for ctx.Err() == nil {
 		select {
 		case <-changed:
@@ -237,7 +237,7 @@ func (p *Peers) Search(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-chore.After(searchPause):
+		case <-chore.After(searchInterval):
 		}
 	}
 	return nil
@@ -267,6 +267,6 @@ func (p *Peers) join(ctx context.Context, r remembered) bool {
 		p.cfg.Log.Debug("a remembered agent cannot be joined", key.Address, r.Gossip, key.Error, err)
 		return false
 	}
-	p.cfg.Log.Info("joined a remembered agent", key.Address, r.Gossip)
+	p.cfg.Log.Info("rejoined gossip through an address saved in the data directory", key.Address, r.Gossip)
 	return true
 }

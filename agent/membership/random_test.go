@@ -143,7 +143,7 @@ func (w *world) frames(chance float64) func(event) {
 		party := e.parties[w.rng.IntN(len(e.parties))]
 		fault := []string{"kill", "restart", "cut"}[w.rng.IntN(3)]
 		if len(e.parties) == 2 && w.crash > 0 && w.rng.Float64() < 3*chance && strings.HasPrefix(e.what, "request promise") {
-			// This can last longer than a founder's patience, so that other founders
+			// This can last longer than a founder's promiseTimeout, so that other founders
 			// come in between.
 			w.apartLocked(pairOf(e.parties[0], e.parties[1]), time.Duration(5+w.rng.IntN(25))*time.Second)
 		}

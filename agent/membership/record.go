@@ -23,7 +23,7 @@ type record struct {
 	// directory. Older programs refuse to start. See Mark.
 	Version int `json:"version"`
 	// VersionFirst is the highest cluster version that is known to every program that has
-	// used the data directory. A program of before this field drops it.
+	// used the data directory. An older program that does not know this field drops it.
 	VersionFirst uint32 `json:"version_first,omitempty"`
 	// ServerID is the server that the record belongs to. It shows if only a part of a
 	// data directory was copied.
@@ -45,14 +45,14 @@ type record struct {
 	Own *list `json:"own,omitempty"`
 	// Founded: this agent is the founder, and its Raft has stored the list on disk.
 	Founded bool `json:"founded,omitempty"`
-	// Told: all other agents on the list have acknowledged that they should start.
+	// Told is true once all other agents on the list have acknowledged that they should start.
 	Told bool `json:"told,omitempty"`
 	// Promise is the one list that this agent is promised to. A founder is promised to
 	// its own list.
 	Promise *list `json:"promise,omitempty"`
 	// Forgotten has the cluster ids of promises that the operator ended with Forget.
 	// Such a list may turn out to be complete. If this agent is still free then, it
-	// starts Raft for that cluster all the same.
+	// starts Raft for that cluster anyway.
 	Forgotten []string `json:"forgotten,omitempty"`
 }
 
@@ -91,10 +91,10 @@ func decodeRecord(data []byte, serverID string) (record, error) {
 		return record{}, fmt.Errorf("%w (%s: version %d, this agent knows %d)", ErrLater, recordKey, rec.Version, command.VersionNewest)
 	}
 	if rec.Version < command.VersionFirst {
-		return record{}, fmt.Errorf("%w: %s: there is no version %d", ErrRecord, recordKey, rec.Version)
+		return record{}, fmt.Errorf("%w: %s has the invalid version %d", ErrRecord, recordKey, rec.Version)
 	}
 	if rec.ServerID != serverID {
-		return record{}, fmt.Errorf("%w: %s is of server %s, and %s of %s", ErrRecord, recordKey, rec.ServerID, serverIDKey, serverID)
+		return record{}, fmt.Errorf("%w: %s belongs to server %s, but %s has %s", ErrRecord, recordKey, rec.ServerID, serverIDKey, serverID)
 	}
 	rec.VersionFirst = min(rec.VersionFirst, command.VersionNewest)
 	return rec, nil

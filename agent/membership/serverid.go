@@ -45,7 +45,7 @@ func LoadServerID(store Store, rand io.Reader) (string, error) {
 	}
 	if data != nil {
 		if id, err := hex.DecodeString(string(data)); err != nil || len(id) != idBytes {
-			return "", fmt.Errorf("%w: %s is not of %d hexadecimal digits", ErrRecord, serverIDKey, 2*idBytes)
+			return "", fmt.Errorf("%w: %s must contain %d hexadecimal digits", ErrRecord, serverIDKey, 2*idBytes)
 		}
 		shared, err := store.Load(sharedKey)
 		if err != nil {
@@ -55,7 +55,7 @@ func LoadServerID(store Store, rand io.Reader) (string, error) {
 			return string(data), nil
 		}
 	} else if rec != nil {
-		return "", fmt.Errorf("%w: %s is missing, and %s is there", ErrRecord, serverIDKey, recordKey)
+		return "", fmt.Errorf("%w: %s is missing, although %s exists", ErrRecord, serverIDKey, recordKey)
 	}
 	id, err := NewID(rand)
 	if err != nil {

@@ -69,7 +69,7 @@ func (b *Bootstrap) readView() snapshot {
 	return v
 }
 
-// clustersOf returns what snapshot.clusters has.
+// clustersOf computes snapshot.clusters.
 func (b *Bootstrap) clustersOf(members []Member) []string {
 	clusters := make(map[string]bool)
 	for _, m := range members {

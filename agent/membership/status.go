@@ -16,8 +16,7 @@ type Status struct {
 	// FounderHeard is when this agent last heard from the founder. Zero means never
 	// since the start.
 	FounderHeard time.Time
-	// Doing says what the agent does or waits for. Of lists the agents that this
-	// concerns, or the reasons.
+	// Doing says what the agent is doing or waiting for. Of completes it with agent names or reasons.
 	Doing string
 	Of    []string
 	// Clusters has all cluster ids in the view, and that of this agent. If there is
@@ -27,7 +26,7 @@ type Status struct {
 	Err error
 }
 
-// note is what the goroutine of Run last recorded about itself.
+// note is Run's current status.
 type note struct {
 	doing string
 	// detail continues the text of doing. It is separate because it has numbers, which

@@ -193,7 +193,7 @@ func TestLowestFounderWins(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		w.setCut(w.link, false, pairOf("n1", "n4"), pairOf("n2", "n3"))
-		// This is too short for a founder to lose its patience, so n2 can only have
+		// This is too short for a founder to lose its promiseTimeout, so n2 can only have
 		// given way to n1.
 		time.Sleep(6 * time.Second)
 		w.must(w.kind("n1") == Found, "n1 founds")
@@ -245,7 +245,7 @@ func TestDeadFounder(t *testing.T) {
 				s := w.waitPromised("n2")
 				time.Sleep(5 * time.Minute)
 				w.must(w.kind("n2") == 0 && w.kind("n3") == 0, "the others wait")
-				w.must(log.count("promised to a founder that does not answer") > 20, "loudly")
+				w.must(log.count("bootstrap is blocked: the agent that starts the cluster does not answer") > 20, "loudly")
 				for _, name := range []string{"n2", "n3"} {
 					if err := w.boot(name).Forget(s.List); err != nil {
 						t.Error(err)

@@ -29,17 +29,17 @@ var ErrTwin = errors.New("another agent runs on a copy of this data directory")
 var ErrSharedID = errors.New("another agent has the same server id; this one gets a new id when it is started again")
 
 const (
-	// twinPause is how often an agent looks for a twin.
-	twinPause = 2 * time.Second
-	// twinTimeout bounds a question to an agent that may be a twin.
+	// twinInterval is how often an agent looks for a twin.
+	twinInterval = 2 * time.Second
+	// twinTimeout limits a question to an agent that may be a twin.
 	twinTimeout = time.Second
-	// viewTimeout bounds how long a starting voter waits until gossip shows other agents.
+	// viewTimeout limits how long a starting voter waits until gossip shows other agents.
 	// They would know about a twin.
 	viewTimeout = time.Second
-	// twinAge is how long Address returns a twin after it was last seen.
-	twinAge = 3 * twinPause
-	// twinLogPause is the time between two log lines about a twin.
-	twinLogPause = time.Minute
+	// twinAge is how long Address keeps reporting a twin after it was last seen.
+	twinAge = 3 * twinInterval
+	// twinLogInterval is the interval between log lines about a twin.
+	twinLogInterval = time.Minute
 )
 
 // Self describes this agent.
@@ -92,18 +92,18 @@ func (t *Twins) Address() string {
 	return t.address
 }
 
-// Heard takes what an agent says of itself when it looks for its own twin. That agent is a
-// twin of this one if both have the same server id.
+// Heard handles the identity that another agent sends while it looks for its own twin. If both
+// have the same server id, they are twins.
 func (t *Twins) Heard(other *linkpb.Twin) {
 	if other != nil && other.ServerId == t.cfg.ServerID && other.Incarnation != t.cfg.Incarnation {
 		t.note(other.Address)
 	}
 }
 
-// note remembers where a twin is. It writes to the log at most once in each twinLogPause.
+// note remembers where a twin is. It writes to the log at most once in each twinLogInterval.
 func (t *Twins) note(address string) {
 	t.mu.Lock()
-	log := time.Since(t.logged) >= twinLogPause
+	log := time.Since(t.logged) >= twinLogInterval
 	t.address, t.seen = address, time.Now()
 	if log {
 		t.logged = t.seen
@@ -125,7 +125,7 @@ func (t *Twins) AwaitNone(ctx context.Context, members []Member) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(twinPause):
+		case <-time.After(twinInterval):
 		}
 	}
 }
@@ -136,8 +136,8 @@ func (t *Twins) Look(ctx context.Context, members []Member) string {
 	if len(members) > 1 {
 		t.awaitView(ctx)
 	}
-	// Where gossip has a twin that runs no Raft server, there is a copy from the time before
-	// this agent was a member. A voter must not wait for that one.
+	// A twin that runs no Raft server was copied before this agent became a member. A voter must not
+	// wait for it.
 	if address, _ := t.find(ctx, t.cfg.Gossip.Claims(t.cfg.ServerID), true); address != "" {
 		return address
 	}
@@ -203,7 +203,7 @@ func (t *Twins) Watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-chore.After(twinPause):
+		case <-chore.After(twinInterval):
 		}
 		claims := t.cfg.Gossip.Claims(t.cfg.ServerID)
 		if len(claims) == 0 {

@@ -12,7 +12,7 @@ const logEvery = 30 * time.Second
 
 // logWaiting logs what this agent waits for. It does so when that has changed, or the
 // candidates in the view have, and otherwise once in logEvery, because an agent that
-// waits for ever must not be silent. Run calls say at least once in warnPause, so a
+// waits forever must not be silent. Run calls logWaiting at least once in warnInterval, so a
 // repeated line is late by no more than that.
 //
 // The reasons why single peers have not promised are not compared. They change all the

@@ -34,9 +34,9 @@ func (b *Bootstrap) Watch(ctx context.Context) error {
 		}
 		v := snapshot{members: b.cfg.View.Members()}
 		v.clusters = b.clustersOf(v.members)
-		wait := time.Hour // only a change brings something new
+		wait := time.Hour // nothing to do until the view or the record changes
 		if b.reportClusters(v, rec.Cluster) {
-			wait = warnPause
+			wait = warnInterval
 		}
 		if rec.founder() && rec.Founded && !rec.Told {
 			if !time.Now().Before(next) {
@@ -61,7 +61,7 @@ func (b *Bootstrap) tellToStart(ctx context.Context, l *list, v snapshot, acknow
 		case r.answer.GetOk():
 			acknowledged[r.peer.ServerID] = true
 		case b.mayWarn("refused " + r.peer.Name):
-			b.log.Error("a listed agent will not start", "agent", r.peer.Name, "answer", refusal(r))
+			b.log.Error("bootstrap: one of the first voters refuses to start Raft", "agent", r.peer.Name, "answer", refusal(r))
 		}
 	}
 	if len(acknowledged) < len(others) {
@@ -69,7 +69,7 @@ func (b *Bootstrap) tellToStart(ctx context.Context, l *list, v snapshot, acknow
 	}
 	// If the save fails, the caller gets the error from its next call of current.
 	_, _ = b.update(func(r *record) bool { r.Told = true; return true })
-	b.log.Info("every listed agent starts", "cluster", l.ClusterID)
+	b.log.Info("bootstrap complete: all first voters have joined", "cluster", l.ClusterID)
 }
 
 // reportClusters logs an error if there is more than one cluster in the gossip pool. own

@@ -69,7 +69,7 @@ func (r *reader) document(text string) *yaml.Node {
 	decoder := yaml.NewDecoder(bytes.NewReader([]byte(text)))
 	switch err := decoder.Decode(&doc); {
 	case errors.Is(err, io.EOF):
-		return &yaml.Node{Kind: yaml.MappingNode, Line: 1} // it has no rules, which mapping complains about
+		return &yaml.Node{Kind: yaml.MappingNode, Line: 1} // an empty policy; Parse reports that it has no rules
 	case err != nil:
 		r.notYAML(text, err)
 		return nil
@@ -112,7 +112,7 @@ func (r *reader) notYAML(text string, err error) {
 			r.fail(&yaml.Node{Line: i + 1}, "a word in brackets has a ?: put it between quotes, such as [\"db?\"]")
 			return
 		case strings.Contains(line[:len(line)-len(strings.TrimLeft(line, " \t"))], "\t"):
-			r.fail(&yaml.Node{Line: i + 1}, "the line begins with a tab: indent with blanks")
+			r.fail(&yaml.Node{Line: i + 1}, "the line begins with a tab: indent with spaces")
 			return
 		}
 	}
@@ -130,7 +130,7 @@ type fields map[string]func(*yaml.Node)
 // with an explanation.
 func (r *reader) mapping(n *yaml.Node, what string, known fields, needed map[string]string) {
 	if n.Kind != yaml.MappingNode {
-		r.fail(n, "%s is written as lines of the form key: value, with the keys %s", what, listed(known))
+		r.fail(n, "%s must be lines of the form key: value, with the keys %s", what, listed(known))
 		return
 	}
 	seen := map[string]int{}
@@ -161,7 +161,7 @@ func (r *reader) mapping(n *yaml.Node, what string, known fields, needed map[str
 	}
 }
 
-// meant returns a hint which word was probably meant, or otherwise.
+// meant returns a "did you mean" hint, or the text otherwise if no known word is close.
 func meant[V any](word string, known map[string]V, otherwise string) string {
 	if near := typed.Nearest(strings.ToLower(word), keysOf(known)); near != "" {
 		return fmt.Sprintf("did you mean %s?", near)
@@ -183,7 +183,7 @@ func listed[V any](m map[string]V) string { return strings.Join(keysOf(m), ", ")
 // items returns the items of a list.
 func (r *reader) items(n *yaml.Node) []*yaml.Node {
 	if n.Kind != yaml.SequenceNode {
-		r.fail(n, "this is a list: begin each item with a dash, as in \"- who: anyone\"")
+		r.fail(n, "expected a list: begin each item with a dash, as in \"- who: anyone\"")
 		return nil
 	}
 	return n.Content
@@ -201,9 +201,9 @@ func (r *reader) words(n *yaml.Node) (words []*yaml.Node) {
 		}
 		switch {
 		case word.Kind == yaml.MappingNode && len(word.Content) == 2:
-			r.fail(word, "write %s:%s without a blank", word.Content[0].Value, word.Content[1].Value)
+			r.fail(word, "write %s:%s without a space", word.Content[0].Value, word.Content[1].Value)
 		case word.Kind != yaml.ScalarNode || word.ShortTag() == "!!null":
-			r.fail(word, "this is one word, or a list of words such as [a, b]")
+			r.fail(word, "expected one word, or a list of words such as [a, b]")
 		default:
 			words = append(words, word)
 		}
@@ -261,7 +261,7 @@ func (r *reader) limit(n *yaml.Node) int {
 func (r *reader) locks(n *yaml.Node) (patterns []string) {
 	for _, word := range r.words(n) {
 		if complaint := command.ValidName(word.Value); complaint != "" {
-			r.fail(word, "no lock has such a name: %s, got %.60q", strings.TrimPrefix(complaint, "lock: "), word.Value)
+			r.fail(word, "invalid lock name: %s, got %.60q", strings.TrimPrefix(complaint, "lock: "), word.Value)
 		}
 		r.warn(word, typoInLocks(word.Value))
 		patterns = append(patterns, word.Value)
@@ -272,14 +272,14 @@ func (r *reader) locks(n *yaml.Node) (patterns []string) {
 	return patterns
 }
 
-// kinds has what follows each first part of a word in "who".
+// kinds maps each prefix allowed in "who" to a description of the value after the colon.
 var kinds = map[string]string{
 	string(anyone): "", string(http): "",
 	string(user): "a user's name or number", string(group): "a group's name or number",
 	string(unit): "a systemd unit, such as bank.service", string(pod): "a pod's uid",
 }
 
-// otherKinds has words that people write, and what they mean here.
+// otherKinds maps common wrong prefixes to the right ones.
 var otherKinds = map[string]kind{
 	"*": anyone, "all": anyone, "any": anyone, "everyone": anyone, "everybody": anyone, "anybody": anyone,
 	"uid": user, "gid": group, "service": unit, "tcp": http,
@@ -303,7 +303,7 @@ func (r *reader) who(n *yaml.Node) (who []selector) {
 		case follows == "" && colon:
 			r.fail(word, "%q: write %s alone", word.Value, first)
 		case follows != "" && s.value == "":
-			r.fail(word, "%q: after %s: comes %s", word.Value, first, follows)
+			r.fail(word, "%q: %s: must be followed by %s", word.Value, first, follows)
 		case (s.kind == user || s.kind == group) && strings.ContainsAny(s.value, "*?"):
 			r.fail(word, "%q: a pattern works for units and pods only: name each %s, or a group that has them all", word.Value, first)
 		case s.kind == unit && !strings.ContainsAny(s.value, ".*"):
@@ -330,7 +330,7 @@ func number(text string) (uint32, bool) {
 	return uint32(n), err == nil
 }
 
-// otherVerbs has words that people write, and what they mean here.
+// otherVerbs maps common wrong permissions to the right ones; "" means that none is needed.
 var otherVerbs = map[string]Verb{
 	"acquire": Take, "lock": Take, "write": Take, "get": Read, "list": Read, "ls": Read, "release": "", "renew": "", "unlock": "",
 }
@@ -348,7 +348,7 @@ func (r *reader) verb(word *yaml.Node) Verb {
 	case known:
 		r.fail(word, "write %s, not %s", other, word.Value)
 	default:
-		r.fail(word, "unknown verb %q: %s", word.Value, meant(word.Value, verbs, "there are take, read and force-release"))
+		r.fail(word, "unknown permission %q: %s", word.Value, meant(word.Value, verbs, "write take, read or force-release"))
 	}
 	return Verb(word.Value)
 }

@@ -9,11 +9,11 @@ import (
 // them, when somebody takes them away, or when their lease ends. Another agent may have granted them,
 // and nobody tells this one of their end. So it asks the leader before a quota refuses a lock.
 
-// sweepPause is how often the locks whose lease has ended are looked for.
-const sweepPause = time.Second
+// sweepInterval is how often expired plain locks are removed from the counts.
+const sweepInterval = time.Second
 
-// Keep notes that a user holds a lock without a session. claim is nil if the lock was not asked for here,
-// but renewed.
+// Keep notes that a user holds a lock without a session. claim is nil if this agent only renewed
+// the lock.
 func (c *Counts) Keep(claim *Claim, caller Caller, h PlainHold, now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,8 +60,8 @@ type PlainHold struct {
 	claim       *Claim
 }
 
-// Plain returns locks that a user holds without a session, at most limit of them. It returns only those
-// without which the user could perhaps have another lock: they count for a quota that is used up.
+// Plain returns locks that a user holds without a session, at most limit of them. It returns only
+// locks that count against an exhausted quota.
 func (c *Counts) Plain(caller Caller, lock string, limit int) (holds []PlainHold) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,9 +92,9 @@ func (c *Counts) Gone(h PlainHold) {
 	}
 }
 
-// endExpired needs mu.
+// endExpired stops counting expired plain locks. The caller holds mu.
 func (c *Counts) endExpired(now time.Duration) {
-	if now < c.looked+sweepPause {
+	if now < c.looked+sweepInterval {
 		return
 	}
 	c.looked = now

@@ -50,7 +50,8 @@ type Decision struct {
 	doubt  doubt
 }
 
-// doubt is why it was not known whether a rule fits, if that could have made a difference.
+// doubt records a rule that might have changed the decision, and why the agent could not tell
+// whether it matches the caller.
 type doubt struct {
 	line int
 	why  string

@@ -18,8 +18,8 @@ type quota struct {
 	held, waiting, sessions, rate int
 }
 
-// Counts counts what each user has, and applies the quotas of a policy. It can be used from
-// any goroutine.
+// Counts tracks each user's locks and requests, and enforces the quotas of a policy. It can be
+// used from any goroutine.
 type Counts struct {
 	mu     sync.Mutex // guards the rest, and all claims
 	policy *Policy
@@ -31,14 +31,14 @@ type Counts struct {
 	looked time.Duration
 }
 
-// useKey names what one user has of one quota.
+// useKey identifies one user's usage of one quota.
 type useKey struct {
-	quota int // its place in the file
+	quota int // index in Policy.quotas
 	tcp   bool
 	uid   uint32
 }
 
-// use is what one user has of one quota.
+// use is one user's usage of one quota.
 type use struct {
 	held, waiting int
 	requests      *rate.Limiter
@@ -70,7 +70,7 @@ const (
 // Over says which quota a request would exceed. Its zero value means none.
 type Over struct {
 	Text string
-	// Later is when to try again, if there are too many requests a second. Otherwise it is 0.
+	// Later is the retry delay if the request rate was exceeded. Otherwise it is 0.
 	Later time.Duration
 }
 
@@ -79,7 +79,7 @@ func NewCounts(p *Policy) *Counts {
 	return &Counts{policy: p, claims: map[*Claim]struct{}{}, uses: map[useKey]*use{}, plain: map[plainKey]*Claim{}}
 }
 
-// Use makes p the policy whose quotas count. What users have already counts for them too.
+// Use switches to the quotas of p. Existing claims count against them too.
 func (c *Counts) Use(p *Policy) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,8 +95,8 @@ func (c *Counts) Use(p *Policy) {
 	}
 }
 
-// fits reports whether the quota is for this user and lock. If it is not known whether the
-// quota is for this user, it is. An empty lock means a request that is about no lock.
+// fits reports whether the quota is for this user and lock. If that cannot be determined, the
+// quota applies. An empty lock means a request that is about no lock.
 func (q *quota) fits(c *Caller, lock string) bool {
 	if lock == "" && len(q.locks) > 0 || lock != "" && !covers(q.locks, lock) {
 		return false
@@ -105,7 +105,7 @@ func (q *quota) fits(c *Caller, lock string) bool {
 	return fits != no
 }
 
-// use returns what a user has of the quota at place i. The caller holds mu.
+// use returns a user's usage of quota i. The caller holds mu.
 func (c *Counts) use(i int, caller *Caller) *use {
 	key := useKey{quota: i, tcp: caller.TCP, uid: caller.UID}
 	u := c.uses[key]
@@ -224,7 +224,7 @@ func (c *Counts) add(claim *Claim) {
 	claim.count(1)
 }
 
-// count adds n to what the user has.
+// count adds n to the user's usage of each quota that applies.
 func (x *Claim) count(n int) {
 	for _, u := range x.in {
 		if x.state == waiting {
@@ -253,7 +253,7 @@ func (x *Claim) End() {
 	}
 }
 
-// become needs the mutex of the Counts.
+// become changes the claim's state and updates the usage. The caller holds Counts.mu.
 func (x *Claim) become(state claimState) {
 	if x.state == ended || x.state == state {
 		return

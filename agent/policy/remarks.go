@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// Remarks returns warnings about rules that are allowed, but hardly meant. It needs the
+// Remarks returns warnings about rules that are valid but probably mistakes. It needs the
 // result of WithIDs.
 func (p *Policy) Remarks() []string {
 	remarks := slices.Clone(p.typos)
@@ -24,7 +24,7 @@ func (p *Policy) Remarks() []string {
 			remarks = append(remarks, remark)
 		}
 	}
-	last := 0 // the line of a rule after which no other one decides
+	last := 0 // the line of the first rule that matches everything
 	for _, r := range p.rules {
 		if last != 0 {
 			remarks = append(remarks, fmt.Sprintf("%s:%d: this rule never decides anything, because the one in line %d fits everybody and every lock", p.file, r.line, last))

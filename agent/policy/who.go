@@ -20,7 +20,7 @@ type Caller struct {
 	// Unit is the process's systemd unit, such as "bank.service". Pod is the uid of its
 	// Kubernetes pod. They are empty if it has none.
 	Unit, Pod string
-	// Unplaced: the agent cannot see the unit and the pod of the process.
+	// Unplaced is true if the agent cannot see the unit and the pod of the process.
 	Unplaced bool
 }
 
@@ -55,8 +55,7 @@ type selector struct {
 	kind kind
 	// value is a pattern for a unit or a pod, and a name or number for a user or a group.
 	value string
-	// id belongs to a user or group. Until answered is set, it is not known which id the name
-	// has.
+	// id is the uid or gid. It is valid only if answered is true.
 	id       ID
 	answered bool
 }
@@ -75,7 +74,7 @@ func (n Name) String() string {
 	return string(user) + ":" + n.Name
 }
 
-// ID is what the host says about a Name: its number, or that it does not exist.
+// ID is the result of looking up a Name: its uid or gid, if it exists.
 type ID struct {
 	Number uint32
 	Exists bool
@@ -92,7 +91,7 @@ func (s selector) String() string {
 // isMissing reports whether the host does not know the user or group.
 func (s selector) isMissing() bool { return s.answered && !s.id.Exists }
 
-// answer says whether something is so. It is maybe if the agent cannot know.
+// answer is the result of a match: yes, no, or maybe if the agent cannot tell.
 type answer uint8
 
 const (
@@ -149,7 +148,7 @@ func (s *selector) doubt() string {
 	if s.kind == unit || s.kind == pod {
 		return fmt.Sprintf("the agent does not know in which %s the process runs", s.kind)
 	}
-	return fmt.Sprintf("this host does not answer who %s is", s)
+	return fmt.Sprintf("the lookup of %s failed on this host", s)
 }
 
 // Names returns the names of users and groups in the policy, whose numbers WithIDs needs.

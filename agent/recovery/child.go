@@ -12,14 +12,14 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// watchPause is how often an agent without a leader looks for a child of its cluster.
-const watchPause = 2 * time.Second
+// watchInterval is how often an agent without a leader looks for a child of its cluster.
+const watchInterval = 2 * time.Second
 
 // ErrHeldBack: a voter has started its Raft server, and learns only then of a child of its
 // cluster. Its supervisor starts the agent again, and then it waits.
 var ErrHeldBack = errors.New("the voters of this cluster were lost, and another cluster was made from its state")
 
-// Doing says what an administrator has to decide here, or what this agent waits for. It is
+// Doing describes a decision that an administrator must make, or what this agent waits for. It is
 // empty if there is nothing.
 func (r *Recovery) Doing() string {
 	if r.record().Wait > 0 {
@@ -55,21 +55,21 @@ func (r *Recovery) AwaitMayVote(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-r.changed:
-		case <-time.After(watchPause):
+		case <-time.After(watchInterval):
 		}
 	}
 	return ctx.Err()
 }
 
 // awaitLastLease returns when the last lease of the cluster that was given up for this one has
-// ended. If the agent is started again meanwhile, the time begins anew, because no clock shows
-// how long it was away.
+// ended. If the agent is started again meanwhile, the wait starts over, because no clock shows
+// how long the agent was down.
 func (r *Recovery) awaitLastLease(ctx context.Context) error {
 	wait := r.record().Wait
 	if wait == 0 {
 		return nil
 	}
-	r.cfg.Log.Info("the new cluster waits for the last lease of the old one", "left", wait)
+	r.cfg.Log.Info("waiting for the old cluster's leases to expire before starting Raft", "left", wait)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -88,7 +88,7 @@ func (r *Recovery) Watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-chore.After(watchPause):
+		case <-chore.After(watchInterval):
 		}
 		if r.noteReach() {
 			r.forgetChild()
@@ -106,7 +106,7 @@ func (r *Recovery) Watch(ctx context.Context) error {
 func (r *Recovery) CheckVote(ctx context.Context) error {
 	child := r.findChild()
 	if r.hadLeader() || r.cfg.Raft.Node() == nil {
-		return nil // a voter that has had a leader since its start goes on; only later ones wait
+		return nil // a voter that has seen a leader since it started keeps running
 	}
 	if child == "" {
 		child = r.askMembers(ctx)
@@ -174,12 +174,12 @@ func (r *Recovery) findChild() string {
 
 func (r *Recovery) noteChild(child string) {
 	if err := r.update(func(rec *record) error { rec.Child = child; return nil }); err != nil {
-		r.cfg.Log.Warn("cannot save that another cluster was made from this one", "error", err)
+		r.cfg.Log.Warn("cannot save the id of the recovered cluster", "error", err)
 	}
 	r.cfg.Log.Error("the voters of this cluster were lost, and another cluster was made from its state: see raftlock status", key.Cluster, child)
 }
 
-// forgetChild ends what findChild has saved. The agent reaches a leader of its own cluster, so
+// forgetChild clears the child that findChild saved. The agent reaches a leader of its own cluster, so
 // the recovery was a mistake. Otherwise the voters would wait for an administrator after the
 // next power cut, even if the child is long gone.
 func (r *Recovery) forgetChild() {
@@ -188,10 +188,10 @@ func (r *Recovery) forgetChild() {
 		return
 	}
 	if err := r.update(func(rec *record) error { rec.Child = ""; return nil }); err != nil {
-		r.cfg.Log.Warn("cannot save that this cluster works again", "error", err)
+		r.cfg.Log.Warn("cannot clear the saved id of the recovered cluster", "error", err)
 		return
 	}
-	r.cfg.Log.Info("this cluster works, so the one that was made from it is forgotten", key.Cluster, child)
+	r.cfg.Log.Info("this cluster has a leader again: ignoring the cluster that was recovered from it", key.Cluster, child)
 }
 
 // isChild reports whether a cluster was made from this agent's one. Those that the administrator
@@ -221,7 +221,7 @@ func (r *Recovery) hasLeader(ctx context.Context) bool {
 	})
 }
 
-// askedMax bounds how many agents are asked for a leader.
+// askedMax limits how many agents are asked for a leader.
 const askedMax = 64
 
 // places returns the addresses of other agents of a cluster.

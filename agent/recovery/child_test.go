@@ -18,7 +18,7 @@ func TestChildIsForgottenWhenTheClusterWorks(t *testing.T) {
 		leader := false
 		r.cfg.Reached = func() bool { return leader }
 		for _, leader = range []bool{false, true} {
-			ctx, cancel := context.WithTimeout(t.Context(), 3*watchPause)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*watchInterval)
 			if err := r.Watch(ctx); err != nil {
 				t.Fatal(err)
 			}

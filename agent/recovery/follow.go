@@ -48,9 +48,8 @@ func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error)
 }
 
 // follow decides that this agent belongs to the child from its next start on, and stops the
-// agent. It does nothing if that was decided before. givenUp says that the parent is given up
-// although it may work, and byAdmin that the administrator of this host has decided: then it does
-// not matter that the child was disowned here.
+// agent. It does nothing if that was decided before. If givenUp is true, the agent follows even
+// if the parent has a leader. If byAdmin is true, it follows even if the child was disowned here.
 func (r *Recovery) follow(parent, child string, givenUp, byAdmin bool) error {
 	own := r.cfg.ClusterID()
 	if child != "" && own == child {
@@ -81,12 +80,12 @@ func (r *Recovery) follow(parent, child string, givenUp, byAdmin bool) error {
 	if err != nil {
 		return err
 	}
-	r.cfg.Log.Warn("this host follows into the recovered cluster", key.Cluster, child, "parent", parent)
+	r.cfg.Log.Warn("switching to the recovered cluster", key.Cluster, child, "parent", parent)
 	r.cfg.Stop(fmt.Errorf("%w (%s)", ErrStartAgain, child))
 	return nil
 }
 
-// idBytesMax bounds the id of a cluster, as gossip does.
+// idBytesMax limits the id of a cluster, as gossip does.
 const idBytesMax = 64
 
 // Disown tells this agent to ignore the child that it knows of, and to vote in its own
@@ -104,7 +103,7 @@ func (r *Recovery) Disown() (child string, err error) {
 		return nil
 	})
 	if err == nil {
-		r.cfg.Log.Warn("this host ignores the recovered cluster, and votes in its own again", key.Cluster, child)
+		r.cfg.Log.Warn("ignoring the recovered cluster: this agent votes in its own cluster again", key.Cluster, child)
 	}
 	return child, err
 }

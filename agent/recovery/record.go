@@ -12,26 +12,26 @@ import (
 // Disk is an agent's data directory.
 type Disk interface {
 	membership.Store
-	// Move renames a file or a folder, and creates the folder that it moves into. If there
+	// Move renames a file or a directory, and creates the directory that it moves into. If there
 	// is nothing to move, it does nothing. When it returns nil, the change is safely on
 	// disk.
 	Move(from, to string) error
-	// NewRaft makes empty Raft stores in a folder. It deletes what was there.
-	NewRaft(folder string) (*hraft.Stores, error)
+	// NewRaft makes empty Raft stores in a directory. It deletes what was there.
+	NewRaft(directory string) (*hraft.Stores, error)
 }
 
-// The names of Raft's folder, and of the file that marks the data directory of an agent
+// The names of Raft's directory, and of the file that marks the data directory of an agent
 // that runs or ran Raft.
 const (
-	RaftFolder = "raft"
+	RaftDir    = "raft"
 	MemberFile = "member"
 )
 
 const (
-	// newFolder has the Raft files of a new cluster until Finish puts them in their place.
-	newFolder = "raft-new"
-	// oldPrefix and the id of a cluster are the name of the folder in which Finish keeps
-	// what the agent had in that cluster. The folder is a whole data directory.
+	// newRaftDir has the Raft files of a new cluster until Finish puts them in their place.
+	newRaftDir = "raft-new"
+	// oldPrefix and the id of a cluster are the name of the directory in which Finish keeps
+	// what the agent had in that cluster. The directory is a whole data directory.
 	oldPrefix = "old-"
 	recordKey = "recovery"
 	// recordVersion must be raised with every change of the format that an older program
@@ -48,9 +48,9 @@ type record struct {
 	Child string `json:"child,omitempty"`
 	// Disowned are children that the administrator has told this agent to ignore.
 	Disowned []string `json:"disowned,omitempty"`
-	// Begun is a new cluster into which this agent has told the others to follow, while it still
-	// belongs to the old one itself. If it was stopped at that moment, the next recovery here
-	// makes that cluster, so that they find it.
+	// Begun is the id of a new cluster that this agent has told the others to join, but has not
+	// joined itself yet. After a crash, the next recovery here reuses the id, so that the others
+	// find the cluster.
 	Begun string `json:"begun,omitempty"`
 	// Wait is how long after its start this agent has to wait until its Raft server may
 	// begin a new cluster. Then the last lease of the old one has surely ended.
@@ -59,7 +59,7 @@ type record struct {
 	Next *next `json:"next,omitempty"`
 }
 
-// mayChange refuses if it is decided already what this agent becomes.
+// mayChange returns an error if a change of identity is already pending.
 func (r *record) mayChange() error {
 	if r.Next != nil {
 		return refuse("this host changes to cluster %s already: start its agent again", r.Next.ClusterID)
@@ -72,9 +72,9 @@ type next struct {
 	membership.Identity
 	// Parent is the cluster that the agent leaves.
 	Parent string `json:"parent"`
-	// Wait becomes that of the record.
+	// Wait is copied to record.Wait when the change is complete.
 	Wait time.Duration `json:"wait,omitempty"`
-	// PutAway: the old files are in their folder.
+	// PutAway is true once the old files have been moved aside.
 	PutAway bool `json:"put_away,omitempty"`
 }
 
@@ -112,30 +112,30 @@ func Finish(disk Disk) error {
 	n := *rec.Next
 	if !n.PutAway {
 		n.Identity.VersionFirst = membership.VersionFirstOf(disk)
-		// Until this is done, all files with these names are old ones.
-		for _, name := range append(membership.Files(), MemberFile, RaftFolder) {
+		// Until PutAway is saved, files with these names belong to the old cluster.
+		for _, name := range append(membership.Files(), MemberFile, RaftDir) {
 			if err := disk.Move(name, oldPrefix+n.Parent+"/"+name); err != nil {
-				return fmt.Errorf("put away %s of the old cluster: %w", name, err)
+				return fmt.Errorf("move %s of the old cluster aside: %w", name, err)
 			}
 		}
 		n.PutAway = true
 		if err := (record{Version: recordVersion, Next: &n}).save(disk); err != nil {
-			return fmt.Errorf("note that the old cluster was put away: %w", err)
+			return fmt.Errorf("save the recovery record after moving the old files: %w", err)
 		}
 	}
 	if err := membership.Become(disk, n.Identity); err != nil {
 		return fmt.Errorf("change to the new cluster: %w", err)
 	}
 	if n.Member {
-		if err := disk.Move(newFolder, RaftFolder); err != nil {
-			return fmt.Errorf("put the new cluster in its place: %w", err)
+		if err := disk.Move(newRaftDir, RaftDir); err != nil {
+			return fmt.Errorf("move the new cluster's Raft files into place: %w", err)
 		}
 		if err := disk.Save(MemberFile, []byte("ran Raft: the other files must be there\n")); err != nil {
 			return fmt.Errorf("mark the new cluster: %w", err)
 		}
 	}
 	if err := (record{Version: recordVersion, Wait: n.Wait}).save(disk); err != nil {
-		return fmt.Errorf("note that the new cluster is in its place: %w", err)
+		return fmt.Errorf("save the recovery record after moving the new files: %w", err)
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (d *folder) NewRaft(name string) (*hraft.Stores, error) {
 func voterOf(t *testing.T, cluster, server string) *folder {
 	t.Helper()
 	d := &folder{path: t.TempDir(), left: -1}
-	stores, err := d.NewRaft(RaftFolder)
+	stores, err := d.NewRaft(RaftDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,14 +112,14 @@ func belongs(t *testing.T, path string, member bool) (cluster, server string) {
 		t.Fatal(err)
 	}
 	mark, _ := d.Load(MemberFile)
-	_, missing := os.Stat(filepath.Join(path, RaftFolder))
+	_, missing := os.Stat(filepath.Join(path, RaftDir))
 	if runs := decided.Kind == membership.Start; runs != member || runs != (mark != nil) || runs != (missing == nil) {
 		t.Fatalf("it is to run Raft: %t; its record says %v, its mark %q, its folder %v", member, decided.Kind, mark, missing)
 	}
 	if !member {
 		return decided.ClusterID, server
 	}
-	stores, err := hraft.OpenStores(filepath.Join(path, RaftFolder), slog.New(slog.DiscardHandler))
+	stores, err := hraft.OpenStores(filepath.Join(path, RaftDir), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

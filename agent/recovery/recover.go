@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// tellTries is how often an agent is told to follow. An answer is lost if the agent has
-	// stopped too soon. After tellPause it runs again, and can say that it follows.
+	// tellTries is how many times an agent is told to follow. The agent restarts when it follows, so
+	// its answer can be lost. After tellPause it is back and can answer again.
 	tellTries = 3
 	tellPause = 3 * time.Second
 	// usualTTL is the longest TTL that our own programs choose by themselves. The lost
@@ -132,7 +132,7 @@ func (r *Recovery) Recover(ctx context.Context, o Options) (*Result, error) {
 
 // await waits until the last lease of the lost cluster has ended.
 func (r *Recovery) await(ctx context.Context, left time.Duration) error {
-	r.cfg.Log.Info("the recovery waits for the last lease of the lost cluster", "left", left)
+	r.cfg.Log.Info("recovery: waiting for the lost cluster's leases to expire", "left", left)
 	r.waits.Store(true)
 	defer r.waits.Store(false)
 	over := time.After(left)
@@ -169,13 +169,13 @@ func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State)
 	if err != nil {
 		return nil, err
 	}
-	r.cfg.Log.Warn("this cluster is given up for a new one", key.Cluster, to.ClusterID, "parent", report.ClusterID,
+	r.cfg.Log.Warn("replacing this cluster with a recovered one", key.Cluster, to.ClusterID, "parent", report.ClusterID,
 		"missing", report.Missing)
 	if !report.givenUp {
 		// Old voters may come back while the others are told. This agent must not help them to
 		// elect a leader: what that one decides would be forgotten.
 		if err := r.cfg.Raft.Stop(); err != nil {
-			r.cfg.Log.Warn("the Raft server of the old cluster does not end", "error", err)
+			r.cfg.Log.Warn("cannot stop the old cluster's Raft server", "error", err)
 		}
 	}
 	result := &Result{ClusterID: to.ClusterID, TokensAbove: token, LeftBehind: make(map[string]string)}
@@ -209,8 +209,9 @@ func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State)
 
 // giveWay returns nil when no other agent in reach makes a new cluster. There may be only one.
 //
-// This agent says already that it makes one. So if two agents reach each other, the one that asks
-// last always learns of the other. If both do, the first by name waits until the other has given way.
+// This agent has already announced its own attempt. So of two agents that reach each other, the
+// one that asks last always learns of the other. If both do, the one with the lower name waits
+// until the other has backed off.
 // Agents whose program is too old to say it (Old) cannot make a new cluster.
 func (r *Recovery) giveWay(ctx context.Context, report *Report) error {
 	others := slices.DeleteFunc(slices.Clone(report.Agents), func(a Agent) bool { return a.Here || a.Old })
@@ -236,8 +237,8 @@ func (r *Recovery) giveWay(ctx context.Context, report *Report) error {
 	}
 }
 
-// prepareChild writes the first Raft files of a new cluster. It returns what this agent is to
-// become there, and the value of its token counter.
+// prepareChild writes the first Raft files of a new cluster. It returns this agent's identity in
+// that cluster, and the initial value of the token counter.
 func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, token uint64, err error) {
 	err = r.update(func(rec *record) error {
 		if err := rec.mayChange(); err != nil {
@@ -254,7 +255,7 @@ func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, tok
 		}
 		view := state.View().Reborn(rec.Begun, uint64(max(r.cfg.Wall().Unix(), 0)), report.LastNumber, report.voters(r.cfg.Expect))
 		token = view.Token()
-		stores, err := r.cfg.Disk.NewRaft(newFolder)
+		stores, err := r.cfg.Disk.NewRaft(newRaftDir)
 		if err != nil {
 			return fmt.Errorf("make the files of the new cluster: %w", err)
 		}

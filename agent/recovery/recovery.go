@@ -26,7 +26,7 @@ type Config struct {
 	Forwarder bool
 	// ClusterID returns the cluster to which this agent belongs, or "".
 	ClusterID func() string
-	// Members returns earlier members of Raft. Their names help people.
+	// Members returns earlier members of Raft, to name them in reports.
 	Members func() []membership.Member
 	// Reached reports whether this agent reaches a leader.
 	Reached func() bool
@@ -73,7 +73,7 @@ type Raft interface {
 	Stop() error
 }
 
-// Recovery is an agent's part in a recovery. See the package comment.
+// Recovery runs one agent's side of a recovery. See the package comment.
 type Recovery struct {
 	cfg Config
 	// writing is held while the record is changed, until the change is saved. It is a
@@ -85,8 +85,8 @@ type Recovery struct {
 
 	mu  sync.Mutex // guards the rest; never held during a save
 	rec record
-	// reached is when this agent last reached a leader, or when Watch was called. led says
-	// that it has reached one since its start.
+	// reached is when this agent last reached a leader, or when Watch was called. led is true if it
+	// has reached one since its start.
 	reached time.Duration
 	led     bool
 }
@@ -147,12 +147,12 @@ func (r *Recovery) hadLeader() bool {
 }
 
 // leaderless returns how long this agent has reached no leader. It may be too short by one
-// watchPause, and is never too long.
+// watchInterval, and is never too long.
 func (r *Recovery) leaderless() time.Duration {
 	if r.noteReach() {
 		return 0
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return max(r.cfg.Clock()-r.reached-watchPause, 0)
+	return max(r.cfg.Clock()-r.reached-watchInterval, 0)
 }

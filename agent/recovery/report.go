@@ -48,23 +48,22 @@ type Report struct {
 // Agent is an agent of a lost cluster that answers.
 type Agent struct {
 	Name, ServerID, Address string
-	// Here: it is this agent.
+	// Here is true for this agent itself.
 	Here bool
 	// Voter: it votes in the lost cluster.
 	Voter bool
-	// Last is the last entry of Raft's log that it surely had committed. Zero: it has no
+	// Last is the last log entry that the agent knows to be committed. Zero: it has no
 	// copy of the state.
 	Last consensus.LogEnd
-	// Leader: it reaches a leader.
+	// Leader is true if the agent reaches a leader.
 	Leader bool
-	// Old: its program does not know recoveries. It may have a copy of the state all the
-	// same.
+	// Old is true if the agent's version does not support recovery. It may still have a copy of the state.
 	Old bool
 }
 
-// Best returns the agent whose state has to be used: the one that has the most. If several
-// have the same, it is the first by name, so that two administrators who recover at the
-// same time on two hosts do not make two clusters. It returns nil if no agent has a copy.
+// Best returns the agent whose state has to be used: the one with the highest committed index. In
+// a tie, it is the first by name, so that two administrators who recover at the same time on two
+// hosts do not make two clusters. It returns nil if no agent has a copy.
 func (r *Report) Best() *Agent {
 	var best *Agent
 	for i, a := range r.Agents {
@@ -148,7 +147,7 @@ func (r *Report) refusal(empty bool) error {
 // refusalOfKey says that this host has another key than the rest of its cluster. To this host,
 // the whole cluster seems to be lost.
 func (r *Report) refusalOfKey() error {
-	return refuse("this host cannot tell whether its cluster works, because it shares no key with a join target. Mend that, or take the target out of --join: %s", r.stranger)
+	return refuse("this host cannot tell whether its cluster works, because it shares no key with a join target. Fix the key file, or remove the target from --join: %s", r.stranger)
 }
 
 // votersAmong returns the voters in reach that are among the agents with these names, with the

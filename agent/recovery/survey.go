@@ -13,7 +13,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// askTimeout bounds one question to another agent.
+// askTimeout limits one question to another agent.
 const askTimeout = 2 * time.Second
 
 // answer is what an agent answered, and where.
@@ -22,7 +22,7 @@ type answer struct {
 	address string
 }
 
-// term returns the part about Raft, which older programs give too.
+// term returns the part about Raft, which older versions send too.
 func (a answer) term() *linkpb.TermAnswer { return cmp.Or(a.GetRecovery().GetTerm(), a.GetTerm()) }
 
 // leads reports whether the agent leads, or reaches a leader of its cluster.
@@ -68,8 +68,7 @@ func survey() *linkpb.Recovery {
 	return &linkpb.Recovery{Recovery: &linkpb.Recovery_Survey{Survey: &linkpb.Survey{}}}
 }
 
-// look says what is left of this agent's cluster. If this agent reaches a leader, that is
-// all there is to know, and nobody else is asked.
+// look surveys this agent's cluster. If this agent reaches a leader, it asks no other agent.
 func (r *Recovery) look(ctx context.Context) *Report {
 	report := &Report{ClusterID: r.cfg.ClusterID(), forwarder: r.cfg.Forwarder}
 	if r.cfg.Reached() {
@@ -79,7 +78,7 @@ func (r *Recovery) look(ctx context.Context) *Report {
 	return r.lookEverywhere(ctx)
 }
 
-// lookEverywhere asks all agents that it knows of what is left of this agent's cluster.
+// lookEverywhere surveys all known agents for the state of this agent's cluster.
 func (r *Recovery) lookEverywhere(ctx context.Context) *Report {
 	report := &Report{ClusterID: r.cfg.ClusterID(), forwarder: r.cfg.Forwarder}
 	if r.cfg.Strangers != nil {
@@ -165,7 +164,7 @@ func (r *Recovery) Answer(q *linkpb.Recovery) *linkpb.RecoveryAnswer {
 	return nil
 }
 
-// answerHere says what is left of this agent's cluster here.
+// answerHere returns this agent's own answer to a survey.
 func (r *Recovery) answerHere() *linkpb.Answer {
 	out := &linkpb.RecoveryAnswer{Child: r.knownChild(), Leader: r.cfg.Reached(), Term: r.cfg.Raft.Term()}
 	out.Begins = r.begins.Load() || r.record().Wait > 0

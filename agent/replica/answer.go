@@ -57,9 +57,8 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 	return out
 }
 
-// memories translates the answers about a voter's memory. An answer that is not in
-// the table comes from a newer version of the program. It should count as a doubt.
-// But take care: a look-up gives the zero value for it, which is MemoryWhole.
+// memories translates a voter's answer to whether it has verified its log. A value from a newer
+// version must count as unverified, so check that the key exists: the zero value is MemoryWhole.
 var memories = map[linkpb.Memory]consensus.Memory{
 	linkpb.Memory_MEMORY_WHOLE:      consensus.MemoryWhole,
 	linkpb.Memory_MEMORY_DOUBTED:    consensus.MemoryDoubted,

@@ -49,7 +49,7 @@ func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, addres
 // only if it comes from the server and the cluster that were asked.
 func (s *Server) askVoter(ctx context.Context, server consensus.ServerID, address string, q *linkpb.Term) (*linkpb.TermAnswer, error) {
 	places := membership.Addresses(s.cfg.Gossip, string(server), address)
-	if len(places) == 1 { // nearly always so, and every confirm comes through here
+	if len(places) == 1 { // the usual case, and on the path of every leadership check
 		return s.askVoterAt(ctx, server, places[0], q)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -85,15 +85,15 @@ func (s *Server) askVoterAt(ctx context.Context, server consensus.ServerID, addr
 	}
 	t := r.GetTerm()
 	if t == nil || !t.Member {
-		return nil, fmt.Errorf("%s at %s is no Raft member", r.Agent, address)
+		return nil, fmt.Errorf("%s at %s is not a Raft member", r.Agent, address)
 	}
 	if r.ServerId != string(server) || r.ClusterId != s.cluster() {
-		return nil, fmt.Errorf("at %s answers server %s of cluster %s, not %s", address, r.ServerId, r.ClusterId, server)
+		return nil, fmt.Errorf("%s is the address of server %s of cluster %s, not of server %s", address, r.ServerId, r.ClusterId, server)
 	}
 	return t, nil
 }
 
-// lostPause is the pause before an address is tried again at which a leader was lost.
+// lostPause is the delay between probes of a lost leader's address.
 const lostPause = 20 * time.Millisecond
 
 // LeaderLost is called when this agent's link to a leader has broken. If the leader's process has
@@ -137,10 +137,10 @@ func (s *Server) cluster() string {
 }
 
 const (
-	// viewTimeout is how long a server that seems to be the only voter waits until gossip
-	// shows other agents.
+	// viewTimeout is how long a server that seems to be the only voter waits for gossip to show
+	// other agents.
 	viewTimeout = time.Second
-	// outgrownTimeout bounds the questions to them.
+	// outgrownTimeout limits the questions to them.
 	outgrownTimeout = time.Second
 )
 

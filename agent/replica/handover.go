@@ -19,7 +19,7 @@ const (
 	// After a transfer has failed, Raft needs a moment before it accepts the next
 	// one.
 	handOverPause = 20 * time.Millisecond
-	// askTimeout bounds one question to other agents.
+	// askTimeout limits one question to other agents.
 	askTimeout = 500 * time.Millisecond
 )
 

@@ -15,9 +15,9 @@ import (
 // leading is the work of a leader, which ends when its server is deposed.
 type leading struct {
 	*leader.Leader
-	keeper     *roles.Keeper
-	stopKeeper context.CancelFunc
-	server     *Server
+	manager     *roles.Manager
+	stopManager context.CancelFunc
+	server      *Server
 }
 
 // lead starts the leader's work. Consensus calls it when this server begins to lead.
@@ -27,19 +27,19 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 		Leadership: l, Clock: s.cfg.Clock, Changes: s.changes, Log: log, Tracer: s.cfg.Tracer,
 	}, state)
 	ctx, cancel := context.WithCancel(context.Background()) // Deposed cancels it
-	work := &leading{Leader: started, stopKeeper: cancel, server: s}
-	work.keeper = roles.NewKeeper(roles.KeeperConfig{
+	work := &leading{Leader: started, stopManager: cancel, server: s}
+	work.manager = roles.NewManager(roles.ManagerConfig{
 		Self: s.cfg.Consensus.ServerID, Leadership: l, Leader: started, ReplaceAfter: s.cfg.ReplaceAfter, Clock: s.cfg.Clock,
 		FirstVoters: s.cfg.FirstVoters(), ReplaceSooner: s.cfg.ReplaceSooner,
 		NameOf: func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Log: log,
 	})
-	work.keeper.Begin(state)
+	work.manager.Begin(state)
 	s.mu.Lock()
 	s.leading = work
 	s.mu.Unlock()
-	s.deposed.Go(func() { work.keeper.Run(ctx) })
+	s.deposed.Go(func() { work.manager.Run(ctx) })
 	s.deposed.Go(func() { s.leaveIfUnusable(ctx, l, started) })
-	log.Info("leading", "term", l.Term())
+	log.Info("became leader", "term", l.Term())
 	return work
 }
 
@@ -48,14 +48,14 @@ func (l *leading) Deposed() {
 	s.mu.Lock()
 	s.leading = nil
 	s.mu.Unlock()
-	l.stopKeeper()
+	l.stopManager()
 	l.Close()
 	s.deposed.Go(l.Wait)
-	s.cfg.Consensus.Log.Info("leading no more", "term", l.Term())
+	s.cfg.Consensus.Log.Info("lost leadership", "term", l.Term())
 }
 
 // Leader returns the part that does the leader's work. It is nil if this server does not
-// lead, or has not applied its Establish yet.
+// lead, or has not applied its Establish command yet.
 func (s *Server) Leader() *leader.Leader {
 	if l := s.leadingNow(); l != nil {
 		return l.Leader
@@ -69,11 +69,11 @@ func (s *Server) leadingNow() *leading {
 	return s.leading
 }
 
-// Order takes an order of an administrator, if this server leads. See roles.Keeper.
+// Order passes an administrator's request to the roles manager, if this server leads. See roles.Manager.
 func (s *Server) Order(o *linkpb.Order) *linkpb.OrderAnswer {
 	l := s.leadingNow()
 	if l == nil {
 		return &linkpb.OrderAnswer{Detail: s.cfg.Name + " does not lead"}
 	}
-	return l.keeper.Order(o)
+	return l.manager.Order(o)
 }

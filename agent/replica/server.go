@@ -43,11 +43,11 @@ type Config struct {
 	// ReplaceAfter is how long a voter must be away before the leader lets another agent take
 	// its place; 0: it never does.
 	ReplaceAfter time.Duration
-	// ReplaceSooner: ReplaceAfter is only the default. See roles.Situation.
+	// ReplaceSooner is true if the operator has not set ReplaceAfter. See roles.Situation.
 	ReplaceSooner bool
 	// FirstVoters returns with how many voters the cluster began, as far as this agent knows, or 0.
 	FirstVoters func() int
-	// Joins: gossip finds other agents soon after the start, if there are any.
+	// Joins is true if the agent has join targets, so that gossip finds other agents soon after the start.
 	Joins bool
 
 	// Open opens the stores, for each start of the server. They are closed after Raft has
@@ -61,13 +61,13 @@ type Config struct {
 	Consensus consensus.Config
 }
 
-// Network asks other agents. link.Network has it.
+// Network asks other agents. link.Network implements it.
 type Network interface {
 	Ask(ctx context.Context, address string, q *linkpb.Question) (*linkpb.Answer, error)
 	Connect(ctx context.Context, address string) error
 }
 
-// Link knows what the leader says over the agent's link. *session.Host implements it.
+// Link reports the leader's progress, as received over the agent's link. *session.Host implements it.
 type Link interface {
 	// LeaderApplied returns the index up to which the leader had applied the log when it
 	// answered the last heartbeat; 0 if none was answered.
@@ -82,9 +82,9 @@ type Server struct {
 	cfg     Config
 	changes *watch.Replica
 
-	// changing is full while the server is started or stopped, and guards the next two. It is
-	// a channel because that can take long. (While a goroutine waits for a mutex, the clock of
-	// synctest stands still.)
+	// changing is a lock that is held while the server starts or stops. It guards the next two
+	// fields. It is a channel because that can take long. (While a goroutine waits for a mutex, the
+	// clock of synctest stands still.)
 	changing chan struct{}
 	stores   *hraft.Stores   // nil: the server does not run
 	opened   *consensus.Node // nil: the server does not run
@@ -92,7 +92,7 @@ type Server struct {
 	mu        sync.Mutex // guards the rest
 	clusterID string
 	node      *consensus.Node // nil: the server does not run, or is being stopped
-	joins     bool            // a leader has made it start; see Replica
+	joins     bool            // the server was started because a leader added it; see Replica
 	leading   *leading        // nil: the server does not lead
 
 	backOff backOff
@@ -107,7 +107,7 @@ func New(cfg Config) *Server {
 // Start opens the stores and starts the server, as a member of the given cluster. If the
 // stores are empty, the server waits until a leader brings it the log.
 //
-// A server that starts trusts its memory only after a leader has brought it up to date,
+// A starting server treats its log as verified only after a leader has brought it up to date,
 // because its disk may have been restored from a backup meanwhile. So what the leader said
 // before the start is forgotten.
 func (s *Server) Start(clusterID string) error { return s.start(clusterID, true, nil) }

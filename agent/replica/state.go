@@ -106,7 +106,7 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 		})
 	}
 	if l := s.leadingNow(); l != nil {
-		l.keeper.Describe(out)
+		l.manager.Describe(out)
 		l.MarkTroubles(out.Servers)
 	}
 	return out

@@ -22,9 +22,9 @@ const (
 	// not be committed yet, and the next leader may not know of it.
 	removedAfter = 30 * time.Second
 	// retryAfter is the time until the next attempt to start the server. It doubles with each
-	// attempt that fails, up to retryAfterMost.
-	retryAfter     = time.Second
-	retryAfterMost = time.Minute
+	// attempt that fails, up to retryAfterMax.
+	retryAfter    = time.Second
+	retryAfterMax = time.Minute
 )
 
 // errTooOld: the cluster uses commands that this program does not know.
@@ -84,14 +84,14 @@ type Switch struct {
 
 	mu   sync.Mutex         // guards the rest
 	said *linkpb.BeatAnswer // the newest answer to a heartbeat; nil: none has come yet
-	term uint64             // that of the leader who said it
+	term uint64             // the term of the leader that sent it
 	// removed is since when this leader has been saying that the server is no member. Zero:
 	// its last answer did not say that.
 	removed time.Time
 	problem string // why the server does not run although it should; empty: nothing is wrong
 }
 
-// switched is what Switch does with a Server.
+// switched is the part of Server that Switch uses.
 type switched interface {
 	Node() *consensus.Node
 	start(clusterID string, added bool, record func() error) error
@@ -105,7 +105,7 @@ func NewSwitch(cfg SwitchConfig) *Switch {
 	return &Switch{cfg: cfg, server: cfg.Server, wake: make(chan struct{}, 1), pause: retryAfter}
 }
 
-// Heard takes an answer to a heartbeat, from the leader of the given term. It never blocks.
+// Heard handles an answer to a heartbeat, from the leader of the given term. It never blocks.
 func (w *Switch) Heard(term uint64, a *linkpb.BeatAnswer) {
 	none := a.Membership == linkpb.Membership_MEMBERSHIP_NONE
 	w.mu.Lock()
@@ -172,7 +172,7 @@ func (w *Switch) Run(ctx context.Context) error {
 	}
 }
 
-// start starts the server, unless something speaks against it.
+// start starts the server. If that is impossible or unsafe, it schedules a retry.
 func (w *Switch) start(ctx context.Context, mark uint32) error {
 	if mark > command.VersionNewest {
 		w.retry(errTooOld)
@@ -216,14 +216,14 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 	}
 	w.succeeded()
 	w.cfg.Switched()
-	w.cfg.Log.Info("runs a Raft server: the leader has made it a member")
+	w.cfg.Log.Info("started the Raft server: the leader added this agent")
 	return nil
 }
 
-// retry says why the server does not run. The next attempt follows after a pause.
+// retry records why the server is not running, and schedules the next attempt.
 func (w *Switch) retry(why error) {
 	w.next = time.Now().Add(w.pause)
-	w.pause = min(2*w.pause, retryAfterMost)
+	w.pause = min(2*w.pause, retryAfterMax)
 	w.setProblem("its Raft server cannot start: " + why.Error())
 	w.cfg.Log.Error("the leader has made this agent a member of Raft, but its server cannot start", key.Error, why)
 }
@@ -248,7 +248,7 @@ func (w *Switch) mark(version uint32) error {
 		return nil
 	}
 	if err := w.cfg.TryDisk(); err != nil {
-		w.next = time.Now().Add(retryAfterMost)
+		w.next = time.Now().Add(retryAfterMax)
 		return nil
 	}
 	if err := w.cfg.Record.Mark(version); err != nil {
@@ -270,19 +270,19 @@ func (w *Switch) useJournal() {
 		return
 	}
 	if err := w.server.useJournal(); err != nil {
-		w.next = time.Now().Add(retryAfterMost)
-		w.cfg.Log.Warn("the Raft server has no journal, so it is slower", key.Error, err)
+		w.next = time.Now().Add(retryAfterMax)
+		w.cfg.Log.Warn("cannot create the Raft journal: commits will be slower", key.Error, err)
 	}
 }
 
-// stop stops the server. The next answer of the leader makes leave follow.
+// stop stops the server. Run calls leave after the leader's next answer.
 func (w *Switch) stop() error {
 	role := w.server.Role()
 	if err := w.server.Stop(); err != nil {
 		return fmt.Errorf("stop the Raft server: %w", err)
 	}
 	w.cfg.Switched()
-	w.cfg.Log.Info("runs no Raft server any more: the leader has removed it")
+	w.cfg.Log.Info("stopped the Raft server: the leader removed this agent")
 	if role != telemetry.Forwarder {
 		w.cfg.Log.Info("role", key.Role, telemetry.Forwarder)
 	}
@@ -294,7 +294,7 @@ func (w *Switch) stop() error {
 func (w *Switch) leave() error {
 	w.succeeded()
 	if err := w.cfg.TryDisk(); err != nil {
-		w.next = time.Now().Add(retryAfterMost)
+		w.next = time.Now().Add(retryAfterMax)
 		return nil
 	}
 	w.left = true

@@ -15,7 +15,7 @@ import (
 )
 
 // Raft's connections go from the leader to the followers, and links go the other way. So a firewall
-// can make a leader useless while Raft is content with it. Such a leader has to give up by itself.
+// can make a leader useless while Raft sees no problem. Such a leader has to step down by itself.
 //
 // It does so only when attempts to connect fail. A host's kernel accepts connections however busy
 // the agent is, so overload is never taken for a firewall.
@@ -27,15 +27,15 @@ const (
 	linkWithin = 400 * time.Millisecond
 	// linkSilentAfter is how long a link counts without a heartbeat. An idle agent sends one every 1.1 s.
 	linkSilentAfter = 1300 * time.Millisecond
-	// connectPause is the least time between two rounds of attempts to connect.
+	// connectPause is the minimum time between two rounds of attempts to connect.
 	connectPause = time.Second
-	// After a server has given up leading, it waits before it does so again: from backOffLeast,
-	// doubled each time, up to backOffMost. A link to another leader ends that.
-	backOffLeast = 5 * time.Second
-	backOffMost  = time.Minute
+	// After a server has given up leading, it waits before it does so again: from backOffMin,
+	// doubled each time, up to backOffMax. A link to another leader ends that.
+	backOffMin = 5 * time.Second
+	backOffMax = time.Minute
 )
 
-// backOff keeps leadership from going round and round if the successors are no better.
+// backOff stops leadership from moving in a circle if the successors are no better.
 type backOff struct {
 	mu           sync.Mutex // guards the rest
 	pause, until time.Duration
@@ -44,7 +44,7 @@ type backOff struct {
 func (b *backOff) begin(now time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.pause = min(max(2*b.pause, backOffLeast), backOffMost)
+	b.pause = min(max(2*b.pause, backOffMin), backOffMax)
 	b.until = now + b.pause
 }
 

@@ -20,17 +20,18 @@ type Server struct {
 	ID, Name, Address, Zone string
 	Configured              string // its address in Raft's configuration; empty for a candidate
 	Role                    Role
-	// Away says for how long the leader has heard nothing of it. 0: it is in contact. A
-	// leadership counts from its own beginning, because it does not know what was before.
+	// Away is how long the leader has not heard from the server; 0 means in contact. It counts from
+	// the start of this leadership at the earliest.
 	Away time.Duration
 	// Running: its agent sends heartbeats, or its server answers. Away can still be above 0, for
 	// example while its server starts.
 	Running bool
-	// Has is the index up to which it has the leader's log. It is 0 while it does not answer.
+	// Has is the server's match index, or 0 while it does not answer.
 	Has uint64
 	// Awaited says for how long this voter has kept a starting agent from becoming ready.
 	Awaited time.Duration
-	// Lost: it never returns. A new server has its address or its name, or an administrator said so.
+	// Lost: the server will never return. A new server has its address or its name, or an
+	// administrator said so.
 	Lost bool
 	// CaughtUp: it has applied what the leader had, to within the newest entries.
 	CaughtUp bool
@@ -46,8 +47,8 @@ type Server struct {
 type Situation struct {
 	Servers      []Server
 	Leader       string        // the id of the server that decides
-	HandedOver   bool          // this leadership has tried to hand over, and goes on all the same
-	Voters       int           // how many the cluster is to have: 1, 3, 5 or 7
+	HandedOver   bool          // this leader tried to transfer leadership, and still leads
+	Voters       int           // the target number: 1, 3, 5 or 7
 	ReplaceAfter time.Duration // a voter that is away for so long is replaced; 0: never
 	// ReplaceSooner: no administrator has set ReplaceAfter, so silentMax applies while a starting agent waits.
 	ReplaceSooner bool
@@ -80,7 +81,7 @@ type Step struct {
 const (
 	// standbysReady is how many standbys are kept ready, if there are agents for them.
 	standbysReady = 2
-	// restart is how long a server may be away or behind because it was only restarted.
+	// restart is how long a server may be away or behind and still count as restarting.
 	restart = time.Minute
 	// slow is how long a standby may take to catch up before another agent is tried.
 	slow = 10 * time.Minute
@@ -112,7 +113,7 @@ func (s Situation) followAddresses() (Step, bool) {
 			return Step{Move, v, v.Name + " has moved to " + v.Address}, true
 		}
 		if other.inContact() && !other.moved() {
-			continue // both say that they are there
+			continue // both claim the address
 		}
 		// Raft refuses an address that is in the configuration already. The other server is not
 		// there any more, so it gives way: it gets an address that nobody can have.
@@ -141,8 +142,8 @@ func (s Situation) handOver() (Step, bool) {
 }
 
 // changeVoters goes one step towards the best voters. It first promotes and then removes, and
-// it removes dead voters before living ones. So no step lets the cluster bear fewer failures,
-// unless it is to have fewer voters.
+// it removes dead voters before living ones. So no step lowers the fault tolerance, unless the
+// target number of voters was lowered.
 func (s Situation) changeVoters() (Step, bool) {
 	now := s.with(Voter)
 	best, _ := s.bestVoters(filter(s.with(Standby), Server.fit))
@@ -186,7 +187,7 @@ func (s Situation) changeStandbys() (Step, bool) {
 	if len(have) < standbysReady {
 		return Step{Add, candidate, candidate.Name + " gets ready to take a voter's place"}, true
 	}
-	// Perhaps a voter is to be in a zone that has no standby. Then one more is added there.
+	// Add one more standby if its zone would spread the voters better.
 	_, score := s.bestVoters(have)
 	if _, better := s.bestVoters(append(have, candidate)); slices.Compare(better, score) > 0 {
 		return Step{Add, candidate, "a voter is to be in zone " + candidate.Zone}, true

@@ -52,8 +52,8 @@ func Outlook(s Situation) []string {
 	return lines
 }
 
-// future returns the situation after all steps that follow if the servers that are expected
-// catch up, and no other one comes back.
+// future simulates all further steps and returns the result. It assumes that the expected servers
+// catch up, and that no other server comes back.
 func (s Situation) future() Situation {
 	s = s.sorted()
 	for i := range s.Servers {
@@ -128,7 +128,7 @@ func (s Situation) because(v Server) string {
 func (s Situation) when(v, newcomer Server) string {
 	after := s.ReplaceAfter
 	if v.Awaited > 0 {
-		after = s.patience()
+		after = s.silenceLimit()
 	}
 	if left := after - v.Away; v.Away > 0 && !v.hasToGo() && left > 0 {
 		if left > time.Minute {

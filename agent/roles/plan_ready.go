@@ -13,8 +13,8 @@ import (
 // administrator has set Situation.ReplaceAfter.
 const silentMax = 10 * time.Second
 
-// patience returns how long a voter may be silent while a starting agent waits for it.
-func (s Situation) patience() time.Duration {
+// silenceLimit returns how long a voter may be silent while a starting agent waits for it.
+func (s Situation) silenceLimit() time.Duration {
 	if s.ReplaceSooner {
 		return min(silentMax, s.ReplaceAfter)
 	}
@@ -28,7 +28,7 @@ func (s Situation) overdue(v Server) bool {
 	if v.Awaited == 0 || s.ReplaceAfter == 0 || s.gone(v) {
 		return false
 	}
-	return !v.Running && v.Away >= s.patience() || v.Awaited >= max(s.patience(), restart)
+	return !v.Running && v.Away >= s.silenceLimit() || v.Awaited >= max(s.silenceLimit(), restart)
 }
 
 // readiness decides, for one situation, whether starting agents are ready.
@@ -41,7 +41,7 @@ type readiness struct {
 func (s Situation) readiness() readiness {
 	now := s.with(Voter)
 	later := s.future().with(Voter)
-	halfDone := len(now)%2 == 0 && len(later) < len(now) // a replacement, of which the removal is left
+	halfDone := len(now)%2 == 0 && len(later) < len(now) // the new voter is added, the old one not yet removed
 	return readiness{s.sorted(), s.Settling || len(without(later, now)) > 0 || halfDone}
 }
 

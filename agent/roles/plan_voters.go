@@ -7,7 +7,7 @@ import "slices"
 //
 // It looks at the sets that differ from the present one by at most two servers: one replaced,
 // or one or two more or fewer. Better sets beyond these are reached by several such changes.
-// Two at once are needed because an even number of voters bears no more failures than the odd
+// Two at once are needed because an even number of voters tolerates no more failures than the odd
 // number below it: from three voters to five, the first step alone is no gain.
 func (s Situation) bestVoters(standbys []Server) (best []Server, score []int) {
 	now := s.with(Voter)
@@ -30,8 +30,8 @@ func (s Situation) bestVoters(standbys []Server) (best []Server, score []int) {
 	return best, score
 }
 
-// score judges a set of voters that is so many changes away from the present one. Of two sets,
-// the first number that differs decides, and the higher one is better.
+// score rates a set of voters that differs from the current one in changes servers. Scores are
+// compared lexicographically, and higher is better.
 func (s Situation) score(set []Server, changes int) []int {
 	_, most := largestZone(set)
 	withoutZone := min(0, len(set)-most-majority(len(set)))
@@ -42,11 +42,11 @@ func (s Situation) score(set []Server, changes int) []int {
 	return []int{
 		min(0, s.Voters-len(set)),   // no more voters than wanted
 		spare(set, s.alive),         // as many as possible may fail
-		-count(set, Server.hasToGo), // nobody who has to go
+		-count(set, Server.hasToGo), // no voter that is lost, draining or a forwarder
 		-count(set, s.overdue),      // nobody who keeps a starting agent waiting
 		worthMoving,                 // a whole zone may fail
-		-changes,                    // nothing changes without need
-		count(set, Server.fit),      // what follows only chooses between servers
+		-changes,                    // as few changes as possible
+		count(set, Server.fit),      // the rest are tie-breakers
 		withoutZone,
 		count(set, s.leads),
 	}

@@ -62,7 +62,7 @@ services:
     volumes: ["forwarder:/var/lib/raftlock", "socket:/run/raftlock"]
 
   # An application. It is in the socket's group, has no network at all, and sees
-  # the socket's folder read-only.
+  # the socket's directory read-only.
   app:
     image: raftlock
     depends_on: {forwarder: {condition: service_healthy}}

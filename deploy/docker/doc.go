@@ -1,7 +1,7 @@
 // Package docker holds the image of the agent and a Compose file, and the tests
 // that need no Docker: the image's root file system is made as the Dockerfile
-// says, which is read and not repeated, and run in a chroot as the image's user.
+// says, and run in a chroot as the image's user.
 //
-// It does not promise that an image builder reads the Dockerfile alike: what the
-// tests do not understand of it fails them. It exports nothing.
+// A real image builder may read the Dockerfile differently. An instruction that the tests do not
+// know fails them.
 package docker

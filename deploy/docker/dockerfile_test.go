@@ -49,7 +49,7 @@ func instructions(t *testing.T) (all []string) {
 }
 
 // build does what the Dockerfile says, in the way that needs no Docker: the
-// first stage copies to a folder and runs its commands there, with /out beside
+// first stage copies to a directory and runs its commands there, with /out beside
 // it, and the second stage's copies go to the image's root. It takes root, for
 // the owners of files.
 func build(t *testing.T) *image {
@@ -83,7 +83,7 @@ func build(t *testing.T) *image {
 	return i
 }
 
-// source and out are the first stage's working directory and /out: folders of
+// source and out are the first stage's working directory and /out: directories of
 // TestMain's, since nothing of it differs from one test to the next.
 var source, out string
 
@@ -143,7 +143,7 @@ func (i *image) take(word, rest string) error {
 	return nil
 }
 
-// copy is COPY --from=build of a folder: its content goes into the target.
+// copy is COPY --from=build of a directory: its content goes into the target.
 func (i *image) copy(rest string) error {
 	owner, mode := 0, fs.FileMode(0o755)
 	var places []string

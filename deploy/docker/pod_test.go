@@ -61,7 +61,7 @@ func applicationMain(socket string) int {
 }
 
 // application starts this binary as the other container of the pod: with PID
-// and mount namespaces of its own, and the socket's folder mounted read-only. It
+// and mount namespaces of its own, and the socket's directory mounted read-only. It
 // returns what kills it, as its first process.
 func application(t *testing.T, folder string) (kill func()) {
 	t.Helper()
@@ -109,9 +109,9 @@ exec "$3"`
 	return kill
 }
 
-// A pod: the agent in one container, the application in another, a folder with
+// A pod: the agent in one container, the application in another, a directory with
 // the socket between them. The agent sees none of the application's processes,
-// and learns of its death from the kernel all the same.
+// and learns of its death from the kernel anyway.
 func TestPodFreesAtDeath(t *testing.T) {
 	if !asRoot(t) {
 		return

@@ -24,11 +24,11 @@ spec:
       # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
       enableServiceLinks: false
       shareProcessNamespace: true
-      # The agent ends after the application, and keeps no job from its end.
+      # The sidecar stops after the application, and does not keep the Job from completing.
       restartPolicy: Never
       securityContext:
         runAsNonRoot: true
-        # The socket's group, in every container: who is in it may use locks.
+        # Every container is in the socket's group, and so may use locks.
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
       initContainers:
@@ -47,8 +47,7 @@ spec:
             # Pods come and go: never a voter.
             - {name: RAFTLOCK_ROLE, value: forwarder}
             - {name: RAFTLOCK_JOIN, value: "raftlock-0.raftlock,raftlock-1.raftlock,raftlock-2.raftlock,raftlock-3.raftlock,raftlock-4.raftlock"}
-          # The application begins when the socket answers. Without a leader it
-          # begins all the same: it asks, waits, and is told why.
+          # The application starts when the socket answers, with or without a leader.
           startupProbe:
             exec: {command: [/usr/bin/raftlock, status, --want, alive]}
             periodSeconds: 1
@@ -73,8 +72,8 @@ spec:
             - {name: raftlock-data, mountPath: /var/lib/raftlock}
             - {name: raftlock-key, mountPath: /run/credentials/raftlock, readOnly: true}
       containers:
-        # What holds the locks. This one has the tool for an application: each
-        # pod waits its turn, and the next one gets the lock when it ends.
+        # The application, here the CLI. Each pod waits for the lock, and gets it when the
+        # previous holder exits.
         - name: app
           image: raftlock:latest
           imagePullPolicy: IfNotPresent
@@ -87,7 +86,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts:
-            # The folder, not the file: an agent that restarts makes a new one.
+            # The directory, not the file: an agent that restarts makes a new one.
             - {name: raftlock, mountPath: /run/raftlock, readOnly: true}
       volumes:
         - name: raftlock

@@ -119,7 +119,7 @@ spec:
         - name: agent
           image: raftlock:latest
           imagePullPolicy: IfNotPresent
-          # It does not ask for a leader: a restart would not bring one.
+          # Liveness does not depend on a leader: a restart would not help.
           livenessProbe:
             httpGet: {path: /healthz, port: 7952}
             initialDelaySeconds: 30

@@ -1,4 +1,4 @@
-# The least that Prometheus needs: prometheus --config.file=prometheus.yaml
+# A minimal configuration: prometheus --config.file=prometheus.yaml
 scrape_configs:
   - job_name: raftlock
     scrape_interval: 10s

@@ -4,7 +4,7 @@
 #   deploy/release/build.sh VERSION FOLDER [PART...]
 #
 # The parts are packages (.deb and .rpm), archives, images, sboms and python; without any, all
-# of them are built. ARCHITECTURES says for which processors ("amd64 arm64").
+# of them are built. ARCHITECTURES says for which CPUs ("amd64 arm64").
 #
 # The same commit gives the same bytes, on any host with the same Go. So all files get the
 # time SOURCE_DATE_EPOCH (in seconds since 1970; default: that of the commit).
@@ -68,7 +68,7 @@ same() {
 	find "$1" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +
 }
 
-# pack FILE FOLDER: a .tar.gz of a folder in $work.
+# pack FILE FOLDER: a .tar.gz of a directory in $work.
 pack() {
 	same "$work/$2"
 	tar --create --directory="$work" --format=ustar --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX "$2" | gzip -9n >"$1"
@@ -149,7 +149,7 @@ images() {
 	for architecture in "${architectures[@]}"; do image "$architecture"; done
 }
 
-# The Go modules in each program. They are the same for all processors.
+# The Go modules in each program. They are the same for all architectures.
 sboms() {
 	local name
 	for name in raftlock raftlock-sidecar; do

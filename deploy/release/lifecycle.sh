@@ -3,7 +3,7 @@
 # its own has booted. During the upgrade a process holds a lock, and another one waits for it.
 # "make release-test" calls it as root:
 #
-#   deploy/release/lifecycle.sh OLD NEW    folders with the packages of two versions
+#   deploy/release/lifecycle.sh OLD NEW    directories with the packages of two versions
 #
 # It needs mmdebstrap and a mirror of Debian. systemd-nspawn could boot the Debian too, but on
 # a host without systemd it leaves its control groups behind. The RPM package is installed in
@@ -26,7 +26,7 @@ sweep)
 	exit
 	;;
 boot)
-	# Here we are the first process of new namespaces. $2 is the root, and $3 a folder with the
+	# Here we are the first process of new namespaces. $2 is the root, and $3 a directory with the
 	# packages.
 	root=$2
 	ip link set lo up

@@ -29,7 +29,7 @@ contents:
     dst: /usr/share/doc/raftlock/changelog.gz
     expand: true
     packager: deb
-  # Folders that belong to the package, so that they are removed with it.
+  # Directories that belong to the package, so that they are removed with it.
   - dst: /etc/raftlock
     type: dir
   - dst: /usr/share/doc/raftlock

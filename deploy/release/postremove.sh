@@ -3,7 +3,7 @@
 set -e
 
 if [ "$1" = purge ]; then
-	# A folder that is a disk of its own is emptied, but cannot be removed.
+	# A directory that is a disk of its own is emptied, but cannot be removed.
 	rm -rf /etc/raftlock /var/lib/raftlock /var/log/raftlock /etc/credstore/raftlock.key || true
 fi
 if [ -d /run/systemd/system ]; then

@@ -100,7 +100,7 @@ func TestScriptsStopAndRestartTheAgent(t *testing.T) {
 }
 
 // Root's umask may hide new files from others, who need the man pages and the completions. The
-// folder with the settings belongs to the administrator, who may have closed it.
+// directory with the settings belongs to the administrator, who may have closed it.
 func TestInstalledFilesCanBeRead(t *testing.T) {
 	bin, root := t.TempDir(), t.TempDir()
 	for _, program := range []string{"raftlock", "raftlock-sidecar"} {

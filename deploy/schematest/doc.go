@@ -4,7 +4,6 @@
 // publishes, the dashboard by Grafana's SDK. It is a module of its own, so that these
 // are no dependencies of RaftLock, and has nothing but tests.
 //
-// It promises that what a schema can tell is right, unknown fields included. It
-// does not run anything: whether an image exists or a probe answers, no schema
-// tells.
+// The tests also reject unknown fields. They run nothing, so they cannot tell whether an image
+// exists or a probe answers.
 package schematest

@@ -199,7 +199,7 @@ func TestManifestsWithMistakes(t *testing.T) {
 	}
 }
 
-// Each agent finds the key in the folder where its Secret is mounted. No other container gets
+// Each agent finds the key in the directory where its Secret is mounted. No other container gets
 // the Secret: with it, an application could act as an agent.
 func TestOnlyAgentsGetTheKey(t *testing.T) {
 	agents := 0

@@ -65,7 +65,7 @@ func TestSidecarPattern(t *testing.T) {
 	}
 }
 
-// The agent of a node never votes. Pods find its socket in the node's folder that the comment
+// The agent of a node never votes. Pods find its socket in the node's directory that the comment
 // of the manifest names, and are let in by the group that it names.
 func TestAgentOfANode(t *testing.T) {
 	o := find(t, "DaemonSet", "raftlock-node")

@@ -28,7 +28,7 @@ type host struct {
 	pid int // systemd's, here
 }
 
-// programs are this tree's, as they ship: made once, into a folder of TestMain's.
+// programs are this tree's, as they ship: made once, into a directory of TestMain's.
 var programs = sync.OnceValue(func() error {
 	for program, pkg := range map[string]string{"raftlock-sidecar": "./cmd/sidecar", "raftlock": "./cmd/raftlock"} {
 		cmd := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-o", filepath.Join(bin, program), pkg)

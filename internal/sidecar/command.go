@@ -66,28 +66,19 @@ func newCommandWith(env map[string]string, standard string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "raftlock-sidecar",
 		Short: "The RaftLock agent of one host",
-		Long: `raftlock-sidecar is the RaftLock agent of one host. It has no other command to
-start it. Applications on this host ask it for locks over a Unix socket. Five of
-the agents keep the locks, in a Raft log. The others forward requests to them.
+		Long: `raftlock-sidecar runs the RaftLock agent, which serves locks on a Unix socket.
+Voters replicate the locks with Raft; other agents forward requests to the leader.
 
-A setting can be given in three places. A flag overrides an environment variable,
-which overrides the file:
+A flag (--data-dir) overrides its environment variable (RAFTLOCK_DATA_DIR), which
+overrides its key in the YAML file (data-dir). Socket paths in the file override
+their variables, which shells often export for clients. --config, --dev and
+--dev-dir cannot be in the file. Durations need a unit (500ms, 1m30s). Lists are
+separated by commas, or are YAML lists.
 
-  --data-dir /srv/raftlock             a flag
-  RAFTLOCK_DATA_DIR=/srv/raftlock      an environment variable
-  data-dir: /srv/raftlock              a line of the YAML file (see --config)
+SIGINT or SIGTERM stops the agent cleanly; a second signal kills it. Programs
+keep their locks while it restarts.
 
-Times need a unit: 500ms, 5s, 1m30s. Lists are separated by commas; in the file
-they may also be YAML lists. Exceptions: --config, --dev and --dev-dir cannot be
-set in the file; and socket paths in the file override RAFTLOCK_SOCKET and
-RAFTLOCK_ADMIN_SOCKET, because shells often export those for clients.
-"raftlock-sidecar config show" prints all settings and where each comes from.
-
-The agent stops cleanly on SIGINT or SIGTERM; a second signal kills it. Programs
-keep their locks while the agent restarts.
-
-Exit status: 0 stopped by a signal; 1 it could not start, or a part of it failed;
-64 wrong use.`,
+Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 		Example: `  # Try it on one host:
   raftlock-sidecar --dev
 
@@ -153,45 +144,45 @@ func completions(cmd *cobra.Command) {
 func (f *flags) register(s *pflag.FlagSet) {
 	o := &f.opt
 	s.SortFlags = false
-	s.StringVar(&f.config, "config", "", "YAML file of settings (default: "+defaultFile+" if it exists; with --dev: none)")
-	s.StringVar(&o.Name, "name", o.Name, "name of this agent; each agent needs another one")
-	s.StringVar(&o.DataDir, "data-dir", o.DataDir, "folder for the agent's data. Keep it: with an empty folder the agent is a new one")
-	s.StringVar(&o.Socket, "socket", o.Socket, "path of the Unix socket for applications")
-	s.StringVar(&o.SocketGroup, "socket-group", o.SocketGroup, "name or number of the group that may use --socket (default: the group that the agent runs as)")
-	s.StringVar(&o.AdminSocket, "admin-socket", o.AdminSocket, "path of the Unix socket for administrators; only this user and root can open it")
-	s.StringVar(&o.Bind, "bind", o.Bind, "IP address of this host to listen on for other agents")
-	s.StringVar(&o.Advertise, "advertise", o.Advertise, "IP address that other agents connect to, if it differs from --bind")
-	s.IntVar(&o.GossipPort, "gossip-port", o.GossipPort, "UDP and TCP port that agents find each other by; the same on every host")
-	s.IntVar(&o.PeerPort, "peer-port", o.PeerPort, "TCP port for Raft and for forwarded requests")
-	s.Var(&words{to: &o.Join}, "join", "other agents to connect to: host or host:port, where the port is --gossip-port unless given. Can be repeated. The agent keeps trying")
-	s.IntVar(&o.Expect, "expect", o.Expect, "number of voters that start a new cluster: 1, 3 or 5; the same on every agent")
-	s.Var(&words{to: &o.Initial}, "initial", "names (see --name) of the voters that start a new cluster; the same on every agent (default: the first that find each other)")
-	s.StringVar(&o.Role, "role", o.Role, "auto: the agent may become a voter; forwarder: it never does")
-	s.StringVar(&o.Zone, "zone", o.Zone, "where this host is, such as a data center or a rack. Voters are spread over the zones, so that losing one zone of three does not stop the cluster")
-	s.Var(&o.ReplaceAfter, "replace-after", "how long a voter must be away before another agent takes its place; off: never. If it is not given, 10s is enough while a starting agent waits. Give the same on every agent")
-	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "file with the key by which agents recognize each other; the same on every host (raftlock-sidecar key new makes one). Needed if other hosts can reach --bind. The agent notices changes while it runs")
-	s.BoolVar(&o.InsecurePlaintext, "insecure-plaintext", o.InsecurePlaintext, "also accept agents without a key. Traffic with them is not encrypted, and anybody who reaches the ports can take any lock")
-	s.BoolVar(&o.RequireKey, "require-key", o.RequireKey, "accept only agents with a key, even if --insecure-plaintext is given")
-	s.StringVar(&o.TLSCert, "tls-cert", o.TLSCert, "PEM file with this agent's certificate, if agents use certificates for their connections. --key-file is needed too")
-	s.StringVar(&o.TLSKey, "tls-key", o.TLSKey, "PEM file with the private key of --tls-cert")
-	s.StringVar(&o.TLSCA, "tls-ca", o.TLSCA, "PEM file with the authorities that sign the agents' certificates")
-	s.StringVar(&o.TLSPeerName, "tls-peer-name", o.TLSPeerName, "DNS name or URI that the certificate of every agent has")
-	s.BoolVar(&o.TLSAcceptKey, "tls-accept-key", o.TLSAcceptKey, "also accept agents that have only the key, while certificates are being installed")
-	s.StringVar(&o.PolicyFile, "policy-file", o.PolicyFile, "YAML file that says who on this host may take, read and force-release which locks (default: every user of --socket may take and read all). The agent notices changes while it runs")
-	s.StringVar(&o.HTTP, "http", o.HTTP, "also serve a web page, JSON, /metrics, /healthz and /readyz at this loopback host:port, such as 127.0.0.1:7951 (default: off)")
-	s.BoolVar(&o.HTTPWrites, "http-writes", o.HTTPWrites, "allow --http to take, renew and release locks. Any user of this host can then do so")
-	s.StringVar(&o.MetricsAddr, "metrics-addr", o.MetricsAddr, "serve /metrics, /healthz and /readyz, and nothing else, at this host:port, such as :7952 for all addresses. It shows no lock names and asks for no password (default: off)")
-	s.Var(&o.LimitRate, "limit-rate", "maximum requests per second of one user; off: no limit. Releases and heartbeats are never refused")
-	s.Var(&o.LimitBurst, "limit-burst", "number of requests that one user may make at once, above --limit-rate; off only if --limit-rate is off")
-	s.Var(&o.LimitConcurrent, "limit-concurrent", "maximum concurrent requests of one user, including waiting ones; off: no limit")
-	s.DurationVar(&o.HeartbeatInterval, "heartbeat-interval", o.HeartbeatInterval, "how often the leader sends heartbeats; a voter that hears none for ten times as long (Raft's HeartbeatTimeout) starts an election")
-	s.DurationVar(&o.ElectionTimeout, "election-timeout", o.ElectionTimeout, "how long a candidate waits for votes; at least ten times --heartbeat-interval (Raft's ElectionTimeout)")
-	s.DurationVar(&o.SnapshotInterval, "snapshot-interval", o.SnapshotInterval, "how often a voter checks whether to write a snapshot (Raft's SnapshotInterval)")
-	s.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error (with --dev the default is warn)")
+	s.StringVar(&f.config, "config", "", "YAML settings file (default: "+defaultFile+" if it exists; none with --dev)")
+	s.StringVar(&o.Name, "name", o.Name, "unique name of this agent")
+	s.StringVar(&o.DataDir, "data-dir", o.DataDir, "directory for the agent's state; with an empty one it is a new server")
+	s.StringVar(&o.Socket, "socket", o.Socket, "Unix socket for applications")
+	s.StringVar(&o.SocketGroup, "socket-group", o.SocketGroup, "group that may use --socket (default: the agent's group)")
+	s.StringVar(&o.AdminSocket, "admin-socket", o.AdminSocket, "Unix socket for administrators (the agent's user and root)")
+	s.StringVar(&o.Bind, "bind", o.Bind, "IP address to listen on for other agents")
+	s.StringVar(&o.Advertise, "advertise", o.Advertise, "IP address that other agents dial (default: --bind)")
+	s.IntVar(&o.GossipPort, "gossip-port", o.GossipPort, "UDP and TCP port for gossip; the same on every host")
+	s.IntVar(&o.PeerPort, "peer-port", o.PeerPort, "TCP port for Raft and forwarded requests")
+	s.Var(&words{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port); retried forever")
+	s.IntVar(&o.Expect, "expect", o.Expect, "initial number of voters: 1, 3 or 5; the same on every agent")
+	s.Var(&words{to: &o.Initial}, "initial", "names of the initial voters; the same on every agent (default: any)")
+	s.StringVar(&o.Role, "role", o.Role, "auto (may become a voter) or forwarder (never votes)")
+	s.StringVar(&o.Zone, "zone", o.Zone, "failure domain, such as a rack; voters are spread over zones")
+	s.Var(&o.ReplaceAfter, "replace-after", "downtime after which a voter is replaced; the same on every agent. If unset, 10s while a starting agent waits")
+	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "shared cluster key, reloaded on change; required unless --bind is loopback")
+	s.BoolVar(&o.InsecurePlaintext, "insecure-plaintext", o.InsecurePlaintext, "also accept agents without a key, unencrypted; anybody who reaches the ports can take any lock")
+	s.BoolVar(&o.RequireKey, "require-key", o.RequireKey, "override --insecure-plaintext")
+	s.StringVar(&o.TLSCert, "tls-cert", o.TLSCert, "this agent's PEM certificate for mutual TLS; needs --key-file too")
+	s.StringVar(&o.TLSKey, "tls-key", o.TLSKey, "PEM private key of --tls-cert")
+	s.StringVar(&o.TLSCA, "tls-ca", o.TLSCA, "PEM CAs that sign the agents' certificates")
+	s.StringVar(&o.TLSPeerName, "tls-peer-name", o.TLSPeerName, "DNS name or URI in every agent's certificate")
+	s.BoolVar(&o.TLSAcceptKey, "tls-accept-key", o.TLSAcceptKey, "also accept agents without a certificate, during a rollout")
+	s.StringVar(&o.PolicyFile, "policy-file", o.PolicyFile, "YAML access policy, reloaded on change (default: socket users may take and read all locks)")
+	s.StringVar(&o.HTTP, "http", o.HTTP, "loopback host:port for the web page, JSON API, /metrics, /healthz and /readyz")
+	s.BoolVar(&o.HTTPWrites, "http-writes", o.HTTPWrites, "let any local user take, renew and release locks through --http")
+	s.StringVar(&o.MetricsAddr, "metrics-addr", o.MetricsAddr, "host:port, such as :7952, for only /metrics, /healthz and /readyz; no authentication")
+	s.Var(&o.LimitRate, "limit-rate", "requests per second per user, except releases and heartbeats")
+	s.Var(&o.LimitBurst, "limit-burst", "burst size per user; off only with --limit-rate off")
+	s.Var(&o.LimitConcurrent, "limit-concurrent", "concurrent requests per user, including waiting ones")
+	s.DurationVar(&o.HeartbeatInterval, "heartbeat-interval", o.HeartbeatInterval, "Raft's heartbeat interval; ten times this is its HeartbeatTimeout, which starts an election")
+	s.DurationVar(&o.ElectionTimeout, "election-timeout", o.ElectionTimeout, "Raft's ElectionTimeout; at least ten times --heartbeat-interval")
+	s.DurationVar(&o.SnapshotInterval, "snapshot-interval", o.SnapshotInterval, "Raft's SnapshotInterval: how often to check whether to write a snapshot")
+	s.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn (default with --dev) or error")
 	s.StringVar(&f.logFormat, "log-format", formatText, "text or json")
-	s.StringVar(&f.auditLog, "audit-log", "", "file to which a line is appended whenever somebody took, lost or released a lock, or was refused (default: none)")
-	s.BoolVar(&o.Dev, "dev", false, "run a cluster of this one agent, reachable from this host only, to try it out")
-	s.StringVar(&f.devDir, "dev-dir", "", "with --dev: folder for its data and sockets (default: ~/.local/state/raftlock-dev)")
+	s.StringVar(&f.auditLog, "audit-log", "", "file that records taken, released, lost and refused locks")
+	s.BoolVar(&o.Dev, "dev", false, "run a one-agent cluster on loopback")
+	s.StringVar(&f.devDir, "dev-dir", "", "directory for the data and sockets of --dev (default: ~/.local/state/raftlock-dev)")
 	acceptManyForms(s)
 }
 
@@ -202,10 +193,10 @@ func (f *flags) run(cmd *cobra.Command) error {
 		return err
 	}
 	for _, remark := range f.warnings {
-		log.Warn("look at the settings", "reason", remark)
+		log.Warn("possible mistake in the settings", "reason", remark)
 	}
 	if opt.Dev {
-		dir, err := f.devFolder()
+		dir, err := f.devDirectory()
 		if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
 			return failure{err}
 		}
@@ -255,11 +246,11 @@ func (f *flags) validate() error {
 func (f *flags) applyDev(s *pflag.FlagSet) error {
 	if !f.opt.Dev {
 		if f.devDir != "" {
-			return errors.New("--dev-dir is for --dev: give --data-dir and --socket, or --dev")
+			return errors.New("--dev-dir needs --dev: add --dev, or use --data-dir and --socket")
 		}
 		return nil
 	}
-	dir, err := f.devFolder()
+	dir, err := f.devDirectory()
 	if err != nil {
 		return err
 	}
@@ -290,7 +281,7 @@ func (f *flags) isForClients(name string) bool {
 // agent.
 func isSocket(flag string) bool { return flag == "socket" || flag == "admin-socket" }
 
-func (f *flags) devFolder() (string, error) {
+func (f *flags) devDirectory() (string, error) {
 	if f.devDir != "" {
 		dir, err := homePath(f.devDir)
 		if err != nil {
@@ -303,7 +294,7 @@ func (f *flags) devFolder() (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("no home folder (%w): give --dev-dir", err)
+		return "", fmt.Errorf("no home directory (%w): give --dev-dir", err)
 	}
 	return filepath.Join(home, ".local", "state", "raftlock-dev"), nil
 }

@@ -189,9 +189,9 @@ func TestDevDirIsNoOtherAgents(t *testing.T) {
 		args           []string
 		socket, adminS string
 	}{
-		{"a folder is given", exported, []string{"--dev-dir", dir}, dir + "/raftlock.sock", dir + "/admin.sock"},
+		{"a directory is given", exported, []string{"--dev-dir", dir}, dir + "/raftlock.sock", dir + "/admin.sock"},
 		{"a socket too", exported, []string{"--dev-dir", dir, "--socket", "/s"}, "/s", dir + "/admin.sock"},
-		{"no folder", exported, nil, "/first/raftlock.sock", "/first/admin.sock"},
+		{"no directory", exported, nil, "/first/raftlock.sock", "/first/admin.sock"},
 		{"all by variables", map[string]string{"RAFTLOCK_DEV_DIR": dir, "RAFTLOCK_SOCKET": "/s"}, nil, "/s", dir + "/admin.sock"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -24,13 +24,13 @@ func newConfig(f *flags, prepare func(*cobra.Command) (path string, err error)) 
 		Use:   "config",
 		Short: "Check or show the settings, without starting the agent",
 		Long: `Check or show the settings, without starting the agent. Give the same flags,
-environment variables and file as for a start.`,
+variables and file as for a start.`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	check := &cobra.Command{
 		Use:               "check [flags]",
-		Short:             "Report all mistakes in the settings, one a line (exit status 64)",
+		Short:             "Report all invalid settings (exit status 64)",
 		Example:           "  raftlock-sidecar config check --config ./sidecar.yaml",
 		Args:              noArguments,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -55,7 +55,7 @@ environment variables and file as for a start.`,
 	}
 	show := &cobra.Command{
 		Use:   "show [flags]",
-		Short: "Print all settings and where each comes from, as a file for --config",
+		Short: "Print all settings and their sources, as YAML for --config",
 		Example: `  raftlock-sidecar config show
   RAFTLOCK_EXPECT=3 raftlock-sidecar config show --config ./sidecar.yaml`,
 		Args:              noArguments,

@@ -69,7 +69,7 @@ func TestCheckJudgesAsAStartDoes(t *testing.T) {
 		t.Errorf("%d, %q, %q", code, out, errs)
 	}
 	if _, err := readBounded(dir); err == nil {
-		t.Error("the folder was made")
+		t.Error("the directory was made")
 	}
 	if code, _, errs := try(nil, "", "config", "frob"); code != 64 || !strings.Contains(errs, "frob") {
 		t.Errorf("%d, %q", code, errs)

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// credentialsVariable names the folder in which a service manager puts the credentials of a
+// credentialsVariable names the directory in which a service manager puts the credentials of a
 // service (systemd.exec(5)).
 const credentialsVariable = "CREDENTIALS_DIRECTORY"
 
@@ -21,11 +21,11 @@ const keyCredential = "raftlock.key"
 // useCredential takes the key from the credential, if there is one and the settings name no
 // key file. systemd leaves the credential out on hosts that have no key.
 func (f *flags) useCredential(s *pflag.FlagSet, env map[string]string) error {
-	flag, folder := s.Lookup("key-file"), env[credentialsVariable]
-	if folder == "" || flag.Changed {
+	flag, directory := s.Lookup("key-file"), env[credentialsVariable]
+	if directory == "" || flag.Changed {
 		return nil
 	}
-	path := filepath.Join(folder, keyCredential)
+	path := filepath.Join(directory, keyCredential)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -10,14 +10,14 @@ import (
 	"github.com/raftlock/raftlock/trust"
 )
 
-// keyIn writes a key file into a folder.
-func keyIn(t *testing.T, folder, name string) (path string) {
+// keyIn writes a key file into a directory.
+func keyIn(t *testing.T, directory, name string) (path string) {
 	t.Helper()
 	line, err := trust.NewLine(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	path = filepath.Join(folder, name)
+	path = filepath.Join(directory, name)
 	if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -30,9 +30,9 @@ func TestCredential(t *testing.T) {
 	with, without, named := t.TempDir(), t.TempDir(), keyIn(t, t.TempDir(), "named.key")
 	given := keyIn(t, with, keyCredential)
 	for _, c := range []struct {
-		name, folder string
-		args         []string
-		want         string
+		name, directory string
+		args            []string
+		want            string
 	}{
 		{"no service manager", "", nil, `key-file: "" # default`},
 		{"a host without a key", without, nil, `key-file: "" # default`},
@@ -41,7 +41,7 @@ func TestCredential(t *testing.T) {
 		{"no key is wanted", with, []string{"--key-file="}, `key-file: "" # --key-file`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			env := map[string]string{credentialsVariable: c.folder}
+			env := map[string]string{credentialsVariable: c.directory}
 			if code, out, errs := try(env, "", append([]string{"config", "show"}, c.args...)...); code != 0 || !strings.Contains(out, c.want+"\n") {
 				t.Errorf("%d, %s%s; want %s", code, out, errs, c.want)
 			}

@@ -37,7 +37,7 @@ func TestDevIsQuietAndHelpsASecondOne(t *testing.T) {
 	if err := second.Run(); err == nil || err.Error() != "exit status 1" {
 		t.Errorf("a second one: %v", err)
 	}
-	for _, want := range []string{"running already", "export RAFTLOCK_SOCKET=" + a.socket, "--dev-dir FOLDER", "kill " + strconv.Itoa(a.cmd.Process.Pid)} {
+	for _, want := range []string{"running already", "export RAFTLOCK_SOCKET=" + a.socket, "--dev-dir DIR", "kill " + strconv.Itoa(a.cmd.Process.Pid)} {
 		if !strings.Contains(said.String(), want) {
 			t.Errorf("a second one does not say %q:\n%s", want, said.String())
 		}

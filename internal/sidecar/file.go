@@ -98,7 +98,7 @@ func (f *file) parse(text []byte) (*yaml.Node, error) {
 	case top.ShortTag() == "!!null":
 		return nil, nil
 	default:
-		return nil, f.explainYAMLError(text, fmt.Errorf("%s:%d: settings are lines of the form key: value", f.path, top.Line))
+		return nil, f.explainYAMLError(text, fmt.Errorf("%s:%d: settings must be lines of the form key: value", f.path, top.Line))
 	}
 }
 
@@ -108,12 +108,12 @@ var commonMistakes = []struct {
 	line *regexp.Regexp
 	say  string
 }{
-	{regexp.MustCompile(`^ *\t\s*\S`), "begins with a tab: indent with blanks"},
+	{regexp.MustCompile(`^ *\t\s*\S`), "begins with a tab: indent with spaces"},
 	{regexp.MustCompile(`^\s*[\w-]+\s*=`), "has an equals sign: write key: value"},
-	{regexp.MustCompile(`^\s*[\w-]+:\S`), "has no blank after the colon: write key: value"},
+	{regexp.MustCompile(`^\s*[\w-]+:\S`), "has no space after the colon: write key: value"},
 	{regexp.MustCompile("^\\s*```"), "is not a setting: delete the line"},
 	{regexp.MustCompile(`^\s+[\w-]+:`), "is indented: begin each key at the start of its line"},
-	{regexp.MustCompile(`:\s+[@` + "`" + `%]`), "has a value that begins with a sign of YAML's own: put it between quotes"},
+	{regexp.MustCompile(`:\s+[@` + "`" + `%]`), "has a value that begins with a character that YAML reserves: put it between quotes"},
 }
 
 // explainYAMLError returns an error about the first line with a known mistake. If there
@@ -141,11 +141,11 @@ func (f *file) applySetting(key, value *yaml.Node) error {
 	before, twice := f.lines[name]
 	switch {
 	case key.Kind != yaml.ScalarNode:
-		return errors.New("a key is one word")
+		return errors.New("a key must be one word")
 	case flag == nil:
 		return fmt.Errorf("no such setting; %s", f.suggest(name))
 	case slices.Contains(notInFile, name):
-		return fmt.Errorf("this is for the command line alone: --%s", name)
+		return fmt.Errorf("not allowed in the file: use the flag --%s", name)
 	case twice:
 		return fmt.Errorf("given twice, first in line %d; keep one", before)
 	}
@@ -211,7 +211,7 @@ func applyList(flag *pflag.Flag, list pflag.SliceValue, value *yaml.Node) error 
 			item = item.Alias
 		}
 		if item.Kind != yaml.ScalarNode || item.ShortTag() == "!!null" {
-			return fmt.Errorf("line %d: an item of a list is one word", item.Line)
+			return fmt.Errorf("line %d: a list item must be one word", item.Line)
 		}
 		items = append(items, item.Value)
 	}

@@ -32,10 +32,10 @@ func limitGarbage() {
 	runtime.SetFinalizer(&collection{since: time.Now()}, (*collection).ended)
 }
 
-// collection is garbage whenever memory is collected, so Go calls its finalizer each time.
+// collection is an unreachable object whose finalizer re-arms itself, so it runs after every GC cycle.
 type collection struct {
 	busy bool
-	// since is when busy was decided last, and allocated how many bytes had been allocated then.
+	// since is when busy was last computed. allocated is the total of allocated bytes at that time.
 	since     time.Time
 	allocated uint64
 }
@@ -47,8 +47,8 @@ func (c *collection) ended() {
 	runtime.SetFinalizer(c, (*collection).ended)
 }
 
-// percent returns how much garbage there may be beside so many bytes of live memory. allocated counts from the start of
-// the process.
+// percent returns the GOGC value for a live heap of live bytes. allocated is the total since the
+// process started.
 func (c *collection) percent(now time.Time, live, allocated uint64) int {
 	if slow := now.Sub(c.since) >= busyTime; slow || allocated-c.allocated >= garbageMin {
 		*c = collection{busy: !slow, since: now, allocated: allocated}

@@ -39,7 +39,7 @@ func noArguments(cmd *cobra.Command, args []string) error {
 	case cmd.HasParent():
 		return fmt.Errorf("unknown command %q for %s", word, cmd.CommandPath())
 	}
-	return fmt.Errorf("unknown command %q: raftlock-sidecar alone, with flags, starts the agent; locks and its status are for the tool raftlock, as in raftlock status", word)
+	return fmt.Errorf("unknown command %q: raftlock-sidecar starts the agent without a command; for locks and status, use the CLI, as in raftlock status", word)
 }
 
 // explainFlag improves the error about a flag that is unknown or has a wrong value. It
@@ -62,17 +62,17 @@ func explainFlag(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// whatToDo returns the end of an error about the start: what this user can do about it.
+// whatToDo returns advice to append to a startup error, or "".
 func whatToDo(err error) string {
 	var network *net.OpError
 	switch {
 	case errors.As(err, &network) && strings.HasPrefix(network.Net, "tcp") && errors.Is(err, fs.ErrPermission):
-		return "\nports below 1024 are root's: give a higher one"
+		return "\nports below 1024 need root: give a higher one"
 	case errors.Is(err, fs.ErrPermission):
 		return "\nthis user may not write there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock) or as root." +
 			"\nOtherwise choose places that this user may write to, with --data-dir, --socket and --admin-socket"
 	case errors.Is(err, syscall.EROFS):
-		return "\nthis file system is read-only: mount a folder there that can be written to, or name one with --data-dir, --socket and --admin-socket"
+		return "\nthis file system is read-only: mount a writable directory there, or name one with --data-dir, --socket and --admin-socket"
 	}
 	return ""
 }

@@ -15,7 +15,7 @@ func TestHints(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"start"}, "raftlock-sidecar alone, with flags, starts the agent"},
+		{[]string{"start"}, "raftlock-sidecar starts the agent without a command"},
 		{[]string{"status"}, "as in raftlock status"},
 		{[]string{"confg"}, "did you mean raftlock-sidecar config?"},
 		{[]string{"config", "chekc"}, "did you mean raftlock-sidecar config check?"},

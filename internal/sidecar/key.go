@@ -19,23 +19,21 @@ import (
 func newKey() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "key",
-		Short: "Make or check the key file, which all hosts of a cluster have",
-		Long: `Make or check the key file (--key-file). All hosts of a cluster have the same file.
-Keep it secret: with one of its keys, any program can connect as an agent.
+		Short: "Create or check the key file",
+		Long: `Create or check the key file (--key-file). All hosts have the same file. Keep it
+secret: any program with a key can connect as an agent.
 
-To replace a key, append a new one to the file, and copy the file to all hosts, in
-any order. When "raftlock status" says that all agents have the new key, delete the
-line of the old one on all hosts. Agents notice changes of the file while they run.`,
+To rotate the key, append a new one on all hosts. When "raftlock status" says that
+all agents have it, delete the old one on all hosts.`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	create := &cobra.Command{
 		Use:   "new",
-		Short: "Print a new key, as a line for the key file",
-		Long: `Print a new key, as a line for the key file. If the output goes to a file, that file
-becomes unreadable for users other than its owner and group.`,
+		Short: "Print a new key",
+		Long:  `Print a new key. If the output is a file, only its owner and group keep access.`,
 		Example: `  raftlock-sidecar key new > cluster.key     # then copy the file to all hosts
-  raftlock-sidecar key new >> cluster.key    # later: a second key, to replace the first`,
+  raftlock-sidecar key new >> cluster.key    # add a key, to rotate`,
 		Args:              noArguments,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -51,9 +49,9 @@ becomes unreadable for users other than its owner and group.`,
 	}
 	show := &cobra.Command{
 		Use:   "show FILE",
-		Short: "Print the ids of the keys in a file, or what is wrong with it",
-		Long: `Print the ids of the keys in a file, one a line, or what is wrong with the file.
-The log and "raftlock status" name keys by these ids. An id does not reveal its key.`,
+		Short: "Check a key file and print its key ids",
+		Long: `Check a key file and print its key ids, as the log and "raftlock status" show them.
+Ids are not secret.`,
 		Example: "  raftlock-sidecar key show /etc/raftlock/cluster.key",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,9 +66,8 @@ The log and "raftlock status" name keys by these ids. An id does not reveal its 
 	return cmd
 }
 
-// hideFromOthers takes the rights on a file away from users who are neither its owner nor in
-// its group. If a shell has just made the file for a key (">"), all users can read it. Outputs
-// that are not a file stay as they are.
+// hideFromOthers removes a file's permissions for others (chmod o-rwx). If a shell has just made
+// the file for a key (">"), all users can read it. Outputs that are not a file stay as they are.
 func hideFromOthers(output io.Writer) error {
 	file, ok := output.(*os.File)
 	if !ok {

@@ -42,7 +42,7 @@ func Main() int {
 const (
 	exitFailed = 1
 	exitUsage  = 64 // sysexits.h: EX_USAGE
-	// restartInPlace is no exit status: see errRestartInPlace.
+	// restartInPlace is not a real exit status: see errRestartInPlace.
 	restartInPlace = -1
 )
 

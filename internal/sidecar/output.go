@@ -85,7 +85,7 @@ func (o *outputs) reopenOnHangup(log *slog.Logger, events *audit.Log) {
 	}
 }
 
-// reopen opens standard output and standard error again. opened: another log was, too.
+// reopen opens standard output and standard error again. opened is true if the audit log was reopened.
 func (o *outputs) reopen(log *slog.Logger, opened bool) {
 	for _, w := range []*output.Writer{o.stdout, o.stderr} {
 		path, err := w.Reopen()

@@ -27,7 +27,7 @@ func (f *flags) resolvePaths(s *pflag.FlagSet, file string) error {
 var files = []string{"audit-log", "key-file", "policy-file", "tls-cert", "tls-key", "tls-ca"}
 
 // resolveFile turns the path of a file into a full one. If the setting is in the
-// settings file, the path is relative to the folder of that file.
+// settings file, the path is relative to the directory of that file.
 func (f *flags) resolveFile(s *pflag.FlagSet, file, name string) error {
 	flag := s.Lookup(name)
 	path := flag.Value.String()
@@ -72,20 +72,20 @@ func (f *flags) resolveDataDir(s *pflag.FlagSet, file string) error {
 	switch old := daemon.HoldsState(before); {
 	case err == nil && meant == before:
 		if relative && origin == variable("data-dir") {
-			f.addWarning("%s: %q is relative to the folder that the agent is started in. If it is started in another one, it will be a new agent. Write the whole path, %s", origin, text, meant)
+			f.addWarning("%s: %q is relative to the directory that the agent is started in. If it is started in another one, it will be a new agent. Write the whole path, %s", origin, text, meant)
 		}
 	case old && err == nil && daemon.HoldsState(meant):
-		return fmt.Errorf("%s: data-dir %q can mean two folders, and both hold an agent's state: write the whole path, %s or %s", origin, text, meant, before)
+		return fmt.Errorf("%s: data-dir %q can mean two directories, and both hold an agent's state: write the whole path, %s or %s", origin, text, meant, before)
 	case old:
 		f.addWarning("%s: data-dir %q: this agent's state is in %s and stays there. Write this whole path", origin, text, before)
 		meant = before
 	case err != nil:
 		return fmt.Errorf("%s: data-dir %w", origin, err)
 	case relative && !daemon.HoldsState(meant):
-		return fmt.Errorf("%s: data-dir %q is a relative path, and the agent is started in another folder than the file's: write the whole path, such as data-dir: %s", origin, text, meant)
+		return fmt.Errorf("%s: data-dir %q is a relative path, and the agent is started in another directory than the file's: write the whole path, such as data-dir: %s", origin, text, meant)
 	}
 	if strings.Contains(meant, "$") {
-		f.addWarning("%s: data-dir %q: variables are not replaced here, so the folder's name has the dollar sign", origin, text)
+		f.addWarning("%s: data-dir %q: variables are not replaced here, so the directory's name has the dollar sign", origin, text)
 	}
 	return flag.Value.Set(meant)
 }
@@ -109,7 +109,7 @@ func (f *flags) resolveSocket(s *pflag.FlagSet, file, name string) error {
 		return err
 	}
 	if beside, err := f.absolutePath(name, file, path); err == nil && !filepath.IsAbs(path) && beside != whole {
-		f.addWarning("%s: %s %q is relative to the folder that the agent is started in, so it is %s now. Write the whole path", origin, name, path, whole)
+		f.addWarning("%s: %s %q is relative to the directory that the agent is started in, so it is %s now. Write the whole path", origin, name, path, whole)
 	}
 	return flag.Value.Set(path)
 }
@@ -136,11 +136,11 @@ func homePath(path string) (string, error) {
 		if !found || rest != "" && rest[0] != '/' {
 			continue
 		}
-		folder, err := os.UserHomeDir()
+		directory, err := os.UserHomeDir()
 		if err != nil {
-			return "", fmt.Errorf("%q: this user has no home folder (%w): write the whole path", path, err)
+			return "", fmt.Errorf("%q: this user has no home directory (%w): write the whole path", path, err)
 		}
-		return filepath.Join(folder, rest), nil
+		return filepath.Join(directory, rest), nil
 	}
 	if strings.HasPrefix(path, "~") || strings.HasPrefix(path, "$") { // another user's home, a variable
 		return "", fmt.Errorf("%q: only ~ and $HOME at the beginning of a path are replaced: write the whole path", path)

@@ -10,8 +10,7 @@ import (
 
 func TestReferenceIsFresh(t *testing.T) {
 	page := reference.Page{
-		Intro: "The agent. Each row of the table is a setting: its flag and its environment variable. Its key in the YAML file is the\n" +
-			"flag without the two dashes.",
+		Intro:             "The agent's commands and settings.",
 		Defaults:          map[string]string{"name": "the host's name"},
 		Variable:          variable,
 		ExamplesCheckedBy: "TestExamplesAreTaken",

@@ -31,13 +31,13 @@ func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) 
 		return err
 	}
 	defer func() {
-		// ctx has ended by now. Shutdown has a time limit of its own.
+		// ctx has ended by now. Shutdown has its own timeout.
 		if err := tel.Shutdown(context.WithoutCancel(ctx)); err != nil {
-			opt.Log.Warn("the last of telemetry was not sent", "error", err)
+			opt.Log.Warn("could not flush telemetry at shutdown", "error", err)
 		}
 	}()
 	if err := tel.Libraries(); err != nil {
-		opt.Log.Warn("what Raft and Serf measure is not at /metrics", "error", err)
+		opt.Log.Warn("cannot serve the metrics of the Raft and Serf libraries", "error", err)
 	}
 	opt.Telemetry = tel
 	d, err := daemon.Open(opt)

@@ -177,9 +177,9 @@ func readBounded(path string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is no regular file", path)
+		return nil, fmt.Errorf("%s is not a regular file", path)
 	case info.Size() > fileBytesMax:
-		return nil, fmt.Errorf("%s has %d bytes, above %d", path, info.Size(), fileBytesMax)
+		return nil, fmt.Errorf("%s has %d bytes, but at most %d are allowed", path, info.Size(), fileBytesMax)
 	}
 	return os.ReadFile(path)
 }

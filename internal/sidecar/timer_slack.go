@@ -55,7 +55,7 @@ func startAgain(path string) {
 	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files)
 }
 
-// timerSlack returns that of this thread, or 0 if the kernel does not tell.
+// timerSlack returns this thread's timer slack, or 0 on error.
 func timerSlack() time.Duration {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err != nil {

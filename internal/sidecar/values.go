@@ -61,7 +61,7 @@ func readerFor(f *pflag.Flag) func(string) (string, error) {
 		}
 	case new(daemon.Delay).Type():
 		return readDurationOrOff
-	case new(daemon.Bound).Type():
+	case new(daemon.Limit).Type():
 		return readIntOrOff
 	}
 	if change := spellings[f.Name]; change != nil {
@@ -139,7 +139,7 @@ func readInt(text string) (string, error) {
 	if digits.MatchString(text) {
 		decimal, bad := strconv.ParseInt(text, 10, 64)
 		if err == nil && number != decimal {
-			return "", fmt.Errorf("%.40q begins with 0, so it may be octal: write it without, as in %d", text, decimal)
+			return "", fmt.Errorf("%.40q begins with 0, so it may be octal: remove the leading zeros, as in %d", text, decimal)
 		}
 		number, err = decimal, bad
 	}

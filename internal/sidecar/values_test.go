@@ -125,7 +125,7 @@ func TestDataDirIsFoundFromAnyFolder(t *testing.T) {
 		return value, errs
 	}
 	if got, errs := show(); got != "" || !strings.Contains(errs, path+`:1: data-dir "data" is a relative path`) || !strings.Contains(errs, "data-dir: "+beside) {
-		t.Errorf("a new folder: %q, %s", got, errs)
+		t.Errorf("a new directory: %q, %s", got, errs)
 	}
 	state(t, beside)
 	if got, errs := show(); got != beside || errs != "" {
@@ -133,7 +133,7 @@ func TestDataDirIsFoundFromAnyFolder(t *testing.T) {
 	}
 	state(t, "data") // where earlier releases looked
 	if got, errs := show(); got != "" || !strings.Contains(errs, beside+" or "+here+"/data") {
-		t.Errorf("two folders: %q, %s", got, errs)
+		t.Errorf("two directories: %q, %s", got, errs)
 	}
 	if err := os.RemoveAll(beside); err != nil {
 		t.Fatal(err)

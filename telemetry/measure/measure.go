@@ -6,7 +6,7 @@ package measure
 
 import "time"
 
-// Recorder receives the measurements. Its methods are called for every request and every
+// Recorder receives the measurements. Its methods are called forevery request and every
 // heartbeat, while a mutex is held: they must be quick, and must not call back.
 type Recorder interface {
 	// Acquired: an acquire has finished. AcquireAnswered: how long its first answer took.
@@ -21,7 +21,7 @@ type Recorder interface {
 	// Lost, Revoked or SessionEnded.
 	Released(how string)
 	HeldFor(how string, took time.Duration)
-	// Renewed: V was moved for this many sessions with holds at once.
+	// Renewed: the holder deadline was extended for this many sessions that hold locks.
 	Renewed(sessions int)
 	BeatAnswered(took time.Duration)
 }
@@ -50,7 +50,7 @@ const (
 const (
 	// Released: the application released the lock.
 	Released = "released"
-	// Lost: V, the holder's deadline, passed without a renewal, and the agent gave the
+	// Lost: the holder deadline passed without a renewal, and the agent gave the
 	// lock back.
 	Lost = "lost"
 	// Revoked: an administrator took the lock away.

@@ -95,7 +95,7 @@ const (
 	EventGranted = "granted"
 	// EventRepeated: the request was sent again over another link.
 	EventRepeated = "sent again"
-	// EventRenewing: the lock was granted, but too little time was left before V, the
-	// holder's deadline. So the agent renews first, and reports the grant after that.
+	// EventRenewing: the lock was granted, but too little time was left before the holder deadline.
+	// So the agent renews first, and reports the grant after that.
 	EventRenewing = "renewed before it is reported"
 )

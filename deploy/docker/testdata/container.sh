@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a program in a root file system as a container runtime would: in
-# namespaces of its own, as a user without rights, on a read-only root but for
-# its volumes. Called by the tests as root, with the environment the image has:
+# namespaces of its own, as an unprivileged user, with everything read-only except its volumes.
+# Called by the tests as root, with the environment the image has:
 #
 #   container.sh ROOT USER VOLUMES PROGRAM...   VOLUMES: a list with commas
 set -euo pipefail

@@ -21,12 +21,12 @@ sweep)
 	;;
 swept)
 	mount -t cgroup2 cgroup2 /mnt
-	# Those of runs that go on are not empty, and stay.
+	# The control groups of running tests are not empty, and stay.
 	find /mnt/raftlock-boot -depth -type d -exec rmdir {} + 2>/dev/null || true
 	exit 0
 	;;
 group)
-	# systemd makes control groups below its own: one of its own, to begin with.
+	# systemd makes control groups below its own, so give it one.
 	mount -t cgroup2 cgroup2 /mnt
 	mkdir -p /mnt/raftlock-boot
 	group=$(mktemp -d /mnt/raftlock-boot/run.XXXXXX)
@@ -70,13 +70,13 @@ for target in sysinit basic sockets shutdown network-online multi-user; do
 	printf '[Unit]\nDescription=%s\nDefaultDependencies=no\n' "$target" >$units/$target.target
 done
 printf 'Wants=raftlock.socket raftlock-admin.socket raftlock.service\n' >>$units/multi-user.target
-# There is no journal here. The watchdog shall not take half a minute to judge.
+# There is no journal here. The watchdog's interval is shortened for the test.
 cat >$units/raftlock.service.d/test.conf <<-'CONF'
 	[Service]
 	StandardError=append:/run/agent.log
 	WatchdogSec=4s
 CONF
-# What the agent's sandbox lets it read: the unit's own, but for what it runs.
+# Shows what the agent's sandbox can read: the same unit with another command.
 {
 	sed -e '/^\[Unit\]/,/^\[Service\]/d' -e '/^\[Install\]/,$d' \
 		-e '/^\(Type\|Restart\|RestartSec\|WatchdogSec\|ExecStart\|StateDirectory\|ConfigurationDirectory\)=/d' \

@@ -4,7 +4,7 @@
 {{- define "raftlock.agent" -}}
 image: {{ .Values.image.repository }}:{{ .Values.image.tag }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-# It does not ask for a leader: a restart would not bring one.
+# Liveness does not depend on a leader: a restart would not help.
 livenessProbe:
   httpGet: {path: /healthz, port: 7952}
   initialDelaySeconds: 30

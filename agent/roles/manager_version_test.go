@@ -31,32 +31,32 @@ func TestVersionWithThreeReleases(t *testing.T) {
 		"a leader of 0.2.0 has begun to finish":   {memberOf("b", 3, 0, 2), false, 2},
 		"a leader of today's has begun to finish": {memberOf("b", 3, 0, 3), false, 3},
 	} {
-		k := newKeeper()
-		k.finish = c.finish
-		if s, _ := version(k, 0, memberOf("a", 3, 3, 1), c.other); s.mark != c.want {
+		mgr := newManager()
+		mgr.finish = c.finish
+		if s, _ := version(mgr, 0, memberOf("a", 3, 3, 1), c.other); s.mark != c.want {
 			t.Errorf("%s: version %d, want %d", name, s.mark, c.want)
 		}
 	}
 }
 
 func TestTheDayBeginsAnewForAHigherVersion(t *testing.T) {
-	k, a := newKeeper(), memberOf("a", 3, 0, 1)
-	version(k, 0, a, memberOf("b", 2, 0, 1))
-	version(k, 23*time.Hour, a)
-	if s, _ := version(k, 46*time.Hour, a); s.mark != 1 {
+	mgr, a := newManager(), memberOf("a", 3, 0, 1)
+	version(mgr, 0, a, memberOf("b", 2, 0, 1))
+	version(mgr, 23*time.Hour, a)
+	if s, _ := version(mgr, 46*time.Hour, a); s.mark != 1 {
 		t.Errorf("version %d, 23 hours after the last member of 0.2.0 was removed", s.mark)
 	}
-	if s, _ := version(k, 47*time.Hour, a); s.mark != 3 {
+	if s, _ := version(mgr, 47*time.Hour, a); s.mark != 3 {
 		t.Errorf("version %d after a day", s.mark)
 	}
 }
 
 // The order to finish is accepted just after a member went back to an older release.
 func TestAFailedFinishIsForgotten(t *testing.T) {
-	k, a := newKeeper(), memberOf("a", 3, 0, 1)
-	k.finish = true
-	version(k, 0, a, leader.Agent{Name: "b"})
-	if s, _ := version(k, time.Hour, a, memberOf("b", 3, 0, 1)); s.mark != 1 {
+	mgr, a := newManager(), memberOf("a", 3, 0, 1)
+	mgr.finish = true
+	version(mgr, 0, a, leader.Agent{Name: "b"})
+	if s, _ := version(mgr, time.Hour, a, memberOf("b", 3, 0, 1)); s.mark != 1 {
 		t.Errorf("version %d", s.mark)
 	}
 }

@@ -14,31 +14,31 @@ import (
 )
 
 const (
-	// lookEvery is the time between two looks at the members. Each look makes at most one
+	// lookEvery is the interval between looks at the members. Each look makes at most one
 	// change.
 	lookEvery = time.Second
 	// lookSoon is the time until the next look after a change. Some changes belong together:
-	// while a dead voter and the one that takes its place are both in the configuration, the
-	// cluster bears fewer failures.
+	// while a dead voter and the one that takes its place are both in the configuration, the cluster
+	// tolerates fewer failures.
 	lookSoon = 100 * time.Millisecond
 	// settleTime is how long a new leader makes no change, and decides nothing. Its followers
 	// need a moment to answer it, and the agents to make their links.
 	settleTime = 3 * time.Second
 	// pauseMin: if two looks are further apart than this, this process was paused between them.
 	pauseMin = 10 * time.Second
-	// stepTimeout is the most time that one change may take.
+	// stepTimeout limits one membership change.
 	stepTimeout = 5 * time.Second
-	// slowFor is how long other agents are preferred to one that was removed as a standby.
+	// slowFor is how long an agent that was removed as a slow standby is the last choice.
 	slowFor = time.Hour
-	// succeededAfter is how long a member must be silent, and another agent must have its name,
-	// before that proves that the member never returns. The member may only be restarted.
+	// succeededAfter is how long a member must be silent, while another agent has its name, before
+	// it counts as lost. Any sooner, it may just be restarting.
 	succeededAfter = 2 * time.Minute
-	// retryAfter is the time after a change that failed until the next one.
+	// retryAfter is the delay after a failed change.
 	retryAfter = 5 * time.Second
 )
 
-// KeeperConfig is what NewKeeper needs. All fields are required.
-type KeeperConfig struct {
+// ManagerConfig is what NewManager needs. All fields are required.
+type ManagerConfig struct {
 	// Self is the Raft server that leads: this one.
 	Self       consensus.ServerID
 	Leadership *consensus.Leadership
@@ -47,9 +47,9 @@ type KeeperConfig struct {
 	// ReplaceAfter is how long a voter must be away before another one takes its place; 0:
 	// it is never replaced for that reason.
 	ReplaceAfter time.Duration
-	// ReplaceSooner: ReplaceAfter is only the default. See Situation.
+	// ReplaceSooner is true if the operator has not set ReplaceAfter. See Situation.
 	ReplaceSooner bool
-	// FirstVoters is with how many voters the cluster began, as far as this agent knows, or 0.
+	// FirstVoters is the cluster's initial number of voters, or 0 if unknown.
 	FirstVoters int
 	// Clock reads the host's CLOCK_BOOTTIME.
 	Clock func() time.Duration
@@ -61,11 +61,11 @@ type KeeperConfig struct {
 	Log   *slog.Logger
 }
 
-// Keeper makes the changes on which Next decides, one at a time. It works for one
+// Manager makes the changes on which Next decides, one at a time. It works for one
 // leadership, and nothing that it knows outlives that leadership, apart from what is in the
 // log and in Raft's configuration.
-type Keeper struct {
-	cfg  KeeperConfig
+type Manager struct {
+	cfg  ManagerConfig
 	wake chan struct{} // capacity 1: there is an order
 	// answers reports whether a member answers this leader now. The last look may be a second
 	// old.
@@ -75,20 +75,21 @@ type Keeper struct {
 	since     time.Duration // the beginning of this leadership, or the end of the last pause
 	looked    time.Duration // when Run last looked
 	notBefore time.Duration // no change is made before this time
-	// members is what was announced last. unsure: a change failed, and may still happen or be
-	// taken back.
+	// members is the set that was last announced to the agents. unsure is true after a failed
+	// change, which may still be committed or rolled back.
 	members    map[string]bool
 	unsure     bool
-	voters     int           // how many voters there are to be, if the state does not say it
+	voters     int           // the target number of voters, if the state has none
 	oldUntil   time.Duration // when a member was last seen that knows no newer cluster version
-	handedOver bool          // it has tried to hand leadership over
+	handedOver bool          // this leader has tried to transfer leadership
 	deferring  bool          // newer commands wait for the version of a new cluster; see Begin
 	names      map[consensus.ServerID]known
-	// behind says since when a member is in contact without catching up.
+	// behind holds, for each lagging member, the time when it began to lag.
 	behind map[string]time.Duration
 	slow   map[string]slowServer
 	// starting has the agents that wait to become ready, by incarnation, each with the index of the
-	// entry that the voters must confirm. awaited says since when a voter has not done that.
+	// entry that the voters must confirm. awaited holds, for each voter that has not confirmed it,
+	// when the wait began.
 	starting map[uint64]uint64
 	awaited  map[string]time.Duration
 
@@ -99,20 +100,20 @@ type Keeper struct {
 	failed string // why the last change failed; empty: it did not
 }
 
-// known is what an agent once said of itself. It is kept for the time when the agent is gone.
+// known is an agent's last reported name and zone. It is kept after the agent is gone.
 type known struct{ name, zone string }
 
 // slowServer is a standby that was removed although its agent ran. Until the
 // given time, other agents are tried first.
 type slowServer struct{ behind, until time.Duration }
 
-// NewKeeper makes the keeper of one leadership. It starts nothing.
-func NewKeeper(cfg KeeperConfig) *Keeper {
+// NewManager makes the manager of one leadership. It starts nothing.
+func NewManager(cfg ManagerConfig) *Manager {
 	now := cfg.Clock()
 	answers := func(id consensus.ServerID) bool {
 		return id == cfg.Self || cfg.Leadership.Contact(id).Silence == 0
 	}
-	return &Keeper{
+	return &Manager{
 		cfg: cfg, answers: answers, wake: make(chan struct{}, 1), since: now, looked: now, notBefore: now + settleTime, oldUntil: now,
 		names: make(map[consensus.ServerID]known), lost: make(map[consensus.ServerID]bool),
 		behind: make(map[string]time.Duration), slow: make(map[string]slowServer),
@@ -120,7 +121,7 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 }
 
 // Run looks at the members again and again, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (mgr *Manager) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -128,46 +129,46 @@ func (k *Keeper) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case <-k.wake:
+		case <-mgr.wake:
 		}
 		next := lookEvery
-		if k.look(ctx) || k.deferring {
+		if mgr.look(ctx) || mgr.deferring {
 			next = lookSoon
 		}
-		k.looked = k.cfg.Clock()
+		mgr.looked = mgr.cfg.Clock()
 		timer.Reset(next)
 	}
 }
 
 // look looks at the members once, tells the agents which of them are members and which are
 // ready, and makes at most one change. It reports whether the next look should follow soon.
-func (k *Keeper) look(ctx context.Context) (soon bool) {
-	node := k.cfg.Leadership.Node()
+func (mgr *Manager) look(ctx context.Context) (soon bool) {
+	node := mgr.cfg.Leadership.Node()
 	servers, err := node.Servers()
 	if err != nil {
 		return false // the node is closing
 	}
-	now := k.readClock()
-	s := k.survey(servers, now)
-	k.members = k.membersToAnnounce(servers)
-	k.cfg.Leader.Announce(k.members, s.mark)
-	awaits := k.awaits(s)
-	k.cfg.Leader.AnnounceReady(awaits)
-	if k.deferring {
-		k.raiseEarly(ctx, s, now)
-		soon = !k.deferring // s may be out of date
+	now := mgr.readClock()
+	s := mgr.survey(servers, now)
+	mgr.members = mgr.membersToAnnounce(servers)
+	mgr.cfg.Leader.Announce(mgr.members, s.mark)
+	awaits := mgr.awaits(s)
+	mgr.cfg.Leader.AnnounceReady(awaits)
+	if mgr.deferring {
+		mgr.raiseEarly(ctx, s, now)
+		soon = !mgr.deferring // s may be out of date
 	} else {
-		soon = now >= k.notBefore && k.act(ctx, servers, s)
+		soon = now >= mgr.notBefore && mgr.act(ctx, servers, s)
 	}
-	return k.writeEntry(ctx, awaits) || soon
+	return mgr.writeEntry(ctx, awaits) || soon
 }
 
-// readClock reads the clock. If this process was paused, the leadership begins anew for the
-// keeper: the servers could not answer meanwhile.
-func (k *Keeper) readClock() time.Duration {
-	now := k.cfg.Clock()
-	if now-k.looked > pauseMin {
-		k.since, k.notBefore = now, now+settleTime
+// readClock reads the clock. If this process was paused, it restarts the manager's timers,
+// because the servers could not answer meanwhile.
+func (mgr *Manager) readClock() time.Duration {
+	now := mgr.cfg.Clock()
+	if now-mgr.looked > pauseMin {
+		mgr.since, mgr.notBefore = now, now+settleTime
 	}
 	return now
 }
@@ -175,10 +176,10 @@ func (k *Keeper) readClock() time.Duration {
 // membersToAnnounce returns the server ids that the agents are told. An agent that is no
 // member stops its Raft server. So a server stays in this list until its removal is committed:
 // before that, the next leader may still need its vote.
-func (k *Keeper) membersToAnnounce(servers []consensus.Server) map[string]bool {
+func (mgr *Manager) membersToAnnounce(servers []consensus.Server) map[string]bool {
 	members := make(map[string]bool, len(servers))
-	if k.unsure {
-		maps.Copy(members, k.members)
+	if mgr.unsure {
+		maps.Copy(members, mgr.members)
 	}
 	for _, m := range servers {
 		members[string(m.ID)] = true
@@ -187,48 +188,48 @@ func (k *Keeper) membersToAnnounce(servers []consensus.Server) map[string]bool {
 }
 
 // act makes the next change, if there is one: of the cluster's version, or of the members.
-func (k *Keeper) act(ctx context.Context, servers []consensus.Server, s survey) (changed bool) {
+func (mgr *Manager) act(ctx context.Context, servers []consensus.Server, s survey) (changed bool) {
 	leading := ctx
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	err := k.raise(ctx, s)
-	if k.unsure && err == nil {
-		_, err = k.cfg.Leadership.Configuration(ctx) // writes the list again, after the change
-		k.unsure = err != nil
+	err := mgr.raise(ctx, s)
+	if mgr.unsure && err == nil {
+		_, err = mgr.cfg.Leadership.Configuration(ctx) // writes the list again, after the change
+		mgr.unsure = err != nil
 	}
 	step, found := Next(s.Situation)
 	if found && err == nil {
-		k.forgetEntries()
-		err = k.carryOut(ctx, servers, step)
-		k.unsure = err != nil
+		mgr.forgetEntries()
+		err = mgr.carryOut(ctx, servers, step)
+		mgr.unsure = err != nil
 	}
 	failed := ""
 	if err != nil && leading.Err() == nil {
-		k.cfg.Log.Warn("the members could not be changed", key.Error, err)
-		k.notBefore = k.cfg.Clock() + retryAfter
+		mgr.cfg.Log.Warn("Raft membership change failed", key.Error, err)
+		mgr.notBefore = mgr.cfg.Clock() + retryAfter
 		failed = "the last change failed: " + err.Error()
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.failed = failed
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.failed = failed
 	return found && err == nil
 }
 
 // carryOut makes one change of the members. If the members have changed since it was decided,
 // it does nothing, and the next look decides again.
-func (k *Keeper) carryOut(ctx context.Context, servers []consensus.Server, step Step) error {
-	log := k.cfg.Log.With("change", step.Kind.String(), key.Agent, step.Server.Name, key.Node, step.Server.ID, key.Reason, step.Why)
+func (mgr *Manager) carryOut(ctx context.Context, servers []consensus.Server, step Step) error {
+	log := mgr.cfg.Log.With("change", step.Kind.String(), key.Agent, step.Server.Name, key.Node, step.Server.ID, key.Reason, step.Why)
 	id := consensus.ServerID(step.Server.ID)
 	if step.Kind == HandOver {
-		k.handedOver = true // a second attempt could stop this server for good (hashicorp/raft#696)
-		log.Info("members change")
-		return k.cfg.Leadership.Node().Transfer(ctx, id, step.Server.Configured)
+		mgr.handedOver = true // a second attempt could stop this server for good (hashicorp/raft#696)
+		log.Info("changing Raft membership")
+		return mgr.cfg.Leadership.Node().Transfer(ctx, id, step.Server.Configured)
 	}
-	c, err := k.cfg.Leadership.Configuration(ctx)
+	c, err := mgr.cfg.Leadership.Configuration(ctx)
 	if err != nil || !slices.Equal(c.Servers, servers) {
 		return err
 	}
-	log.Info("members change")
+	log.Info("changing Raft membership")
 	switch step.Kind {
 	case Add, Move:
 		return c.AddNonvoter(ctx, id, step.Server.Address) // a voter that moves keeps its vote
@@ -236,7 +237,7 @@ func (k *Keeper) carryOut(ctx context.Context, servers []consensus.Server, step 
 		return c.AddVoter(ctx, id, step.Server.Configured)
 	default:
 		if v := step.Server; v.Role == Standby && v.Running && !v.hasToGo() {
-			k.slow[step.Server.ID] = slowServer{max(step.Server.Behind, slow), k.cfg.Clock() + slowFor}
+			mgr.slow[step.Server.ID] = slowServer{max(step.Server.Behind, slow), mgr.cfg.Clock() + slowFor}
 		}
 		return c.Remove(ctx, id)
 	}

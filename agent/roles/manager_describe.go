@@ -6,10 +6,10 @@ import (
 )
 
 // Describe adds to a list of the members what the last look found. It is for people.
-func (k *Keeper) Describe(to *linkpb.MembersAnswer) {
-	k.mu.Lock()
-	s, failed := k.last, k.failed
-	k.mu.Unlock()
+func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
+	mgr.mu.Lock()
+	s, failed := mgr.last, mgr.failed
+	mgr.mu.Unlock()
 	to.Version, to.VersionPossible, to.Voters = s.version, s.possible, uint32(s.Voters)
 	to.Outlook = Outlook(s.Situation)
 	for _, line := range []string{s.remark, failed} {
@@ -38,7 +38,7 @@ func (k *Keeper) Describe(to *linkpb.MembersAnswer) {
 	}
 }
 
-// describe adds what an agent says of itself.
+// describe copies what an agent reported about itself into m.
 func describe(m *linkpb.RaftServer, a leader.Agent) {
 	m.Name, m.Zone, m.Software = a.Name, a.Server.GetZone(), a.Server.GetSoftware()
 	m.Leaving, m.LeavingSinceNanos = a.Leaving, int64(a.LeavingSince)

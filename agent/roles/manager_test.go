@@ -60,7 +60,7 @@ func TestCopiedAgentsAreNoCandidates(t *testing.T) {
 
 // version looks at a cluster of version 1 whose members are the given agents. It returns what
 // was found, and whether the version may be raised now.
-func version(k *Keeper, now time.Duration, members ...leader.Agent) (survey, bool) {
+func version(mgr *Manager, now time.Duration, members ...leader.Agent) (survey, bool) {
 	s := survey{version: 1, agents: make(map[string]linked)}
 	for _, a := range members {
 		s.Servers = append(s.Servers, Server{ID: a.Name, Name: a.Name, Role: Voter})
@@ -68,8 +68,8 @@ func version(k *Keeper, now time.Duration, members ...leader.Agent) (survey, boo
 			s.agents[a.Name] = linked{Agent: a}
 		}
 	}
-	k.planVersion(&s, now)
-	k.last = s
+	mgr.planVersion(&s, now)
+	mgr.last = s
 	return s, s.mark > s.version && len(s.unmarked()) == 0
 }
 
@@ -86,56 +86,56 @@ func TestClusterVersionIsRaised(t *testing.T) {
 		return a
 	}
 	old := leader.Agent{Name: "old"}
-	order := func(k *Keeper) string {
-		return k.Order(&linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}).Detail
+	order := func(mgr *Manager) string {
+		return mgr.Order(&linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}).Detail
 	}
 	t.Run("a new cluster, at once", func(t *testing.T) {
-		k := newKeeper()
-		if s, raise := version(k, 0, fresh("a", 0), fresh("b", 0)); s.mark != newest || raise {
+		mgr := newManager()
+		if s, raise := version(mgr, 0, fresh("a", 0), fresh("b", 0)); s.mark != newest || raise {
 			t.Errorf("mark %d, raise %t", s.mark, raise)
 		}
-		if _, raise := version(k, 0, fresh("a", newest), fresh("b", 0)); raise {
+		if _, raise := version(mgr, 0, fresh("a", newest), fresh("b", 0)); raise {
 			t.Error("raised before all have marked their data")
 		}
-		if _, raise := version(k, 0, fresh("a", newest), fresh("b", newest)); !raise {
+		if _, raise := version(mgr, 0, fresh("a", newest), fresh("b", newest)); !raise {
 			t.Error("not raised")
 		}
 	})
 	t.Run("an upgraded cluster, after a day", func(t *testing.T) {
-		k := newKeeper()
+		mgr := newManager()
 		for _, now := range []time.Duration{0, 23 * time.Hour} {
-			if s, _ := version(k, now, upgraded("a", 0), fresh("b", 0)); s.mark != 1 || s.possible != newest || s.remark == "" {
+			if s, _ := version(mgr, now, upgraded("a", 0), fresh("b", 0)); s.mark != 1 || s.possible != newest || s.remark == "" {
 				t.Errorf("after %v: mark %d, possible %d, %q", now, s.mark, s.possible, s.remark)
 			}
 		}
-		if s, _ := version(k, 24*time.Hour, upgraded("a", 0), fresh("b", 0)); s.mark != newest {
+		if s, _ := version(mgr, 24*time.Hour, upgraded("a", 0), fresh("b", 0)); s.mark != newest {
 			t.Errorf("after a day: mark %d", s.mark)
 		}
 	})
 	t.Run("the day begins anew when an older agent comes", func(t *testing.T) {
-		k := newKeeper()
-		version(k, 0, upgraded("a", 0))
-		version(k, 20*time.Hour, upgraded("a", 0), old)
-		if s, _ := version(k, 25*time.Hour, upgraded("a", 0)); s.mark != 1 {
+		mgr := newManager()
+		version(mgr, 0, upgraded("a", 0))
+		version(mgr, 20*time.Hour, upgraded("a", 0), old)
+		if s, _ := version(mgr, 25*time.Hour, upgraded("a", 0)); s.mark != 1 {
 			t.Errorf("mark %d", s.mark)
 		}
 	})
 	t.Run("when an administrator says so", func(t *testing.T) {
-		k := newKeeper()
-		version(k, 0, upgraded("a", 0), old)
-		if refusal := order(k); !strings.Contains(refusal, "older release, or cannot be reached: old") {
+		mgr := newManager()
+		version(mgr, 0, upgraded("a", 0), old)
+		if refusal := order(mgr); !strings.Contains(refusal, "older release, or cannot be reached: old") {
 			t.Errorf("refusal: %q", refusal)
 		}
-		version(k, 0, upgraded("a", 0), upgraded("b", 0))
-		if refusal := order(k); refusal != "" {
+		version(mgr, 0, upgraded("a", 0), upgraded("b", 0))
+		if refusal := order(mgr); refusal != "" {
 			t.Errorf("refusal: %q", refusal)
 		}
-		if s, _ := version(k, 0, upgraded("a", 0), upgraded("b", 0)); s.mark != newest {
+		if s, _ := version(mgr, 0, upgraded("a", 0), upgraded("b", 0)); s.mark != newest {
 			t.Errorf("mark %d", s.mark)
 		}
 	})
 	t.Run("when an earlier leader has begun", func(t *testing.T) {
-		if s, _ := version(newKeeper(), 0, upgraded("a", newest), upgraded("b", 0)); s.mark != newest {
+		if s, _ := version(newManager(), 0, upgraded("a", newest), upgraded("b", 0)); s.mark != newest {
 			t.Errorf("mark %d", s.mark)
 		}
 	})
@@ -169,20 +169,22 @@ func TestOnlyANewClusterDefersCommands(t *testing.T) {
 	}
 }
 
-func newKeeper() *Keeper { return NewKeeper(KeeperConfig{Clock: func() time.Duration { return 0 }}) }
+func newManager() *Manager {
+	return NewManager(ManagerConfig{Clock: func() time.Duration { return 0 }})
+}
 
 // Only a server that does not answer can be removed by order, and it must be a member.
 func TestOrderToRemove(t *testing.T) {
-	k := newKeeper()
-	k.answers = func(id consensus.ServerID) bool { return id == "1" }
-	k.last.Servers = []Server{{ID: "1", Name: "n1", Role: Voter}, {ID: "2", Name: "n2", Role: Voter}, {ID: "3", Name: "n3"}}
+	mgr := newManager()
+	mgr.answers = func(id consensus.ServerID) bool { return id == "1" }
+	mgr.last.Servers = []Server{{ID: "1", Name: "n1", Role: Voter}, {ID: "2", Name: "n2", Role: Voter}, {ID: "3", Name: "n3"}}
 	for id, want := range map[string]string{"1": "n1 answers: stop its agent first", "2": "", "3": "no member", "4": "no member"} {
-		a := k.Order(&linkpb.Order{Order: &linkpb.Order_Remove{Remove: id}})
-		if a.Ok != (want == "") || !strings.Contains(a.Detail, want) || k.lost[consensus.ServerID(id)] != a.Ok {
+		a := mgr.Order(&linkpb.Order{Order: &linkpb.Order_Remove{Remove: id}})
+		if a.Ok != (want == "") || !strings.Contains(a.Detail, want) || mgr.lost[consensus.ServerID(id)] != a.Ok {
 			t.Errorf("remove %s: %v", id, a)
 		}
 	}
-	if a := k.Order(&linkpb.Order{}); a.Ok {
+	if a := mgr.Order(&linkpb.Order{}); a.Ok {
 		t.Error("an unknown order is accepted")
 	}
 }
@@ -190,15 +192,15 @@ func TestOrderToRemove(t *testing.T) {
 // A disk was wiped if an agent that is no member has the address of a member. If another
 // member has it, the two may have exchanged their addresses.
 func TestAddressOfAnotherServer(t *testing.T) {
-	k := newKeeper()
-	k.names["1"], k.names["2"] = known{}, known{}
+	mgr := newManager()
+	mgr.names["1"], mgr.names["2"] = known{}, known{}
 	agents := map[string]linked{
 		"2": {Agent: leader.Agent{Server: &linkpb.HelloServer{Address: "a"}}},
 		"3": {Agent: leader.Agent{Server: &linkpb.HelloServer{Address: "b"}}},
 	}
 	var taken []string
 	for _, address := range []string{"a", "b", "c"} {
-		if k.isTaken(address, agents) {
+		if mgr.isTaken(address, agents) {
 			taken = append(taken, address)
 		}
 	}
@@ -210,15 +212,15 @@ func TestAddressOfAnotherServer(t *testing.T) {
 // A server was removed, and it is not known whether that was committed. It is still announced
 // as a member.
 func TestRemovedServerIsAnnouncedUntilThatIsCommitted(t *testing.T) {
-	k := newKeeper()
-	k.members = k.membersToAnnounce([]consensus.Server{{ID: "1"}, {ID: "2"}})
+	mgr := newManager()
+	mgr.members = mgr.membersToAnnounce([]consensus.Server{{ID: "1"}, {ID: "2"}})
 	left := []consensus.Server{{ID: "1"}}
-	k.unsure = true
-	if !k.membersToAnnounce(left)["2"] {
+	mgr.unsure = true
+	if !mgr.membersToAnnounce(left)["2"] {
 		t.Error("its Raft server would stop, and may be needed")
 	}
-	k.unsure = false
-	if k.membersToAnnounce(left)["2"] {
+	mgr.unsure = false
+	if mgr.membersToAnnounce(left)["2"] {
 		t.Error("its Raft server would never stop")
 	}
 }
@@ -227,15 +229,15 @@ func TestRemovedServerIsAnnouncedUntilThatIsCommitted(t *testing.T) {
 // others have not been away for an hour.
 func TestPausedLeaderCountsAnew(t *testing.T) {
 	now := time.Hour
-	k := NewKeeper(KeeperConfig{Clock: func() time.Duration { return now }})
+	mgr := NewManager(ManagerConfig{Clock: func() time.Duration { return now }})
 	for _, step := range []struct{ pause, since time.Duration }{
 		{5 * time.Second, time.Hour}, // a change took so long
 		{time.Hour, 2*time.Hour + 5*time.Second},
 	} {
 		now += step.pause
-		k.looked = k.readClock()
-		if k.since != step.since {
-			t.Errorf("after %v: the others are silent since %v at the earliest, want %v", step.pause, k.since, step.since)
+		mgr.looked = mgr.readClock()
+		if mgr.since != step.since {
+			t.Errorf("after %v: the others are silent since %v at the earliest, want %v", step.pause, mgr.since, step.since)
 		}
 	}
 }

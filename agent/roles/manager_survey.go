@@ -14,8 +14,8 @@ import (
 const (
 	// linkTime is how long a member that answers Raft may take to make its link to a new
 	// leader. Until then it counts as away, because the leader does not know yet where it is
-	// and whether it is leaving. After that it must be an agent of an older release, which
-	// says nothing of this.
+	// and whether it is leaving. After that it is assumed to run an older release, which does not
+	// report either.
 	linkTime = 15 * time.Second
 	// behindMax is how many log entries a server may lack and still count as caught up. The
 	// newest entries are always still on their way: some hundred at full load.
@@ -26,12 +26,12 @@ const (
 type survey struct {
 	Situation
 	links  []leader.Agent
-	agents map[string]linked // the same by server id, as far as they have one
+	agents map[string]linked // the agents in links that have a server id, by that id
 	// version is the cluster's version, and possible the one that it could have now. mark is
 	// the one for which members have to mark their data directories.
 	version, possible, mark uint32
-	remark                  string // on the version, for people
-	votersWritten           bool   // the log says how many voters there are to be
+	remark                  string // a status line about the version
+	votersWritten           bool   // the log has the target number of voters
 }
 
 // linked is the agent of a Raft server. If several agents say that they are the same server,
@@ -62,58 +62,58 @@ func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
 }
 
 // survey finds out all that a decision depends on.
-func (k *Keeper) survey(servers []consensus.Server, now time.Duration) survey {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	s := survey{links: k.cfg.Leader.Agents()}
+func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	s := survey{links: mgr.cfg.Leader.Agents()}
 	s.agents = byServer(s.links, now)
-	s.Leader, s.HandedOver, s.ReplaceAfter = string(k.cfg.Self), k.handedOver, k.cfg.ReplaceAfter
-	s.ReplaceSooner, s.Settling = k.cfg.ReplaceSooner, now-k.since < settleTime
-	k.remember(servers, s.agents)
+	s.Leader, s.HandedOver, s.ReplaceAfter = string(mgr.cfg.Self), mgr.handedOver, mgr.cfg.ReplaceAfter
+	s.ReplaceSooner, s.Settling = mgr.cfg.ReplaceSooner, now-mgr.since < settleTime
+	mgr.remember(servers, s.agents)
 	for _, m := range servers {
-		s.Servers = append(s.Servers, k.member(m, s.agents, now))
+		s.Servers = append(s.Servers, mgr.member(m, s.agents, now))
 	}
-	k.noteStarting(s.links, now)
-	k.noteAwaited(s.Servers, now)
+	mgr.noteStarting(s.links, now)
+	mgr.noteAwaited(s.Servers, now)
 	var voters int
-	k.cfg.Leadership.Node().Inspect(func(state *fsm.State) { s.version, voters = state.Version(), int(state.Voters()) })
+	mgr.cfg.Leadership.Node().Inspect(func(state *fsm.State) { s.version, voters = state.Version(), int(state.Voters()) })
 	s.votersWritten = voters != 0
-	if k.voters == 0 && now >= k.notBefore {
-		k.voters = votersOf(s.Servers)
+	if mgr.voters == 0 && now >= mgr.notBefore {
+		mgr.voters = votersOf(s.Servers)
 	}
-	// As long as the log has no number, nobody could change the one with which it began.
-	s.Voters = cmp.Or(voters, k.cfg.FirstVoters, k.voters, votersOf(s.Servers))
-	k.planVersion(&s, now)
+	// While the log has no target number, the initial number still applies.
+	s.Voters = cmp.Or(voters, mgr.cfg.FirstVoters, mgr.voters, votersOf(s.Servers))
+	mgr.planVersion(&s, now)
 	for _, id := range slices.Sorted(maps.Keys(s.agents)) {
 		isMember := slices.ContainsFunc(servers, func(m consensus.Server) bool { return string(m.ID) == id })
 		if a := s.agents[id]; !isMember && a.mayJoin(s.mark) {
-			s.Servers = append(s.Servers, k.candidate(a, now))
+			s.Servers = append(s.Servers, mgr.candidate(a, now))
 		}
 	}
-	k.last = s
+	mgr.last = s
 	return s
 }
 
 // remember keeps the names and zones of the members for the time when they are gone.
-func (k *Keeper) remember(servers []consensus.Server, agents map[string]linked) {
+func (mgr *Manager) remember(servers []consensus.Server, agents map[string]linked) {
 	names := make(map[consensus.ServerID]known, len(servers))
 	for _, m := range servers {
-		x, ok := k.names[m.ID]
+		x, ok := mgr.names[m.ID]
 		if a, linked := agents[string(m.ID)]; linked {
 			x = known{a.Name, a.Server.Zone}
 		} else if !ok {
-			x.name = k.cfg.NameOf(m.ID)
+			x.name = mgr.cfg.NameOf(m.ID)
 		}
 		names[m.ID] = x
 	}
-	k.names = names
+	mgr.names = names
 }
 
 // member describes a member of Raft.
-func (k *Keeper) member(m consensus.Server, agents map[string]linked, now time.Duration) Server {
+func (mgr *Manager) member(m consensus.Server, agents map[string]linked, now time.Duration) Server {
 	a, linked := agents[string(m.ID)]
 	x := Server{
-		ID: string(m.ID), Name: k.names[m.ID].name, Zone: k.names[m.ID].zone, Address: m.Address, Configured: m.Address,
+		ID: string(m.ID), Name: mgr.names[m.ID].name, Zone: mgr.names[m.ID].zone, Address: m.Address, Configured: m.Address,
 		Role: Standby, Leaving: a.Leaving, Forwarder: a.Server.GetForwarder(),
 	}
 	if m.Voter {
@@ -122,32 +122,32 @@ func (k *Keeper) member(m consensus.Server, agents map[string]linked, now time.D
 	if linked && !a.twins { // of two twins, nobody knows which one is the member
 		x.Address = a.Server.Address
 	}
-	if m.ID == k.cfg.Self {
+	if m.ID == mgr.cfg.Self {
 		x.CaughtUp = true
 		return x
 	}
-	contact := k.cfg.Leadership.Contact(m.ID)
-	x.Away = min(contact.Silence, max(now-k.since, 1))
+	contact := mgr.cfg.Leadership.Contact(m.ID)
+	x.Away = min(contact.Silence, max(now-mgr.since, 1))
 	x.Running = contact.Silence == 0 || linked && now-a.LastBeat <= leader.HeartbeatTimeout
-	if !linked && now-k.since < linkTime {
+	if !linked && now-mgr.since < linkTime {
 		x.Away = max(x.Away, 1)
 	}
-	x.CaughtUp = contact.Has+behindMax >= k.cfg.Leadership.Node().CommitIndex()
+	x.CaughtUp = contact.Has+behindMax >= mgr.cfg.Leadership.Node().CommitIndex()
 	if x.Away > 0 || x.CaughtUp {
-		delete(k.behind, x.ID)
-	} else if since, ok := k.behind[x.ID]; ok {
+		delete(mgr.behind, x.ID)
+	} else if since, ok := mgr.behind[x.ID]; ok {
 		x.Behind = now - since
 	} else {
-		k.behind[x.ID] = now
+		mgr.behind[x.ID] = now
 	}
-	if slow := k.slow[x.ID]; !m.Voter && contact.Silence > 0 && now < slow.until {
+	if slow := mgr.slow[x.ID]; !m.Voter && contact.Silence > 0 && now < slow.until {
 		x.Behind = slow.behind // it has failed as a standby before, so nobody should wait for it
 	}
 	if contact.Silence == 0 {
 		x.Has = contact.Has
-		delete(k.lost, m.ID) // it has returned
+		delete(mgr.lost, m.ID) // it has returned
 	} else {
-		x.Lost = k.lost[m.ID] || !x.Running && (k.isTaken(m.Address, agents) || contact.Silence >= succeededAfter && k.isSucceeded(x, agents))
+		x.Lost = mgr.lost[m.ID] || !x.Running && (mgr.isTaken(m.Address, agents) || contact.Silence >= succeededAfter && mgr.isSucceeded(x, agents))
 	}
 	return x
 }
@@ -155,9 +155,9 @@ func (k *Keeper) member(m consensus.Server, agents map[string]linked, now time.D
 // isTaken reports whether an agent that could become a member has a member's address. Then that member's
 // disk was wiped, or its host is gone and another host got its address. (Another member at the
 // address proves nothing, because living members can exchange their addresses.)
-func (k *Keeper) isTaken(address string, agents map[string]linked) bool {
+func (mgr *Manager) isTaken(address string, agents map[string]linked) bool {
 	for id, a := range agents {
-		_, member := k.names[consensus.ServerID(id)]
+		_, member := mgr.names[consensus.ServerID(id)]
 		if !member && !a.Server.Forwarder && a.Server.Address == address {
 			return true
 		}
@@ -166,11 +166,11 @@ func (k *Keeper) isTaken(address string, agents map[string]linked) bool {
 }
 
 // isSucceeded reports whether another agent has a member's name. Then the member's disk was wiped,
-// as in a pod that is made anew. Such a pod has a new address each time, so isTaken does not
+// as in a recreated pod. Such a pod has a new address each time, so isTaken does not
 // notice it. If two hosts have one name by mistake, Alone says so.
-func (k *Keeper) isSucceeded(m Server, agents map[string]linked) bool {
+func (mgr *Manager) isSucceeded(m Server, agents map[string]linked) bool {
 	for id, a := range agents {
-		if id != m.ID && m.Name != "" && a.Name == m.Name && k.cfg.Alone(a.Name, id) >= succeededAfter {
+		if id != m.ID && m.Name != "" && a.Name == m.Name && mgr.cfg.Alone(a.Name, id) >= succeededAfter {
 			return true
 		}
 	}
@@ -184,20 +184,20 @@ func (a linked) mayJoin(version uint32) bool {
 }
 
 // candidate describes an agent that could become a member.
-func (k *Keeper) candidate(a linked, now time.Duration) Server {
+func (mgr *Manager) candidate(a linked, now time.Duration) Server {
 	x := Server{ID: a.Server.Id, Name: a.Name, Address: a.Server.Address, Zone: a.Server.Zone, Leaving: a.Leaving}
 	if away := now - a.LastBeat; away > leader.HeartbeatTimeout {
 		x.Away = away
 	}
-	if slow, ok := k.slow[x.ID]; ok && now < slow.until {
+	if slow, ok := mgr.slow[x.ID]; ok && now < slow.until {
 		x.Behind = slow.behind
 	}
 	return x
 }
 
-// votersOf returns how many voters a cluster is to have if nobody has said it: as many as it
-// has. It never began with an even number. So either a voter is missing, or one is being
-// replaced. It counts as missing, because a cluster with too many voters loses nothing.
+// votersOf returns the target number of voters if none is stored: the current number, rounded up
+// to an odd one. An even number means that a voter is missing or being replaced. Rounding up is
+// the safe choice.
 func votersOf(servers []Server) int {
 	voters := 0
 	for _, m := range servers {

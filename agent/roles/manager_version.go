@@ -24,46 +24,46 @@ import (
 // release that they had before.
 const raiseAfter = 24 * time.Hour
 
-// deferMax is how long newer commands wait for the version of a new cluster. It is used up only
+// deferMax is how long newer commands wait for the version of a new cluster. It is reached only
 // if a member does not link to the leader, or cannot mark its data directory.
 const deferMax = 10 * time.Second
 
-// Begin must be called before Run, and before any agent can propose a command. state is that at
-// the beginning of the leadership.
+// Begin must be called before Run, and before any agent can propose a command. state is the
+// replicated state at the beginning of the leadership.
 //
 // A new cluster starts at the first version, and its leader needs a moment to raise it. Commands
 // of newer versions wait for that, so that the cluster can do everything from its first request
 // on. A cluster that has sessions is not new, and its holders must never be delayed.
-func (k *Keeper) Begin(state *fsm.State) {
-	k.deferring = state.Version() < command.VersionNewest
+func (mgr *Manager) Begin(state *fsm.State) {
+	mgr.deferring = state.Version() < command.VersionNewest
 	state.Sessions(func(fsm.SessionInfo) bool {
-		k.deferring = false
+		mgr.deferring = false
 		return false
 	})
-	if k.deferring {
-		k.cfg.Leadership.DeferNewer(state.Version())
+	if mgr.deferring {
+		mgr.cfg.Leadership.DeferNewer(state.Version())
 	}
 }
 
 // raiseEarly raises the version of a new cluster without waiting for settleTime. It resumes the
 // deferred commands when that is done, or when it turns out that it will not happen soon.
-func (k *Keeper) raiseEarly(ctx context.Context, s survey, now time.Duration) {
-	if s.mayBeRaisedSoon() && now-k.since < deferMax {
+func (mgr *Manager) raiseEarly(ctx context.Context, s survey, now time.Duration) {
+	if s.mayBeRaisedSoon() && now-mgr.since < deferMax {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		if k.raise(ctx, s) == nil { // act tries again, and reports the error
+		if mgr.raise(ctx, s) == nil { // act tries again, and reports the error
 			return
 		}
 	}
-	k.deferring = false
-	k.cfg.Leadership.Resume()
+	mgr.deferring = false
+	mgr.cfg.Leadership.Resume()
 }
 
 // mayBeRaisedSoon reports whether raise has something left to do that needs neither an
 // administrator nor raiseAfter, as far as the members have linked to the leader yet.
 func (s survey) mayBeRaisedSoon() bool {
 	if s.version >= versionVoters && !s.votersWritten {
-		return true // an administrator's number must come after this one
+		return true // write the initial number first, so that it cannot overwrite an administrator's
 	}
 	for _, m := range s.Servers {
 		a, linked := s.agents[m.ID]
@@ -77,7 +77,7 @@ func (s survey) mayBeRaisedSoon() bool {
 
 // planVersion finds out which version the cluster has and could have, and for which one the members
 // have to mark their data directories. s.Servers has only members. The caller holds mu.
-func (k *Keeper) planVersion(s *survey, now time.Duration) {
+func (mgr *Manager) planVersion(s *survey, now time.Duration) {
 	s.possible, s.mark = command.VersionNewest, s.version
 	first, marked := s.possible, s.version
 	for _, m := range s.Servers {
@@ -87,19 +87,19 @@ func (k *Keeper) planVersion(s *survey, now time.Duration) {
 		marked = max(marked, a.Marked)
 	}
 	if s.possible <= s.version {
-		s.possible, k.oldUntil = s.version, now
-		k.finish = false // the order has failed, and must not take effect days later
+		s.possible, mgr.oldUntil = s.version, now
+		mgr.finish = false // the order has failed, and must not take effect days later
 		return
 	}
-	if s.possible > k.last.possible && k.last.possible > s.version {
-		k.oldUntil = now // the time so far was for a lower version
+	if s.possible > mgr.last.possible && mgr.last.possible > s.version {
+		mgr.oldUntil = now // the time so far was for a lower version
 	}
-	left := raiseAfter - (now - k.oldUntil)
+	left := raiseAfter - (now - mgr.oldUntil)
 	// If a member has marked its data directory for a version, an earlier leader has decided on
 	// that one already. If all programs that ever used the members' directories know a version,
 	// it shuts none of them out. Neither is a reason for a higher version.
 	s.mark = min(max(marked, first), s.possible)
-	if k.finish || left <= 0 {
+	if mgr.finish || left <= 0 {
 		s.mark = s.possible
 	}
 	if s.mark > s.version {
@@ -114,19 +114,19 @@ func (k *Keeper) planVersion(s *survey, now time.Duration) {
 // raise raises the cluster's version as soon as all members have marked their data
 // directories. Then it writes down how many voters the cluster has, so that a cluster that
 // has lost some grows again.
-func (k *Keeper) raise(ctx context.Context, s survey) error {
+func (mgr *Manager) raise(ctx context.Context, s survey) error {
 	switch {
 	case s.mark > s.version && len(s.unmarked()) == 0:
-		if err := k.propose(ctx, &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: s.mark}}}); err != nil {
+		if err := mgr.propose(ctx, &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: s.mark}}}); err != nil {
 			return fmt.Errorf("raise the cluster version: %w", err)
 		}
-		k.cfg.Log.Info("the cluster has a new version", "version", s.mark)
-		k.mu.Lock()
-		k.finish = false
-		k.mu.Unlock()
+		mgr.cfg.Log.Info("raised the cluster version", "version", s.mark)
+		mgr.mu.Lock()
+		mgr.finish = false
+		mgr.mu.Unlock()
 	case s.version >= versionVoters && !s.votersWritten:
-		if err := k.propose(ctx, &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: uint32(s.Voters)}}}); err != nil {
-			return fmt.Errorf("write down the number of voters: %w", err)
+		if err := mgr.propose(ctx, &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: uint32(s.Voters)}}}); err != nil {
+			return fmt.Errorf("store the number of voters: %w", err)
 		}
 	}
 	return nil
@@ -146,12 +146,12 @@ func (s survey) unmarked() (names []string) {
 var versionVoters = command.KindVersion(&command.Command{Kind: &command.Command_SetVoters{}})
 
 // errNoAnswer: the leadership may have ended.
-var errNoAnswer = errors.New("no answer in time")
+var errNoAnswer = errors.New("the proposal timed out")
 
 // propose puts one command into the log, and waits for its result.
-func (k *Keeper) propose(ctx context.Context, c *command.Command) error {
+func (mgr *Manager) propose(ctx context.Context, c *command.Command) error {
 	answer := make(chan error, 1)
-	err := k.cfg.Leadership.Propose(consensus.Proposal{Command: c, NeverDeferred: true, Done: func(r *command.Result, err error) {
+	err := mgr.cfg.Leadership.Propose(consensus.Proposal{Command: c, NeverDeferred: true, Done: func(r *command.Result, err error) {
 		if err == nil && r.GetCode() != command.Code_CODE_OK {
 			err = fmt.Errorf("%v: %s", r.GetCode(), r.GetDetail())
 		}

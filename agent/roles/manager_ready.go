@@ -10,7 +10,7 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 )
 
-// A voter that was switched off a moment ago still counts as in contact. So the keeper writes a log
+// A voter that was switched off a moment ago still counts as in contact. So the manager writes a log
 // entry after a starting agent has linked: a voter that confirms this entry has outlived the
 // agent's start, has a working disk, and knows the present members.
 
@@ -18,24 +18,24 @@ import (
 const unwritten = math.MaxUint64
 
 // noteStarting updates the list of the agents that wait to become ready.
-func (k *Keeper) noteStarting(agents []leader.Agent, now time.Duration) {
+func (mgr *Manager) noteStarting(agents []leader.Agent, now time.Duration) {
 	starting := make(map[uint64]uint64)
 	for _, a := range agents {
 		if !a.Starting || now-a.LastBeat > leader.HeartbeatTimeout {
 			continue
 		}
 		starting[a.Incarnation] = unwritten
-		if entry, ok := k.starting[a.Incarnation]; ok {
+		if entry, ok := mgr.starting[a.Incarnation]; ok {
 			starting[a.Incarnation] = entry
 		}
 	}
-	k.starting = starting
+	mgr.starting = starting
 }
 
 // noteAwaited finds out for how long each voter has kept a starting agent waiting.
-func (k *Keeper) noteAwaited(servers []Server, now time.Duration) {
+func (mgr *Manager) noteAwaited(servers []Server, now time.Duration) {
 	var oldest uint64 // 0: no agent waits for an entry that is written
-	for _, entry := range k.starting {
+	for _, entry := range mgr.starting {
 		if entry != unwritten && (oldest == 0 || entry < oldest) {
 			oldest = entry
 		}
@@ -43,26 +43,26 @@ func (k *Keeper) noteAwaited(servers []Server, now time.Duration) {
 	awaited := make(map[string]time.Duration)
 	for i := range servers {
 		v := &servers[i]
-		if v.Role != Voter || v.ID == string(k.cfg.Self) || v.Has >= oldest {
+		if v.Role != Voter || v.ID == string(mgr.cfg.Self) || v.Has >= oldest {
 			continue
 		}
-		since, ok := k.awaited[v.ID]
+		since, ok := mgr.awaited[v.ID]
 		if !ok {
 			since = now
 		}
 		awaited[v.ID], v.Awaited = since, max(now-since, 1)
 	}
-	k.awaited = awaited
+	mgr.awaited = awaited
 }
 
 // awaits returns what each starting agent waits for, by its incarnation; "": it is ready.
-func (k *Keeper) awaits(s survey) map[uint64]string {
-	if len(k.starting) == 0 {
+func (mgr *Manager) awaits(s survey) map[uint64]string {
+	if len(mgr.starting) == 0 {
 		return nil
 	}
 	r, out := s.readiness(), make(map[uint64]string)
 	for _, a := range s.links {
-		if entry, ok := k.starting[a.Incarnation]; ok {
+		if entry, ok := mgr.starting[a.Incarnation]; ok {
 			out[a.Incarnation] = r.awaits(a.Server.GetId(), entry)
 		}
 	}
@@ -70,39 +70,39 @@ func (k *Keeper) awaits(s survey) map[uint64]string {
 }
 
 // forgetEntries makes all starting agents wait for a new entry, because the members change.
-func (k *Keeper) forgetEntries() {
-	for incarnation := range k.starting {
-		k.starting[incarnation] = unwritten
+func (mgr *Manager) forgetEntries() {
+	for incarnation := range mgr.starting {
+		mgr.starting[incarnation] = unwritten
 	}
 }
 
 // writeEntry writes one entry for all agents that wait and have none yet. It reports whether it
 // did. If it fails, the next look tries again.
-func (k *Keeper) writeEntry(ctx context.Context, awaits map[uint64]string) bool {
+func (mgr *Manager) writeEntry(ctx context.Context, awaits map[uint64]string) bool {
 	var waiting []uint64
-	for incarnation, entry := range k.starting {
+	for incarnation, entry := range mgr.starting {
 		if entry == unwritten && awaits[incarnation] != "" {
 			waiting = append(waiting, incarnation)
 		}
 	}
-	if len(waiting) == 0 || k.unsure {
+	if len(waiting) == 0 || mgr.unsure {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	c, err := k.cfg.Leadership.Configuration(ctx)
+	c, err := mgr.cfg.Leadership.Configuration(ctx)
 	if err != nil {
 		return false
 	}
 	// The entry is the unchanged list of members, which every release understands: AddNonvoter
 	// does not take a voter's vote away.
-	self := slices.IndexFunc(c.Servers, func(m consensus.Server) bool { return m.ID == k.cfg.Self })
-	if self < 0 || c.AddNonvoter(ctx, k.cfg.Self, c.Servers[self].Address) != nil {
+	self := slices.IndexFunc(c.Servers, func(m consensus.Server) bool { return m.ID == mgr.cfg.Self })
+	if self < 0 || c.AddNonvoter(ctx, mgr.cfg.Self, c.Servers[self].Address) != nil {
 		return false
 	}
-	entry := k.cfg.Leadership.Node().CommitIndex()
+	entry := mgr.cfg.Leadership.Node().CommitIndex()
 	for _, incarnation := range waiting {
-		k.starting[incarnation] = entry
+		mgr.starting[incarnation] = entry
 	}
 	return true
 }
