@@ -234,7 +234,9 @@ func (r *Router) likelyVoters(others int) []membership.Member {
 		case m.Forwarder:
 		case r.members[m.ServerID]:
 			known = append(known, m)
-		case m.MayRunRaft():
+		case m.MayRunRaft() && m.ClusterID != "":
+			// Without a cluster, an agent runs no Raft. If all who join at the same time asked each other,
+			// their TLS handshakes would grow with the square of their number.
 			possible = append(possible, m)
 		default:
 			rest = append(rest, m)

@@ -52,6 +52,14 @@ func TestVotersAreFoundInACrowd(t *testing.T) {
 	}
 }
 
+// Agents that are still joining do not ask each other who leads.
+func TestJoiningAgentsAreNotAsked(t *testing.T) {
+	pool := crowd{{ServerID: "v", Address: "v", ClusterID: "c"}, {ServerID: "new", Address: "new"}}
+	if asked := New(Config{Gossip: pool, Raft: noRaft{}}).places(0); !slices.Equal(asked, []string{"v"}) {
+		t.Errorf("asks %v", asked)
+	}
+}
+
 // answering is a network in which an agent answers at each address that is a key.
 type answering struct {
 	link.Network
@@ -81,7 +89,7 @@ func TestStandbysMakeNoMajority(t *testing.T) {
 // Agents that run no Raft server are not asked who leads. But gossip may be out of date, so one of them is
 // asked while no majority answers, and from then on if it turns out to be a member.
 func TestOnlyRaftMembersAreAsked(t *testing.T) {
-	pool := crowd{{ServerID: "gone", Address: "gone"}, {ServerID: "v", Address: "v", NoRaft: true}, {ServerID: "x", Address: "x", NoRaft: true}}
+	pool := crowd{{ServerID: "gone", Address: "gone", ClusterID: "c"}, {ServerID: "v", Address: "v", NoRaft: true}, {ServerID: "x", Address: "x", NoRaft: true}}
 	s := search{Router: New(Config{Gossip: pool, Raft: noRaft{}, ClusterID: func() string { return "c" }, Network: answering{answers: map[string]*linkpb.TermAnswer{
 		"v": {Member: true, Leading: true, Term: 2, Voters: 1}, "x": {},
 	}}})}
