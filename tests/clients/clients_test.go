@@ -122,7 +122,7 @@ func TestNodePackage(t *testing.T) {
 	sdk := filepath.Join(root, "sdk", "node")
 	p.write("package.json", `{"type": "module"}`)
 	p.run("npm", "install", "--offline", "--no-audit", filepath.Join(root, fromReadme(t, "node", `npm install CLONE/(\S+)`)))
-	p.write("report.ts", fromReadme(t, "node", block("ts")))
+	p.write("report.ts", fromReadme(t, "node", block("js")))
 	p.run(filepath.Join(sdk, "node_modules", ".bin", "tsc"), "--strict", "--target", "es2022", "--module", "nodenext",
 		"--typeRoots", filepath.Join(sdk, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "report.ts")
 	p.expect(report, "node", "report.js")
