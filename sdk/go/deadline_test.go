@@ -25,7 +25,7 @@ func giveBacksOf(s *Session) int {
 	return len(s.giveBacks)
 }
 
-func TestValidUntilV(t *testing.T) {
+func TestValidUntilTheDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.with(func() { f.silent = true })
 		l := mustLock(t, s, "a")
@@ -43,7 +43,7 @@ func TestValidUntilV(t *testing.T) {
 	})
 }
 
-func TestLeftAndDeadlineFollowV(t *testing.T) {
+func TestLeftAndDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.with(func() { f.silent = true })
 		l := mustLock(t, s, "a")
@@ -66,7 +66,7 @@ func TestLeftAndDeadlineFollowV(t *testing.T) {
 	})
 }
 
-func TestLeaseMovesV(t *testing.T) {
+func TestLeaseExtendsTheDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
 		time.Sleep(10 * DefaultTTL)
@@ -79,7 +79,7 @@ func TestLeaseMovesV(t *testing.T) {
 	})
 }
 
-func TestVMovesForwardOnly(t *testing.T) {
+func TestDeadlineMovesForwardOnly(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.with(func() { f.silent = true })
 		mustLock(t, s, "a")
@@ -94,7 +94,7 @@ func TestVMovesForwardOnly(t *testing.T) {
 
 // After a pause, the clock has gone on, but no timer has run. The first news is a lease
 // that would move the deadline ahead again. The lock must stay lost.
-func TestVNeverComesBack(t *testing.T) {
+func TestExpiredLockStaysLost(t *testing.T) {
 	for name, news := range map[string]func(f *fake){
 		"lease": func(f *fake) { f.tellLease(f.host.now() + time.Second) },
 		"standing": func(f *fake) {

@@ -17,7 +17,8 @@ type LockOption func(*raftlockv1.Acquire)
 // lower priority. The default is 0.
 func WithPriority(p int32) LockOption { return func(a *raftlockv1.Acquire) { a.Priority = p } }
 
-// WithMetadata attaches information about the holder, for people to read, up to 4 KiB.
+// WithMetadata attaches up to 4 KiB of information about the holder, which reads of the lock
+// return.
 func WithMetadata(m map[string]string) LockOption {
 	m = maps.Clone(m)
 	return func(a *raftlockv1.Acquire) { a.Metadata = m }

@@ -32,7 +32,7 @@ type PlainLock struct {
 	// Deadline is the time until which the lock is held at most, on this host's
 	// CLOCK_BOOTTIME. It is 0 after a release.
 	Deadline time.Duration `json:"deadline_nanos"`
-	// Expires is the same time for people to read, on the host's wall clock. After a
+	// Expires is the same time on the host's wall clock, for display only. After a
 	// release, JSON leaves it out.
 	Expires time.Time `json:"expires_at,omitzero"`
 	// Shared: others can share the lock.
