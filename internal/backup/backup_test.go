@@ -52,7 +52,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// If a save fails, the folder is as it was before.
+// If a save fails, the directory is as it was before.
 func TestSaveIsWholeOrNothing(t *testing.T) {
 	good := aBackup(t, 3)
 	broken := errors.New("the agent is gone")
@@ -104,7 +104,7 @@ type failing struct{ err error }
 
 func (f failing) Read([]byte) (int, error) { return 0, f.err }
 
-// Not even --force may replace a folder or a device.
+// Not even --force may replace a directory or a device.
 func TestSaveReplacesOnlyFiles(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Symlink("/dev/null", filepath.Join(dir, "link")); err != nil {

@@ -9,19 +9,19 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// Contents is what a backup says.
+// Contents summarizes a backup.
 type Contents struct {
 	ClusterID string `json:"cluster_id"`
 	// Version is the cluster's version.
 	Version uint32 `json:"version"`
-	// Index and Term are those of the last log entry, and of the leadership then.
+	// Index and Term identify the last log entry in the backup.
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 	// Token is the last fencing token that was given out.
 	Token uint64 `json:"token"`
-	// Voters is how many voters the cluster was to have. 0: the backup does not say.
+	// Voters is the configured number of voters, or 0 if the backup does not record it.
 	Voters uint32 `json:"voters"`
-	// Sessions counts the sessions of processes. Requests without a session have none.
+	// Sessions is the number of client sessions. Sessionless requests are not counted.
 	Sessions int `json:"sessions"`
 	// Locks are the locks that were held, sorted by name.
 	Locks []raftlock.LockInfo `json:"locks"`

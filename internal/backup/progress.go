@@ -10,7 +10,7 @@ import (
 const (
 	// progressAfter is how long a copy may take without a progress bar.
 	progressAfter = 500 * time.Millisecond
-	// progressEvery is the pause between two changes of the bar.
+	// progressEvery is the interval between redraws.
 	progressEvery = 100 * time.Millisecond
 	barWidth      = 30
 )
@@ -34,7 +34,7 @@ func (p *Progress) Write(b []byte) (int, error) {
 	p.done += uint64(len(b))
 	if now := time.Now(); !now.Before(p.next) {
 		p.next, p.drawn = now.Add(progressEvery), true
-		_, _ = io.WriteString(p.terminal, "\r"+bar(p.done, p.size)) // a copy does not fail for its bar
+		_, _ = io.WriteString(p.terminal, "\r"+bar(p.done, p.size)) // a failed progress bar must not fail the copy
 	}
 	return len(b), nil
 }

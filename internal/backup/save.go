@@ -14,11 +14,11 @@ import (
 // ErrExists means that a file would have been replaced. Nothing was changed.
 var ErrExists = errors.New("the file exists")
 
-// ErrDamaged means that the data is no whole backup, or not one that this program knows.
+// ErrDamaged means that the backup is incomplete, corrupt or in an unknown format.
 var ErrDamaged = fsm.ErrSnapshot
 
 // Copy copies a backup and checks it on the way. It returns the index of the last log entry
-// that the backup includes. After an error, to has only a part.
+// that the backup includes. After an error, the copy is incomplete.
 func Copy(to io.Writer, from io.Reader) (index uint64, err error) {
 	return fsm.Verify(io.TeeReader(from, to))
 }
@@ -50,17 +50,17 @@ func Save(path string, replace bool, from io.Reader) (index uint64, err error) {
 	if err := errors.Join(part.Sync(), part.Close()); err != nil {
 		return 0, err
 	}
-	// The copy may have taken long.
+	// Check again: the file may have appeared during the copy.
 	if err := checkTarget(path, replace); err != nil {
 		return 0, err
 	}
 	if err := os.Rename(part.Name(), path); err != nil {
 		return 0, err
 	}
-	return index, syncFolder(dir)
+	return index, syncDir(dir)
 }
 
-// checkTarget returns an error if the backup must not have this path. A device or a folder
+// checkTarget returns an error if the backup must not have this path. A device or a directory
 // is never replaced.
 func checkTarget(path string, replace bool) error {
 	info, err := os.Lstat(path)
@@ -77,8 +77,8 @@ func checkTarget(path string, replace bool) error {
 	return nil
 }
 
-// syncFolder makes the new name of a file survive a power failure.
-func syncFolder(dir string) error {
+// syncDir makes the new name of a file survive a power failure.
+func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -28,19 +28,17 @@ type Config struct {
 	// Open opens the session of one worker. Each worker has its own, as separate
 	// processes would.
 	Open func(context.Context) (*raftlock.Session, error)
-	// Patience limits the time to open all sessions.
-	Patience time.Duration
-	Workers  int
-	// Contend: all workers use the same lock and pass it on to each other. Otherwise each
-	// worker has its own lock.
+	// OpenTimeout limits the time to open all sessions.
+	OpenTimeout time.Duration
+	Workers     int
+	// Contend makes all workers use the same lock. Otherwise each has its own.
 	Contend bool
-	// Prefix is the beginning of the locks' names. Nobody else should use names that
-	// begin like this.
+	// Prefix is the lock name prefix. No other client should use it.
 	Prefix   string
 	Duration time.Duration
-	// Clock returns the time. It must not step back.
+	// Clock returns the time. It must be monotonic.
 	Clock func() time.Duration
-	// Progress is called from time to time with the number of finished pairs; it may be
+	// Progress is called from time to time with the number of acquire/release operations; it may be
 	// nil. Run waits for the call to return.
 	Progress func(elapsed time.Duration, pairs uint64)
 }
@@ -50,7 +48,7 @@ type Report struct {
 	Workers int           `json:"workers"`
 	Contend bool          `json:"contend"`
 	Elapsed time.Duration `json:"elapsed_nanos"`
-	// Pairs counts the acquires that were followed by their release.
+	// Pairs is the number of completed acquire/release operations.
 	Pairs       uint64  `json:"pairs"`
 	PairsPerSec float64 `json:"pairs_per_second"`
 	// Refused counts the acquires that were refused because of a rate limit, a full queue
@@ -104,13 +102,13 @@ type run struct {
 	cfg     Config
 	workers []*worker
 	pairs   atomic.Uint64
-	// released is the clock at the last call of a release, with Contend only.
+	// released is the time of the last release call. It is used only with Contend.
 	released atomic.Int64
 }
 
 // open opens all sessions at the same time.
 func (r *run) open(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Patience)
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.OpenTimeout)
 	defer cancel()
 	errs := make([]error, r.cfg.Workers)
 	sessions := make([]*raftlock.Session, r.cfg.Workers)

@@ -80,7 +80,7 @@ func arena(t *testing.T) (*fakeagent.Agent, Config) {
 	}
 	t.Cleanup(func() { _ = client.Close() })
 	return a, Config{Open: func(ctx context.Context) (*raftlock.Session, error) { return client.Session(ctx) },
-		Patience: 20 * time.Second, Workers: 4, Prefix: "b/", Duration: 20 * time.Second, Clock: fakeagent.Clock}
+		OpenTimeout: 20 * time.Second, Workers: 4, Prefix: "b/", Duration: 20 * time.Second, Clock: fakeagent.Clock}
 }
 
 // ended returns a context that ends when the agent has granted so many locks.

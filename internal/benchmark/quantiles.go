@@ -45,8 +45,7 @@ func bucketOf(d time.Duration) int {
 	return min(int(math.Ceil(math.Log(float64(d)/float64(time.Microsecond))/math.Log(growth))), bucketsMax-1)
 }
 
-// At returns the latency that the share q of all latencies did not exceed: At(0.99) is
-// the 99th percentile. It returns 0 if there are no latencies.
+// At returns the q-quantile: At(0.99) is the p99 latency. It returns 0 if there are no latencies.
 func (l *Latencies) At(q float64) time.Duration {
 	rank := max(uint64(math.Ceil(q*float64(l.n))), 1)
 	for i, n := range l.counts {

@@ -20,7 +20,7 @@ type worker struct {
 	err     error
 }
 
-// work takes and releases the lock again and again until ctx ends, which is no error.
+// work acquires and releases the lock in a loop. It returns nil when ctx ends.
 func (w *worker) work(ctx context.Context) error {
 	for ctx.Err() == nil {
 		asked := w.run.cfg.Clock()
@@ -43,8 +43,8 @@ func (w *worker) work(ctx context.Context) error {
 	return nil
 }
 
-// releaseLock releases the lock and counts the pair. It does so even if ctx has ended, so
-// that no lock stays held and a pair that was begun is counted.
+// releaseLock releases the lock and counts the operation. It does so even if ctx has ended, so that no
+// lock stays held.
 func (w *worker) releaseLock(ctx context.Context, lock *raftlock.Lock, asked time.Duration) error {
 	clock := w.run.cfg.Clock
 	granted := clock()

@@ -1,5 +1,5 @@
-// Package chore times the checks that an agent repeats while nothing happens. Waking up costs more CPU time than any of
-// these checks, so all of them are done at the same moments: at whole seconds after the start of the process.
+// Package chore aligns the periodic checks of an idle agent. Waking up costs more CPU time than any of
+// these checks, so they all run together, at whole seconds after the start of the process.
 package chore
 
 import "time"

@@ -30,7 +30,7 @@ const defaultAdminSocket = "/run/raftlock-admin.sock"
 // sessionBytes is the length of a session's id.
 const sessionBytes = 16
 
-// admin is the client of the administrator's socket.
+// admin is a client of the agent's admin socket.
 type admin struct {
 	socket  string
 	json    bool
@@ -41,9 +41,8 @@ func newAdmin(g *global) *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
 		Use:   "admin",
-		Short: "Take a lock away, stop or remove a host, change the cluster",
-		Long: `These commands use the agent's socket for administrators, which normally only root
-can open.`,
+		Short: "Revoke locks, drain or remove hosts, and manage the cluster",
+		Long:  `These commands use the agent's admin socket, which normally only root can open.`,
 		Example: `  raftlock admin force-release nightly-report
   raftlock admin drain && systemctl reboot`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -67,9 +66,9 @@ can open.`,
 
 func (a *admin) addFlags(f *pflag.FlagSet) {
 	a.socket = raftlock.SocketPath(cmp.Or(os.Getenv("RAFTLOCK_ADMIN_SOCKET"), defaultAdminSocket))
-	f.Var((*socketPath)(&a.socket), "admin-socket", "the agent's socket for administrators; also RAFTLOCK_ADMIN_SOCKET")
+	f.Var((*socketPath)(&a.socket), "admin-socket", "admin socket; also RAFTLOCK_ADMIN_SOCKET")
 	f.BoolVar(&a.json, "json", false, "print JSON")
-	durationVar(f, &a.timeout, "timeout", "", 10*time.Second, "how long to wait for the agent and a leader")
+	durationVar(f, &a.timeout, "timeout", "", 10*time.Second, "request timeout")
 }
 
 func newForceRelease(g *global, a *admin) *cobra.Command {
@@ -79,47 +78,42 @@ func newForceRelease(g *global, a *admin) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "force-release NAME",
 		Short: "Take a lock away from its holder",
-		Long: `The holder is notified and can no longer renew. The next waiter gets the lock when
-the holder releases it or its lease ends.
+		Long: `The holder is notified and can no longer renew. The next waiter gets the lock when the
+holder releases it or its lease ends. With --now it gets the lock at once, while the
+holder may still be working: only fencing tokens protect the resource then.
 
-If several hold the lock, all of them lose it. The command says how many they are, and
-asks first, unless --yes is given. To take it from one of them, name its --token if the
-lock has permits, or its --session if it is shared. raftlock get shows both.
+If there are several holders, the command asks before it revokes all. Select one with
+--token (permits) or --session (shared); raftlock get shows both.
 
-With --now the next waiter gets it at once, while the first holder may still work:
-until that one's lease ends, only a store that refuses old tokens is safe.
+Users without access to the admin socket need permission from the agent's policy.
 
-Users who cannot open the socket for administrators can run this command too, if the
-agent's policy allows it. The command then uses the socket for applications.
-
-Exit status 76: nobody holds the lock, or not with the given token, and nothing was
-done. With --token, running the command again is safe.`,
+Exit status 76: the lock is not held, or not with this token. Safe to repeat with --token.`,
 		Example: `  raftlock admin force-release nightly-report
   raftlock admin force-release nightly-report --token 4711 --why "it hangs"
   raftlock admin force-release nightly-report --now --yes`,
 		Args:              oneLock,
-		ValidArgsFunction: g.lockNames, // asks on the socket for applications
+		ValidArgsFunction: g.lockNames, // uses the application socket
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Lock = args[0]
 			if cmd.Flags().Changed("token") && req.Token == 0 {
-				return exit(runner.ExitUsage, errors.New("--token: no grant has the token 0; raftlock get shows the token"))
+				return exit(runner.ExitUsage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
 			}
-			if req.Now && !yes && !confirmed(cmd, fmt.Sprintf("Two may work under %q at the same time. Type yes to go on: ", req.Lock)) {
-				return exit(runner.ExitUsage, errors.New("nothing was done; --now needs --yes, or the answer yes, typed at a terminal"))
+			if req.Now && !yes && !confirmed(cmd, fmt.Sprintf("Two processes may use %q at the same time. Type yes to continue: ", req.Lock)) {
+				return exit(runner.ExitUsage, errors.New("nothing was done; --now needs confirmation: pass --yes, or type yes at a terminal"))
 			}
 			var err error
 			if req.Holder, err = hex.DecodeString(session); err != nil || len(req.Holder) != sessionBytes && session != "" {
-				return exit(runner.ExitUsage, fmt.Errorf("--session %q is no session id; raftlock get shows it", session))
+				return exit(runner.ExitUsage, fmt.Errorf("--session must be 32 hexadecimal digits, got %q; raftlock get shows the session ID", session))
 			}
 			req.One = !yes
 			return a.forceRelease(cmd, g.socket, req)
 		},
 	}
-	cmd.Flags().Uint64Var(&req.Token, "token", 0, "only if the lock is held with this token (default: any token)")
-	cmd.Flags().BoolVar(&req.Now, "now", false, "give it to the next waiter at once (dangerous, see above)")
-	cmd.Flags().StringVar(&session, "session", "", "only from the holder with this session id (default: from all holders)")
-	cmd.Flags().StringVar(&req.Why, "why", "", "the reason, for the holder and the audit log")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().Uint64Var(&req.Token, "token", 0, "only if held with this token")
+	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait for the holder (dangerous)")
+	cmd.Flags().StringVar(&session, "session", "", "only from the holder with this session ID")
+	cmd.Flags().StringVar(&req.Why, "why", "", "reason, for the holder and the audit log")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip confirmation")
 	return cmd
 }
 
@@ -133,9 +127,8 @@ func confirmed(cmd *cobra.Command, question string) bool {
 	return strings.TrimSpace(answer) == "yes"
 }
 
-// forceRelease takes a lock away. applications is the agent's socket for applications, which
-// is for users who are no administrators.
-func (a *admin) forceRelease(cmd *cobra.Command, applications string, req *raftlockv1.ForceReleaseRequest) error {
+// forceRelease revokes a lock. If this user cannot open the admin socket, it uses appSocket.
+func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlockv1.ForceReleaseRequest) error {
 	var resp *raftlockv1.ForceReleaseResponse
 	by, force := a, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		resp, err = raftlockv1.NewAdminClient(conn).ForceRelease(ctx, req)
@@ -144,7 +137,7 @@ func (a *admin) forceRelease(cmd *cobra.Command, applications string, req *raftl
 	if conn, err := net.Dial("unix", a.socket); err == nil {
 		_ = conn.Close()
 	} else if errors.Is(err, fs.ErrPermission) {
-		by = &admin{socket: applications, timeout: a.timeout}
+		by = &admin{socket: appSocket, timeout: a.timeout}
 		force = func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 			resp, err = raftlockv1.NewRaftLockClient(conn).ForceRelease(ctx, req)
 			return err
@@ -152,8 +145,8 @@ func (a *admin) forceRelease(cmd *cobra.Command, applications string, req *raftl
 	}
 	err := by.callOn(cmd, force)
 	if n := resp.GetHolders(); err == nil && n > 1 {
-		if !confirmed(cmd, fmt.Sprintf("%d hold %q, and all of them lose it. Type yes to go on: ", n, req.Lock)) {
-			return exit(runner.ExitUsage, fmt.Errorf("nothing was done: %d hold %q; name one with --session or --token, or give --yes to take it from all", n, req.Lock))
+		if !confirmed(cmd, fmt.Sprintf("%d holders have %q, and all of them will lose it. Type yes to continue: ", n, req.Lock)) {
+			return exit(runner.ExitUsage, fmt.Errorf("nothing was done: %d holders have %q; select one with --session or --token, or pass --yes to take it from all", n, req.Lock))
 		}
 		req.One = false
 		err = by.callOn(cmd, force)
@@ -182,12 +175,11 @@ func (a *admin) forceRelease(cmd *cobra.Command, applications string, req *raftl
 func newForgetFounder(a *admin) *cobra.Command {
 	return &cobra.Command{
 		Use:   "forget-founder CLUSTER_ID",
-		Short: "Give up a first start whose founder will not return",
-		Long: `Use it if a new cluster cannot start because the agent that was to found it is gone
-for good. raftlock status shows the CLUSTER_ID, which guards against a mistake.
+		Short: "Abandon a bootstrap whose founder is lost",
+		Long: `Use it if a new cluster cannot start because its founding agent is permanently lost.
+raftlock status shows CLUSTER_ID. Safe to repeat.
 
-Danger: if that agent did found the cluster and returns, there are two clusters.
-Running the command again is safe.`,
+Danger: if that agent did found the cluster and returns, there are two clusters.`,
 		Example:           "  raftlock admin forget-founder 6f1c0ffee0ddf00d6f1c0ffee0ddf00d",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -214,7 +206,7 @@ func (a *admin) call(cmd *cobra.Command, f func(context.Context, raftlockv1.Admi
 	return a.callOn(cmd, func(ctx context.Context, conn *grpc.ClientConn) error { return f(ctx, raftlockv1.NewAdminClient(conn)) })
 }
 
-// callOn is call for any service of the socket.
+// callOn is like call, but passes the connection, so f can use any gRPC service.
 func (a *admin) callOn(cmd *cobra.Command, f func(context.Context, *grpc.ClientConn) error) error {
 	if err := checkTimeout(a.timeout); err != nil {
 		return err
@@ -247,13 +239,13 @@ func (a *admin) explain(err error) error {
 	if _, done := errors.AsType[*exitError](err); err == nil || done {
 		return err
 	}
-	code, next := runner.ExitNotAcquired, "look at raftlock status, then try again"
+	code, next := runner.ExitNotAcquired, "check raftlock status, then try again"
 	told := raftlock.FromStatus(err)
 	switch {
 	case errors.Is(told, raftlock.ErrInvalid):
-		code, next = runner.ExitUsage, "change it; repeating is useless"
+		code, next = runner.ExitUsage, "fix the request; retrying will not help"
 	case errors.Is(told, raftlock.ErrDenied):
-		code, next = runner.ExitDenied, "become the superuser (sudo)"
+		code, next = runner.ExitDenied, "run it as root (sudo)"
 	case errors.Is(told, raftlock.ErrNotFound):
 		code, next = runner.ExitUsage, "look for it with raftlock status and raftlock ls"
 	case errors.Is(told, raftlock.ErrUnnamed):

@@ -16,17 +16,12 @@ func newAsk(g *global) *cobra.Command {
 	var within time.Duration
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "ask NAME",
-		Short: "Ask the holders of a lock to give it up",
-		Long: `Tell the holders of the lock NAME that you want it, and why. They go on holding it
-until they release it: their program decides. raftlock run prints the request, and its
-command goes on. A lock that was taken with raftlock acquire, raftlock hold or JSON has
-no program that listens. raftlock admin force-release takes a lock away.
+		Short: "Ask a lock's holders to release it",
+		Long: `The holder's program decides whether to release the lock. raftlock run only prints the
+request, and locks taken with acquire, hold or JSON have no listener. To revoke a lock,
+use raftlock admin force-release.
 
-With --within, the holders are told the time too, and the command waits until they have
-given the lock up. Others can have it by then.
-
-Exit status 76: nobody holds the lock. 75: the time of --within is over, and somebody
-who was asked still holds it.`,
+Exit status 76: the lock is not held. 75: a holder that was asked still has it after --within.`,
 		Example: `  raftlock ask deploy --why "the hotfix has to go out first"
   raftlock ask deploy --within 5m || sudo raftlock admin force-release deploy`,
 		Args:              oneLock,
@@ -59,8 +54,8 @@ who was asked still holds it.`,
 			})
 		},
 	})
-	cmd.Flags().StringVar(&why, "why", "", "the reason, which the holder sees")
-	cmd.Flags().DurationVar(&within, "within", 0, "the time to give the lock up, which the holder sees; wait for so long")
+	cmd.Flags().StringVar(&why, "why", "", "reason, shown to the holders")
+	cmd.Flags().DurationVar(&within, "within", 0, "wait this long for the release, and tell the holders so; a waiter may get the lock next")
 	return cmd
 }
 
@@ -82,27 +77,27 @@ func (g *global) askWithin(ctx context.Context, cmd *cobra.Command, c *raftlock.
 	return err
 }
 
-// askedText says how many holders were asked, and how many of them cannot hear it, because they
-// hold the lock without a session.
+// askedText reports how many holders were asked, and how many cannot be notified because they have no
+// session.
 func askedText(l raftlock.LockInfo) string {
-	all, deaf := max(1, int(l.Holders)), 0
+	all, sessionless := max(1, int(l.Holders)), 0
 	for _, h := range l.HeldBy {
 		switch {
 		case h.Process == "gone":
 			all--
 		case h.Session == "":
-			deaf++
+			sessionless++
 		}
 	}
 	const nobody = "no program listens for it (it was taken with raftlock acquire, raftlock hold or JSON); raftlock get shows the holder"
 	switch {
-	case deaf == 0 && all == 1:
+	case sessionless == 0 && all == 1:
 		return "the holder was asked"
-	case deaf == 0:
+	case sessionless == 0:
 		return fmt.Sprintf("%d holders were asked", all)
 	case all == 1:
 		return "the holder cannot be asked: " + nobody
 	default:
-		return fmt.Sprintf("%d holders were asked; for %d more, %s", all-deaf, deaf, nobody)
+		return fmt.Sprintf("%d holders were asked; for %d more, %s", all-sessionless, sessionless, nobody)
 	}
 }

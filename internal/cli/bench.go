@@ -22,17 +22,15 @@ func newBench(g *global) *cobra.Command {
 	var ttl time.Duration
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "bench",
-		Short: "Measure what locks cost through this agent",
-		Long: `Acquire and release locks for a while, and print how many and how fast. Each
-worker has its own lock and session (--workers), or all share one lock (--contend).
+		Short: "Measure lock throughput and latency through this agent",
+		Long: `This loads the whole cluster: each acquire and release is a Raft log entry. Ctrl-C stops
+early, prints the results and releases all locks.
 
-This puts load on the whole cluster: each acquire and each release is an entry in
-the Raft log. Ctrl-C ends it, prints the figures so far and releases all locks.
-
-  acquire   from the request to the grant, with --contend including the wait
-  release   from the request to its confirmation
-  hand-off  with --contend: from a release to the next worker's grant
-  refused   acquires that a limit or a full queue refused`,
+  pairs     acquire/release operations
+  acquire   request to grant, including any wait
+  release   request to confirmation
+  hand-off  release to the next grant (--contend)
+  refused   acquires refused by a limit or a full queue`,
 		Example: `  raftlock bench
   raftlock bench --workers 64 --duration 30s
   raftlock bench --contend 8 --json | jq .hand_off.p99_nanos`,
@@ -45,18 +43,21 @@ the Raft log. Ctrl-C ends it, prints the figures so far and releases all locks.
 			if cmd.Flags().Changed("contend") {
 				cfg.Workers, cfg.Contend = contend, true
 			}
-			if err := errors.Join(checkBench(cfg), checkTimeout(g.timeout)); err != nil {
+			if err := checkTimeout(g.timeout); err != nil {
+				return err
+			}
+			if err := checkBench(cfg); err != nil {
 				return exit(runner.ExitUsage, err)
 			}
 			return g.bench(cmd, cfg, ttl)
 		},
 	})
 	f := cmd.Flags()
-	f.IntVar(&cfg.Workers, "workers", 8, "number of workers, each with its own lock")
-	f.IntVar(&contend, "contend", 0, "number of workers that share one lock, instead of --workers")
+	f.IntVar(&cfg.Workers, "workers", 8, "workers, each with its own lock and session")
+	f.IntVar(&contend, "contend", 0, "workers that contend for one lock, instead of --workers")
 	durationVar(f, &cfg.Duration, "duration", "", 10*time.Second, "how long to measure")
-	durationVar(f, &ttl, "ttl", "", raftlock.DefaultTTL, "TTL of the workers' sessions")
-	f.StringVar(&cfg.Prefix, "prefix", "", "beginning of the locks' names (default: raftlock-bench/PID/)")
+	durationVar(f, &ttl, "ttl", "", raftlock.DefaultTTL, "session TTL")
+	f.StringVar(&cfg.Prefix, "prefix", "", "lock name prefix (default: raftlock-bench/PID/)")
 	cmd.MarkFlagsMutuallyExclusive("workers", "contend")
 	return cmd
 }
@@ -67,10 +68,10 @@ func checkBench(cfg benchmark.Config) error {
 		if cfg.Contend {
 			flag = "--contend"
 		}
-		return fmt.Errorf("%s: %d workers is out of range; give 1 to %d", flag, cfg.Workers, benchmark.WorkersMax)
+		return fmt.Errorf("%s must be between 1 and %d, got %d", flag, benchmark.WorkersMax, cfg.Workers)
 	}
 	if cfg.Duration <= 0 {
-		return fmt.Errorf("--duration %v is not above zero; give a longer one", cfg.Duration)
+		return fmt.Errorf("--duration must be positive, got %v", cfg.Duration)
 	}
 	return nil
 }
@@ -93,7 +94,7 @@ func (g *global) bench(cmd *cobra.Command, cfg benchmark.Config, ttl time.Durati
 	}
 	epoch := time.Now()
 	cfg.Open = func(ctx context.Context) (*raftlock.Session, error) { return client.Session(ctx) }
-	cfg.Patience, cfg.Clock = g.timeout, func() time.Duration { return time.Since(epoch) }
+	cfg.OpenTimeout, cfg.Clock = g.timeout, func() time.Duration { return time.Since(epoch) }
 	cfg.Progress = progress(cmd.ErrOrStderr())
 	report, err := benchmark.Run(ctx, cfg)
 	if cfg.Progress != nil {
@@ -115,7 +116,7 @@ func progress(w io.Writer) func(time.Duration, uint64) {
 		return nil
 	}
 	return func(elapsed time.Duration, pairs uint64) {
-		_, _ = fmt.Fprintf(w, "\r%v: %d pairs\x1b[K", elapsed.Round(time.Second), pairs)
+		_, _ = fmt.Fprintf(w, "\r%v: %d operations\x1b[K", elapsed.Round(time.Second), pairs)
 	}
 }
 

@@ -43,13 +43,13 @@ func TestBenchWrongUse(t *testing.T) {
 		code int
 		says string
 	}{
-		{"--workers 0", 64, "0 workers"},
-		{"--contend 0", 64, "0 workers"},
-		{"--workers 1001", 64, "1 to 1000"},
+		{"--workers 0", 64, "between 1 and 1000, got 0"},
+		{"--contend 0", 64, "between 1 and 1000, got 0"},
+		{"--workers 1001", 64, "between 1 and 1000, got 1001"},
 		{"--workers 1 --contend 1", 64, "contend workers"},
-		{"--duration 0s", 64, "--duration 0s"},
-		{"--timeout 0s", 64, "--timeout 0s"},
-		{"--ttl 1ms", 64, "--ttl 1ms is out of range"},
+		{"--duration 0s", 64, "--duration must be positive, got 0s"},
+		{"--timeout 0s", 64, "raftlock: --timeout must be positive, got 0s"},
+		{"--ttl 1ms", 64, "--ttl must be between 200ms and 24h0m0s, got 1ms"},
 		{"--prefix " + strings.Repeat("x", 513), 64, "bytes"},
 		{"--timeout 50ms --socket " + socket + "x", 69, "is the agent running"},
 	} {

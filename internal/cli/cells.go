@@ -27,13 +27,12 @@ func cellsOf(r rune) int {
 	return 1
 }
 
-// pad adds spaces until a text takes some columns.
+// pad appends spaces until text is the given number of columns wide.
 func pad(text string, columns int) string {
 	return text + strings.Repeat(" ", max(0, columns-cells(text)))
 }
 
-// cut shortens a text to some columns, and ends it with ".." then. If columns is 0, there is no
-// limit.
+// cut truncates text to the given width, and marks the cut with "..". A width of 0 means no limit.
 func cut(text string, columns int) string {
 	if columns == 0 || cells(text) <= columns {
 		return text

@@ -17,20 +17,16 @@ func newVoters(a *admin) *cobra.Command {
 	numbers := []string{"1", "3", "5", "7"}
 	return &cobra.Command{
 		Use:   "voters N",
-		Short: "Set how many agents vote",
-		Long: `N is 1, 3, 5 or 7. The cluster works as long as a majority of the voters runs: with
-3 voters, 1 may fail; with 5, 2.
-
-The leader then makes other agents voters, or takes votes away, one after another.
-The command prints what it is going to do, and what keeps it from that. Running the
-command again is safe.`,
+		Short: "Set the number of voters",
+		Long: `N is 1, 3, 5 or 7. The cluster needs a majority of its voters. The leader adds or
+removes voters one at a time; the command prints its plan. Safe to repeat.`,
 		Example:           "  raftlock admin voters 5",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(numbers, cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := strconv.ParseUint(args[0], 10, 32)
 			if err != nil || n%2 == 0 || n > 7 {
-				return exit(runner.ExitUsage, fmt.Errorf("%q is no number of voters; give 1, 3, 5 or 7", args[0]))
+				return exit(runner.ExitUsage, fmt.Errorf("the number of voters must be 1, 3, 5 or 7, got %q", args[0]))
 			}
 			var resp *raftlockv1.SetVotersResponse
 			err = a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
@@ -48,15 +44,11 @@ command again is safe.`,
 func newRemove(a *admin) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Remove a host that never returns",
-		Long: `Use it if a host is gone for good, and you do not want to wait until the leader
-replaces it (--replace-after, 10m by default). NAME is the agent's name, or its ID
-as raftlock status shows it.
+		Short: "Remove a permanently lost host",
+		Long: `Remove it now, instead of after the agent's --replace-after. NAME is the agent's name or
+ID. An agent that still responds is not removed: use raftlock admin drain.
 
-If the agent answers, nothing is done: raftlock admin drain is right then.
-
-Exit status 75: it is not removed yet, and the output says what has to happen first.
-Running the command again is safe.`,
+Exit status 75: not removed yet; the output says why. Safe to repeat.`,
 		Example:           "  raftlock admin remove n3",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -82,20 +74,19 @@ func newFinishUpgrade(a *admin) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "finish-upgrade",
-		Short: "Let the cluster use what is new in the installed release",
-		Long: `After an upgrade of all hosts, the cluster works as before, so that you can go back
-to the older release. It begins to use what is new after a day, or with this command.
+		Short: "Enable the features of the installed release",
+		Long: `After all hosts are upgraded, the cluster waits a day so that you can roll back. This
+command ends that wait.
 
-Danger: agents of the older release cannot start on these hosts' data any more.
+Danger: the older release can no longer start on these hosts' data.
 
-Exit status 75: it is not finished yet, and the output says what has to happen first.
-Running the command again is safe.`,
+Exit status 75: not finished yet; the output says why. Safe to repeat.`,
 		Example:           "  raftlock admin finish-upgrade",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !yes && !confirmed(cmd, "There is no way back to the older release afterwards. Type yes to go on: ") {
-				return exit(runner.ExitUsage, errors.New("nothing was done; it needs --yes, or the answer yes, typed at a terminal"))
+			if !yes && !confirmed(cmd, "You cannot roll back to the older release afterwards. Type yes to continue: ") {
+				return exit(runner.ExitUsage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
 			}
 			var resp *raftlockv1.FinishUpgradeResponse
 			err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
@@ -116,13 +107,12 @@ Running the command again is safe.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip confirmation")
 	return cmd
 }
 
-// report prints what became of an order, and what the leader is going to do now. With --json
-// it prints the fields and the outlook. If the order is not carried out yet, the exit status
-// says so.
+// report prints the result of an admin request and the leader's next steps (the outlook), as text or
+// as JSON. If the request is not done yet, the exit status is 75.
 func (a *admin) report(cmd *cobra.Command, done bool, text string, outlook []string, fields map[string]any) error {
 	out, err := cmd.OutOrStdout(), error(nil)
 	if a.json {
@@ -140,7 +130,7 @@ func (a *admin) report(cmd *cobra.Command, done bool, text string, outlook []str
 	}
 	switch {
 	case err != nil:
-		return exit(exitOutput, fmt.Errorf("the agent has answered, but the answer could not be written: %w", err))
+		return exit(exitOutput, fmt.Errorf("the agent has answered, but the output could not be written: %w", err))
 	case !done:
 		return exit(runner.ExitNotAcquired, nil)
 	}

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// completionMax is how long a shell may have to wait after a person has pressed Tab.
-	completionMax = 500 * time.Millisecond
-	// completionsMax is how many names are offered at most. Nobody wants to read more.
+	// completionTimeout limits how long the shell waits after Tab.
+	completionTimeout = 500 * time.Millisecond
+	// completionsMax is the maximum number of names offered.
 	completionsMax = 200
 )
 
@@ -28,7 +28,7 @@ func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]s
 	ctx := cmd.Context()
 	if _, limited := ctx.Deadline(); !limited { // tests set their own, because a busy host takes longer
 		var cancel func()
-		ctx, cancel = context.WithTimeout(ctx, completionMax)
+		ctx, cancel = context.WithTimeout(ctx, completionTimeout)
 		defer cancel()
 	}
 	// Check first whether there is an agent. The client would wait for one until the time
@@ -44,7 +44,7 @@ func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]s
 	}
 	defer client.Close()
 	var names []string
-	// An old answer of a replica is good enough here, and does not need a quorum.
+	// A stale read is good enough here, and needs no quorum.
 	for l, err := range client.Locks(ctx, raftlock.Filter{Prefix: typed, Limit: completionsMax}, raftlock.Stale()) {
 		if err != nil || len(names) == completionsMax {
 			break
@@ -63,7 +63,7 @@ var files = map[string]cobra.ShellCompDirective{
 	"dir":          cobra.ShellCompDirectiveFilterDirs,
 }
 
-// words lists the flags that have only a few useful values.
+// words lists the flags that have a fixed set of values.
 var words = map[string][]string{
 	"voters": {"1", "3", "5"},
 }

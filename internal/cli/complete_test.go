@@ -61,7 +61,7 @@ func TestCompletionWithoutAnAgentIsSilent(t *testing.T) {
 			t.Errorf("%d, %q, %q", code, out, errs)
 		}
 	}
-	if completionMax > time.Second {
+	if completionTimeout > time.Second {
 		t.Error("a person waits for it")
 	}
 }

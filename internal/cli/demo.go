@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -26,26 +27,21 @@ func newDemo() *cobra.Command {
 	cfg := demo.Config{}
 	cmd := &cobra.Command{
 		Use:   "demo [flags] [-- SIDECAR-FLAG...]",
-		Short: "Run a whole cluster on this host, to try it out and break it",
-		Long: `Start real agents on this host, and print the link of a web page. There you see programs
-compete for a lock, and can kill, pause, cut off and bring back the agents. The demo also
-prints what happens, and commands to type in other terminals.
+		Short: "Run a cluster on this host, to try and break",
+		Long: `Start real agents and print the link to a web page, where programs compete for a lock and
+you can kill, pause, partition and restart agents.
 
-DIR/cluster.json lists the agents with their process ids, sockets and addresses as
-soon as all are started. Without --dir, everything is in a temporary folder that is
-removed at the end. With a DIR that was used before, that cluster starts again.
+DIR/cluster.json lists the agents' PIDs, sockets and addresses. Reusing a DIR restarts its
+cluster. Ctrl-C stops the agents, a second Ctrl-C kills them; they also exit if the demo dies.
 
-Ctrl-C stops all agents; a second Ctrl-C kills them. They also end if the demo dies.
-The demo stops too if its output is a pipe that nobody reads any more.
-
-Exit status: 0 stopped by Ctrl-C or TERM; 1 it could not start, or all agents have
-exited; 64 wrong use; 141 its output was closed.`,
+Exit status: 0 stopped by Ctrl-C or TERM; 1 failed to start, or all agents exited;
+141 its output was closed.`,
 		Example: `  raftlock demo
   raftlock demo --voters 3 --forwarders 1 --dir /tmp/rl
   raftlock demo -- --election-timeout 500ms --heartbeat-interval 50ms`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); len(args) > 0 && dash != 0 {
-				return errors.New("raftlock demo takes only flags, and the agents' own after --")
+				return fmt.Errorf("unexpected argument %q: raftlock demo takes only flags; put flags for the agents after --", args[0])
 			}
 			return nil
 		},
@@ -63,7 +59,7 @@ exited; 64 wrong use; 141 its output was closed.`,
 			if err != nil {
 				return exit(exitDemo, err)
 			}
-			cfg.Worker = []string{self, workerVerb}
+			cfg.Worker = []string{self, workerCommand}
 			ctx, hurry, done := twoInterrupts(cmd.Context())
 			defer done()
 			ctx, stop := context.WithCancelCause(ctx)
@@ -80,12 +76,12 @@ exited; 64 wrong use; 141 its output was closed.`,
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&cfg.Voters, "voters", 5, "number of agents that vote: 1, 3 or 5")
-	f.IntVar(&cfg.Forwarders, "forwarders", 2, "number of agents that never vote")
-	f.StringVar(&cfg.Dir, "dir", "", "folder for all data (default: a temporary one)")
-	f.BoolVar(&cfg.Keep, "keep", false, "keep the temporary folder at the end")
-	f.StringVar(&cfg.Page, "page", "127.0.0.1:0", "loopback host:port of the web page (port 0: a free one), or off")
-	f.StringVar(&cfg.Sidecar, "sidecar", "", "the agent's executable (default: RAFTLOCK_SIDECAR, else raftlock-sidecar beside this program, else in PATH)")
+	f.IntVar(&cfg.Voters, "voters", 5, "1, 3 or 5")
+	f.IntVar(&cfg.Forwarders, "forwarders", 2, "agents that never vote")
+	f.StringVar(&cfg.Dir, "dir", "", "data directory (default: a temporary one)")
+	f.BoolVar(&cfg.Keep, "keep", false, "keep the temporary directory")
+	f.StringVar(&cfg.Page, "page", "127.0.0.1:0", "the page's loopback host:port (0: any port), or off")
+	f.StringVar(&cfg.Sidecar, "sidecar", "", "agent executable (default: RAFTLOCK_SIDECAR, else raftlock-sidecar beside this program or in PATH)")
 	return cmd
 }
 
@@ -104,12 +100,12 @@ func (w stopOnBrokenPipe) Write(text []byte) (int, error) {
 	return n, err
 }
 
-// workerVerb is the hidden command that is one of the workers of a demo.
-const workerVerb = "__worker"
+// workerCommand is the hidden command that runs one demo worker.
+const workerCommand = "__worker"
 
 func newWorker() *cobra.Command {
 	return &cobra.Command{
-		Use:    workerVerb + " NAME AGENT-SOCKET LOGBOOK-SOCKET",
+		Use:    workerCommand + " NAME AGENT-SOCKET LOGBOOK-SOCKET",
 		Hidden: true,
 		Args:   cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {

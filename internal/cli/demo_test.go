@@ -295,7 +295,7 @@ func TestDemoPage(t *testing.T) {
 	for _, c := range []struct {
 		action string
 		want   show.Condition
-	}{{"cut", show.CutOff}, {"pause", show.Paused}, {"kill", show.Dead}, {"mend", show.Up}} {
+	}{{"cut", show.CutOff}, {"pause", show.Paused}, {"kill", show.Dead}, {"restore", show.Up}} {
 		do(c.action, "n2")
 		until(c.action, func(s *show.State) bool { return s.Agent("n2").Condition == c.want })
 	}
@@ -309,7 +309,7 @@ func TestDemoPage(t *testing.T) {
 		do("kill", name)
 	}
 	until("all are dead", func(s *show.State) bool { return s.Leader == "" && s.Agent("n3").Condition == show.Dead })
-	do("mend", "n1")
+	do("restore", "n1")
 	until("one is back", func(s *show.State) bool { return s.Agent("n1").Condition == show.Up })
 	p.signal(syscall.SIGINT)
 	p.exits(0)
@@ -324,7 +324,7 @@ func TestDemoRefuses(t *testing.T) {
 		says string
 	}{
 		{"an even number of voters", []string{"--voters", "4"}, 64, "1, 3 or 5"},
-		{"too many", []string{"--forwarders", "1000"}, 64, "0 to 95"},
+		{"too many", []string{"--forwarders", "1000"}, 64, "between 0 and 95"},
 		{"arguments", []string{"five"}, 64, "only flags"},
 		{"a page for the network", []string{"--page", "0.0.0.0:8080"}, 64, "loopback"},
 		{"a path too long", []string{"--dir", "/tmp/" + strings.Repeat("long", 30), "--sidecar", "/bin/true"}, 1, "shorter by"},
@@ -382,7 +382,7 @@ func TestDemoKeepsWhatIsNeeded(t *testing.T) {
 			}
 			t.Cleanup(a.Close)
 			p.signal(syscall.SIGCONT)
-			p.until("n1 runs on, since it was not started here: " + dir + " is kept")
+			p.until("n1 is still running, because this demo did not start it: " + dir + " is kept")
 		}
 		p.exits(1)
 		p.says(filepath.Join(dir, "*.log"))

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// drainPause is how long the command waits before it asks the agent again.
-	drainPause = time.Second
+	// drainInterval is the interval at which the agent is polled.
+	drainInterval = time.Second
 	// heldShown is how many of the held locks are printed.
 	heldShown = 10
 )
@@ -34,19 +34,14 @@ func newDrain(a *admin) *cobra.Command {
 	d := &drain{admin: a}
 	cmd := &cobra.Command{
 		Use:   "drain",
-		Short: "Get this host's agent ready to be stopped",
-		Long: `The agent accepts no new sessions and no new locks: callers are told to try again
-later. Those who hold a lock may finish, and another agent leads and votes instead.
-The command shows who still holds what, and ends when the agent can be stopped.
+		Short: "Prepare this host's agent to be stopped",
+		Long: `The agent refuses new sessions and locks, lets holders finish, and hands over leadership
+and its vote. The command returns when the agent can be stopped. While the cluster cannot
+spare this host, the agent keeps granting locks and the command waits.
 
-If the cluster cannot do without this host until another one is back, the agent
-goes on granting locks, and the command waits for its turn.
+The drain lasts until a restart or --cancel. Safe to interrupt and repeat.
 
-The agent stays drained until it is started again, or until --cancel. You can
-interrupt the command and run it again at any time.
-
-Exit status 75: the time given with --wait has passed, and the agent should not be
-stopped yet.`,
+Exit status 75: --wait expired; do not stop the agent yet.`,
 		Example: `  raftlock admin drain && systemctl reboot
   raftlock admin drain --revoke-after 10m --wait 15m
   raftlock admin drain --cancel`,
@@ -56,11 +51,11 @@ stopped yet.`,
 			given := cmd.Flags().Changed
 			switch {
 			case d.cancel && (given("wait") || given("revoke-after")):
-				return exit(runner.ExitUsage, errors.New("--cancel ends the drain at once; leave the other flags out"))
+				return exit(runner.ExitUsage, errors.New("--cancel cannot be combined with --wait or --revoke-after"))
 			case d.wait < 0:
-				return exit(runner.ExitUsage, fmt.Errorf("--wait %v is negative; give 0 or more", d.wait))
+				return exit(runner.ExitUsage, fmt.Errorf("--wait must not be negative, got %v", d.wait))
 			case d.revokeAfter < 0:
-				return exit(runner.ExitUsage, fmt.Errorf("--revoke-after %v is negative; give 0 or more", d.revokeAfter))
+				return exit(runner.ExitUsage, fmt.Errorf("--revoke-after must not be negative, got %v", d.revokeAfter))
 			}
 			if !given("wait") {
 				d.wait = -1
@@ -68,23 +63,23 @@ stopped yet.`,
 			if !given("revoke-after") {
 				d.revokeAfter = -1
 			}
-			runner.SurviveLostOutput() // dying at a line of progress would leave the drain half done
+			runner.SurviveLostOutput() // SIGPIPE while printing progress would leave the drain half done
 			ctx, done := interruptible(cmd.Context())
 			defer done()
 			cmd.SetContext(ctx)
 			return withSignalStatus(ctx, d.run(cmd))
 		},
 	}
-	durationVar(cmd.Flags(), &d.wait, "wait", "w", 0, "how long to wait until the agent can be stopped (default: for ever)")
-	durationVar(cmd.Flags(), &d.revokeAfter, "revoke-after", "", 0, "take away the locks that are still held here after this time (default: never)")
-	cmd.Flags().BoolVar(&d.cancel, "cancel", false, "end the drain: the agent accepts new locks again")
+	durationVar(cmd.Flags(), &d.wait, "wait", "w", 0, "how long to wait (default: forever)")
+	durationVar(cmd.Flags(), &d.revokeAfter, "revoke-after", "", 0, "revoke remaining locks after this time (default: never)")
+	cmd.Flags().BoolVar(&d.cancel, "cancel", false, "end the drain")
 	return cmd
 }
 
-// run asks the agent again and again how far the drain is.
+// run polls the agent until the drain is complete.
 func (d *drain) run(cmd *cobra.Command) error {
 	begun := time.Now()
-	turn := begun // since when the agent refuses new locks; zero: it waits for its turn
+	turn := begun // when the agent began to refuse new locks; zero while it waits for another host
 	for {
 		spent := time.Since(begun)
 		now, err := d.ask(cmd, d.revokeAfter >= 0 && !turn.IsZero() && time.Since(turn) >= d.revokeAfter)
@@ -106,7 +101,7 @@ func (d *drain) run(cmd *cobra.Command) error {
 		if d.wait >= 0 && spent >= d.wait {
 			return d.end(cmd, now)
 		}
-		pause := drainPause
+		pause := drainInterval
 		if d.wait >= 0 {
 			pause = min(pause, d.wait-spent)
 		}
@@ -134,8 +129,8 @@ func (d *drain) ask(cmd *cobra.Command, revoke bool) (*raftlockv1.DrainResponse,
 // durations matches texts such as "1m30s".
 var durations = regexp.MustCompile(`\b(\d+[hms])+\b`)
 
-// progress prints what keeps the agent from being stopped, if that has changed. Durations change
-// each time, so they do not count.
+// progress prints what still blocks the drain, if that has changed. Durations in the text are ignored
+// in the comparison, because they always change.
 func (d *drain) progress(cmd *cobra.Command, now *raftlockv1.DrainResponse) {
 	var lines []string
 	if now.GetWaitsForTurn() {

@@ -10,7 +10,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// exitOutput is the exit status if the answer could not be written: EX_IOERR in
+// exitOutput is the exit status if the output could not be written: EX_IOERR in
 // sysexits.h.
 const exitOutput = 74
 
@@ -24,16 +24,16 @@ var exits = []struct {
 	means  string
 }{
 	{"0", "done"},
-	{"64", "wrong use: unknown flags, wrong arguments, an impossible name"},
-	{"65", "the given file cannot be read, or is damaged"},
-	{"69", "no agent answers on the socket"},
-	{"74", "the answer could not be written: a full disk, say"},
-	{"75", "somebody else holds the lock, or there is no quorum: try again later"},
-	{"76", "the lock was lost, or the caller does not hold it (any more)"},
-	{"77", "this user may not use the agent, or its policy does not allow it"},
-	{"126", "the command could not be executed"},
-	{"127", "the command was not found"},
-	{"128+n", "signal n ended the command, or the wait for the lock"},
+	{"64", "invalid flag, argument or name"},
+	{"65", "unreadable or damaged file"},
+	{"69", "no agent on the socket"},
+	{"74", "output could not be written"},
+	{"75", "lock held by another, or no quorum: retry later"},
+	{"76", "lock lost, or not held by the caller"},
+	{"77", "permission denied"},
+	{"126", "command not executable"},
+	{"127", "command not found"},
+	{"128+n", "signal n ended the command or the wait"},
 }
 
 func exitsText() string {
@@ -51,21 +51,21 @@ var adviceTable = []struct {
 	code int
 	next string
 }{
-	{raftlock.ErrInvalid, runner.ExitUsage, "change it; repeating is useless"},
-	{raftlock.ErrDenied, runner.ExitDenied, "ask who administers this host's agent"},
-	{raftlock.ErrNoQuorum, runner.ExitNotAcquired, "look at raftlock status; get and ls show with --stale what this agent last knew"},
-	{raftlock.ErrNoLeader, runner.ExitNotAcquired, "look at raftlock status; get and ls show with --stale what this agent last knew"},
+	{raftlock.ErrInvalid, runner.ExitUsage, "fix the request; retrying will not help"},
+	{raftlock.ErrDenied, runner.ExitDenied, "ask this host's administrator for access"},
+	{raftlock.ErrNoQuorum, runner.ExitNotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
+	{raftlock.ErrNoLeader, runner.ExitNotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
 	{raftlock.ErrRateLimited, runner.ExitNotAcquired, "try again later"},
 	{raftlock.ErrQueueFull, runner.ExitNotAcquired, "try again later"},
-	{raftlock.ErrLimit, runner.ExitNotAcquired, "try again when some are given up"},
+	{raftlock.ErrLimit, runner.ExitNotAcquired, "try again when some are released"},
 	{raftlock.ErrUnsupported, runner.ExitNotAcquired, runner.UpgradeHint},
 	{raftlock.ErrHeld, runner.ExitNotAcquired, "raftlock get shows the holder; a longer --wait waits for it"},
-	{raftlock.ErrNotHeld, runner.ExitLost, "its TTL ran out, or it was released; raftlock acquire takes it anew"},
+	{raftlock.ErrNotHeld, runner.ExitLost, "its TTL ran out, or it was released; take it again with raftlock acquire"},
 	{raftlock.ErrNotOwner, runner.ExitLost, "raftlock get shows the holder; raftlock acquire waits for it"},
-	{raftlock.ErrStaleToken, runner.ExitLost, "it was granted anew meanwhile; raftlock get shows the token"},
-	{raftlock.ErrRevoked, runner.ExitLost, "an administrator wants it back; stop what it protects"},
-	{raftlock.ErrLost, runner.ExitLost, "stop what it protects; raftlock acquire takes it anew"},
-	{raftlock.ErrExpired, runner.ExitLost, "stop what it protects; raftlock acquire takes it anew"},
+	{raftlock.ErrStaleToken, runner.ExitLost, "the lock has since been granted again; raftlock get shows the token"},
+	{raftlock.ErrRevoked, runner.ExitLost, "an administrator revoked it; stop the work that it protects"},
+	{raftlock.ErrLost, runner.ExitLost, "stop the work that it protects; take it again with raftlock acquire"},
+	{raftlock.ErrExpired, runner.ExitLost, "stop the work that it protects; take it again with raftlock acquire"},
 }
 
 // explain turns the error of a request into an exitError. It chooses the exit status and
@@ -81,13 +81,12 @@ func (g *global) explain(err error) error {
 		}
 	}
 	if isWriteError(err) {
-		return &exitError{code: exitOutput, err: fmt.Errorf("the agent has answered, but the answer could not be written: %w", err)}
+		return &exitError{code: exitOutput, err: fmt.Errorf("the agent has answered, but the output could not be written: %w", err)}
 	}
 	var told *raftlock.Error
 	if errors.As(err, &told) && told.Detail != "" {
-		// The text comes from the agent. So there is an agent, and its text says what is
-		// wrong.
-		return &exitError{code: runner.ExitNotAcquired, err: fmt.Errorf("%w; look at raftlock status, then try again", err)}
+		// Only the agent sets Detail, so the agent is running and needs no hint about the socket.
+		return &exitError{code: runner.ExitNotAcquired, err: fmt.Errorf("%w; check raftlock status, then try again", err)}
 	}
 	next := runner.NoAgentHint(g.socket) + socketHint(g.socket, err.Error())
 	return &exitError{code: runner.ExitNoAgent, err: fmt.Errorf("%w; %s", err, next)}

@@ -16,19 +16,19 @@ import (
 const notGiven = -1
 
 func metadataFlag(f *pflag.FlagSet, metadata *map[string]string) {
-	f.StringToStringVar(metadata, "metadata", nil, "`key=value` shown by raftlock get; repeatable")
+	f.StringToStringVar(metadata, "metadata", nil, "`key=value` for raftlock get; repeatable")
 	f.Lookup("metadata").DefValue = "" // not "[]"
 }
 
 func conflictFlag(f *pflag.FlagSet, status *int) {
-	f.IntVarP(status, "conflict-exit-code", "E", runner.ExitNotAcquired, "exit status if somebody else holds the lock")
+	f.IntVarP(status, "conflict-exit-code", "E", runner.ExitNotAcquired, "exit status if the lock is held")
 }
 
 // checkExitStatuses refuses numbers that cannot be exit statuses.
 func checkExitStatuses(all ...int) error {
 	for _, status := range all {
 		if status != notGiven && (status < 0 || status > 255) {
-			return fmt.Errorf("%d is no exit status; give 0 to 255", status)
+			return fmt.Errorf("exit status must be between 0 and 255, got %d", status)
 		}
 	}
 	return nil
@@ -38,7 +38,7 @@ func checkExitStatuses(all ...int) error {
 // not mean an ordinary lock.
 func checkPermits(cmd *cobra.Command, permits int) error {
 	if permits == 0 && cmd.Flags().Changed("permits") {
-		return errors.New("--permits 0 lets nobody hold the lock; give how many may hold it at once")
+		return errors.New("--permits must be at least 1, got 0")
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ func checkPermits(cmd *cobra.Command, permits int) error {
 // checkTTL refuses a --ttl that no agent accepts. 0 stands for the default.
 func checkTTL(ttl time.Duration) error {
 	if ttl != 0 && (ttl < raftlock.TTLMin || ttl > raftlock.TTLMax) {
-		return exit(runner.ExitUsage, fmt.Errorf("--ttl %v is out of range; give %v to %v", ttl, raftlock.TTLMin, raftlock.TTLMax))
+		return exit(runner.ExitUsage, fmt.Errorf("--ttl must be between %v and %v, got %v", raftlock.TTLMin, raftlock.TTLMax, ttl))
 	}
 	return nil
 }
@@ -55,9 +55,9 @@ func checkTTL(ttl time.Duration) error {
 func oneLock(cmd *cobra.Command, args []string) error {
 	switch len(args) {
 	case 0:
-		return fmt.Errorf("%s takes one lock's name, and none was given", cmd.CommandPath())
+		return fmt.Errorf("%s takes one lock name, got none", cmd.CommandPath())
 	case 1:
 		return nil
 	}
-	return fmt.Errorf("%s takes one lock's name, and %d words were given: %q", cmd.CommandPath(), len(args), args)
+	return fmt.Errorf("%s takes one lock name, got %d arguments: %q", cmd.CommandPath(), len(args), args)
 }

@@ -22,20 +22,14 @@ func newHold(g *global) *cobra.Command {
 	var pid int
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "hold --pid PID NAME",
-		Short: "Hold a lock for as long as a process lives",
-		Long: `Take the lock NAME, print its fencing token, and return. A process in the background
-renews the lock until the process PID ends, and then releases it. This is for scripts
-and CI steps that cannot wrap their work in raftlock run, which guarantees more:
+		Short: "Hold a lock until a process exits",
+		Long: `Acquire the lock, print its fencing token and return. A background holder renews the lock
+until PID exits; if that holder is killed, the lock expires after its TTL. Safe to repeat
+for the same PID.
 
-- Nobody stops the work if the lock is lost. Send the token with every write, and let
-  the store refuse lower ones.
-- A child of PID may go on working after PID has ended and the lock is free.
-- If the process in the background is killed, the lock is free when its TTL has passed.
-
-To release the lock earlier, choose an owner for it, and run raftlock release with the
-same owner. Choose one that no other job uses: jobs with the same owner share the lock,
-and the first one that ends releases it. Running the command again for the same PID is
-safe.`,
+Prefer raftlock run. Here only the token protects you if the lock is lost, and children of PID
+can outlive the lock. To release early, set a unique --owner and use raftlock release:
+jobs with the same owner share the lock, and the first to end releases it.`,
 		Example: `  token=$(raftlock hold --pid $$ deploy --wait 1m) || exit
   raftlock hold --pid $$ --owner "deploy-$BUILD" deploy
   raftlock release --owner "deploy-$BUILD" deploy`,
@@ -47,18 +41,18 @@ safe.`,
 	})
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVar(&pid, "pid", 0, "the process for which the lock is held; $$ is the shell itself (required)")
+	f.IntVar(&pid, "pid", 0, "process to watch; $$ is this shell (required)")
 	_ = cmd.MarkFlagRequired("pid") // it fails only for a flag that does not exist
-	f.StringVar(&a.req.Owner, "owner", "", "who holds the lock: a name of your choice (default: one that only PID has)")
+	f.StringVar(&a.req.Owner, "owner", "", "holder's name (default: unique to PID)")
 	a.addFlags(f)
 	return cmd
 }
 
-// runFor takes the lock, starts the keeper for the process, and prints the token.
+// runFor takes the lock, starts the background holder, and prints the token.
 func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	process, err := runner.OpenProcess(pid)
 	if err != nil {
-		return exit(runner.ExitUsage, fmt.Errorf("--pid %d: %w; give the id of a running process, such as $$ in a shell", pid, err))
+		return exit(runner.ExitUsage, fmt.Errorf("--pid %d: %w; pass the ID of a running process, such as $$ in a shell", pid, err))
 	}
 	living, done := process.While(cmd.Context())
 	defer done()
@@ -69,9 +63,9 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	}
 	a.describe(pid)
 	a.granted = func(ctx context.Context, c *raftlock.Client, l raftlock.PlainLock) error {
-		err := runner.StartKeeper([]string{"/proc/self/exe", keeperVerb}, runner.Keeping{
+		err := runner.BackgroundHolder{
 			Socket: a.socket, Lock: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Deadline: l.Deadline,
-		}, process)
+		}.Start([]string{"/proc/self/exe", holderCommand}, process)
 		if err == nil {
 			return nil
 		}
@@ -81,7 +75,7 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	cmd.SetContext(living)
 	err = a.run(cmd, lock)
 	if err != nil && living.Err() != nil {
-		return exit(runner.ExitLost, fmt.Errorf("process %d has ended, so nobody needs the lock; if it was granted at that moment, it is free when its TTL has passed", pid))
+		return exit(runner.ExitLost, fmt.Errorf("process %d has ended while waiting for the lock; if the lock was just granted, it expires after its TTL", pid))
 	}
 	return err
 }
@@ -96,14 +90,16 @@ func (a *acquisition) describe(pid int) {
 	a.req.Metadata = metadata
 }
 
-// keeperVerb is the hidden command that keeps a lock in the background (see internal/runner).
-const keeperVerb = "__keep"
+// holderCommand is the hidden command that runs a [runner.BackgroundHolder].
+const holderCommand = "__holder"
 
-func newKeeper() *cobra.Command {
+func newBackgroundHolder() *cobra.Command {
 	return &cobra.Command{
-		Use:    keeperVerb + " WORK",
+		Use:    holderCommand + " CONFIG",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
-		RunE:   func(cmd *cobra.Command, args []string) error { return exit(runner.Keep(cmd.Context(), args[0])) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return exit(runner.RunBackgroundHolder(cmd.Context(), args[0]))
+		},
 	}
 }

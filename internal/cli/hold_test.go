@@ -28,8 +28,8 @@ func script(t *testing.T, socket, text string) *program {
 	return p
 }
 
-// keepers returns the processes in the background that keep a lock of this agent.
-func keepers(t *testing.T, socket string) (pids []int) {
+// backgroundHolders returns the processes in the background that keep a lock of this agent.
+func backgroundHolders(t *testing.T, socket string) (pids []int) {
 	t.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -37,7 +37,7 @@ func keepers(t *testing.T, socket string) (pids []int) {
 	}
 	for _, file := range files {
 		words, err := os.ReadFile(file)
-		if err != nil || !bytes.Contains(words, []byte(keeperVerb)) || !bytes.Contains(words, []byte(socket)) {
+		if err != nil || !bytes.Contains(words, []byte(holderCommand)) || !bytes.Contains(words, []byte(socket)) {
 			continue
 		}
 		pid, err := strconv.Atoi(strings.Split(file, "/")[2])
@@ -73,11 +73,11 @@ func awaitTimes(t *testing.T, a *fakeagent.Agent, event string, times int) {
 }
 
 // The lock is renewed while the shell lives. When the shell has ended, the lock is free, even if
-// nobody told the keeper.
+// nobody told the background holder.
 func TestHold(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	// The shell waits until all that the command has inherited is closed. So the keeper must
+	// The shell waits until all that the command has inherited is closed. So the background holder must
 	// keep nothing open, neither descriptor 1 nor 4.
 	p := script(t, socket, `token=$(raftlock hold --pid $$ --ttl 600ms a 4>&1) || exit; echo "$token"; exec sleep 60`)
 	if got := p.line(); got != "1" {
@@ -91,15 +91,15 @@ func TestHold(t *testing.T) {
 	if pid := fmt.Sprint(p.cmd.Process.Pid); code != 0 || !strings.Contains(out, "held by pid:"+pid+"@") || !strings.Contains(out, "metadata: pid="+pid+"\n") {
 		t.Errorf("%d, %s, %s", code, out, errs)
 	}
-	keeper := keepers(t, socket)
-	if len(keeper) != 1 {
-		t.Fatalf("keepers: %v", keeper)
+	holder := backgroundHolders(t, socket)
+	if len(holder) != 1 {
+		t.Fatalf("backgroundHolders: %v", holder)
 	}
-	// What ends a whole service must not end the keeper before the process.
-	send(t, keeper[0], unix.SIGTERM)
+	// What ends a whole service must not end the background holder before the process.
+	send(t, holder[0], unix.SIGTERM)
 	p.signal(unix.SIGKILL)
 	await(t, a, "release a 1")
-	awaitEnd(t, keeper[0])
+	awaitEnd(t, holder[0])
 }
 
 // Running the command again takes nothing away, and raftlock release ends the hold early.
@@ -115,14 +115,14 @@ raftlock release b --owner me; echo "released $?"; exec sleep 60`)
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	// The keeper of b notices it, and those of a go on.
-	for len(keepers(t, socket)) > 2 {
+	// The background holder of b notices it, and those of a go on.
+	for len(backgroundHolders(t, socket)) > 2 {
 		awaitTimes(t, a, "renew a 1", count(a.Events(), "renew a 1")+1)
 	}
 	awaitTimes(t, a, "renew a 1", count(a.Events(), "renew a 1")+2)
 	p.signal(unix.SIGKILL)
 	await(t, a, "release a 1")
-	for _, pid := range keepers(t, socket) {
+	for _, pid := range backgroundHolders(t, socket) {
 		awaitEnd(t, pid)
 	}
 	if n := count(a.Events(), "release b 2"); n != 1 {
@@ -156,13 +156,13 @@ func TestHoldFails(t *testing.T) {
 		says string
 	}{
 		{[]string{"a"}, 64, "--pid is missing"},
-		{[]string{"--pid", self}, 64, "one lock's name"},
+		{[]string{"--pid", self}, 64, "one lock name"},
 		{[]string{"--pid", "", "a"}, 64, "--pid"}, // an unset variable
-		{[]string{"--pid", "0", "a"}, 64, "give the id of a running process"},
-		{[]string{"--pid", "-1", "a"}, 64, "give the id of a running process"},
-		{[]string{"--pid", fmt.Sprint(gone.Process.Pid), "a"}, 64, "no such process; give the id of a running process, such as $$"},
+		{[]string{"--pid", "0", "a"}, 64, "pass the ID of a running process"},
+		{[]string{"--pid", "-1", "a"}, 64, "pass the ID of a running process"},
+		{[]string{"--pid", fmt.Sprint(gone.Process.Pid), "a"}, 64, "no such process; pass the ID of a running process, such as $$"},
 		{[]string{"--pid", self, "--owner=", "a"}, 64, "Owner must not be empty"},
-		{[]string{"--pid", self, "--wait", "-1s", "a"}, 64, "--wait -1s is negative"},
+		{[]string{"--pid", self, "--wait", "-1s", "a"}, 64, "--wait must not be negative, got -1s"},
 		{[]string{"--pid", self, "--timeout", "50ms", "--socket", socket + "x", "a"}, 69, "is the agent running"},
 	} {
 		code, out, errs := typed(append([]string{"hold", "--socket", socket}, c.args...)...)
@@ -180,8 +180,8 @@ func TestHoldFails(t *testing.T) {
 			t.Errorf("%q: %d, %q, %q", flags, code, out, errs)
 		}
 	}
-	if all := keepers(t, socket); len(all) > 0 {
-		t.Errorf("keepers: %v", all)
+	if all := backgroundHolders(t, socket); len(all) > 0 {
+		t.Errorf("backgroundHolders: %v", all)
 	}
 }
 

@@ -17,7 +17,7 @@ type interruptedBy struct{ signal syscall.Signal }
 
 func (c interruptedBy) Error() string { return fmt.Sprintf("interrupted (%v)", c.signal) }
 
-// interruptible returns a context that ends at the first INT, TERM or HUP, with caught as
+// interruptible returns a context that ends at the first INT, TERM or HUP, with interruptedBy as
 // its cause. The returned function stops catching signals and waits for the goroutine.
 func interruptible(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -110,7 +110,7 @@ func TestRunForTooLong(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	p.exits(76)
-	p.says("raftlock: the command was stopped after 500ms (--hold-at-most); look at what it left unfinished\n")
+	p.says("raftlock: the command was stopped after 500ms (--hold-at-most); check for unfinished work\n")
 	if errs := p.stderr.String(); strings.Count(errs, "raftlock: ") != 1 {
 		t.Errorf("it says more than once that the time is over: %q", errs)
 	}
@@ -141,16 +141,16 @@ func TestWrongTerms(t *testing.T) {
 		run   bool // run alone has these flags
 		says  string
 	}{
-		{"--shared --permits 3", false, "exclude each other; leave one out"},
-		{"--shared --hold-at-least 5m", false, "leave out --hold-at-least"},
-		{"--permits 0", false, "--permits 0 lets nobody hold the lock"},
-		{"--permits -1", false, "not between 1 and 4096"},
-		{"--permits 4097", false, "not between 1 and 4096"},
+		{"--shared --permits 3", false, "--permits cannot be combined with --shared"},
+		{"--shared --hold-at-least 5m", false, "--hold-at-least cannot be combined with --shared"},
+		{"--permits 0", false, "--permits must be at least 1, got 0"},
+		{"--permits -1", false, "must be between 1 and 4096, got"},
+		{"--permits 4097", false, "must be between 1 and 4096, got"},
 		{"--permits many", false, "many"},
-		{"--hold-at-least 25h", false, "not between 0 and 24h0m0s; give"},
-		{"--hold-at-least -1s", false, "not between 0 and 24h0m0s; give"},
+		{"--hold-at-least 25h", false, "must be between 0 and 24h0m0s, got"},
+		{"--hold-at-least -1s", false, "must be between 0 and 24h0m0s, got"},
 		{"--hold-at-least 5x", false, "such as 500ms, 5s or 1m30s"},
-		{"--hold-at-most -1s", true, "--hold-at-most -1s is negative; give"},
+		{"--hold-at-most -1s", true, "--hold-at-most must not be negative, got -1s"},
 	} {
 		verbs := [][]string{{"run", "a"}, {"acquire", "a", "--owner", "me"}, {"hold", "a", "--pid", "1"}}
 		if c.run {
@@ -221,10 +221,10 @@ func TestPeopleAreShown(t *testing.T) {
 	if long != gpu+"\n"+nightly || !slices.Contains(a.Events(), "list held true, people true, metadata map[job:x]") {
 		t.Errorf("ls --long: %s\n%q", long, a.Events())
 	}
-	if code, _, errs := typed("ls", "--limit", "0", "--socket", socket); code != 64 || !strings.Contains(errs, "--limit 0 lists no lock") {
+	if code, _, errs := typed("ls", "--limit", "0", "--socket", socket); code != 64 || !strings.Contains(errs, "--limit must be at least 1, got 0") {
 		t.Errorf("%d, %q", code, errs)
 	}
-	if code, _, errs := typed("ls", "--expiring", "-1s", "--socket", socket); code != 64 || !strings.Contains(errs, "--expiring -1s is negative") {
+	if code, _, errs := typed("ls", "--expiring", "-1s", "--socket", socket); code != 64 || !strings.Contains(errs, "--expiring must not be negative, got -1s") {
 		t.Errorf("%d, %q", code, errs)
 	}
 }
@@ -308,7 +308,7 @@ func TestWatchFails(t *testing.T) {
 		says string
 	}{
 		{[]string{"--after", "x"}, 64, `"x" is not a position`},
-		{[]string{"--timeout", "0"}, 64, "not above zero"},
+		{[]string{"--timeout", "0"}, 64, "must be positive, got"},
 		{[]string{"a", "b"}, 64, "at most 1 arg"},
 		{[]string{"--timeout", "100ms", "--socket", socket + "x"}, 69, "no agent for 100ms"},
 	} {
@@ -365,8 +365,8 @@ func TestAsk(t *testing.T) {
 		{[]string{"a", "--json"}, 0, "{\n  \"held\": true\n}\n", "", "ask a "},
 		{[]string{"free"}, 76, "", `nobody holds "free"`, ""},
 		{[]string{"free", "--json"}, 76, "{\n  \"held\": false\n}\n", "", ""},
-		{nil, 64, "", "one lock's name", ""},
-		{[]string{"a", "b"}, 64, "", "one lock's name", ""},
+		{nil, 64, "", "one lock name", ""},
+		{[]string{"a", "b"}, 64, "", "one lock name", ""},
 	} {
 		code, out, errs := typed(append([]string{"ask", "--socket", socket}, c.args...)...)
 		if code != c.want || !strings.HasPrefix(out, c.out) || !strings.Contains(errs, c.says) || c.did != "" && !slices.Contains(a.Events(), c.did) {
@@ -425,9 +425,9 @@ func TestForceReleaseOfSeveral(t *testing.T) {
 		says  string
 		did   string
 	}{
-		{"", 64, "nothing was done: 50 hold \"readers\"; name one with --session or --token", ""},
-		{"--session ab", 64, "no session id", ""},
-		{"--session xyz", 64, "no session id", ""},
+		{"", 64, "nothing was done: 50 holders have \"readers\"; select one with --session or --token", ""},
+		{"--session ab", 64, "--session must be 32 hexadecimal digits", ""},
+		{"--session xyz", 64, "--session must be 32 hexadecimal digits", ""},
 		{"--session " + session + " --why stuck", 0, "", "force readers " + session + " stuck"},
 		{"--yes", 0, "", "revoke readers"},
 	} {
@@ -588,5 +588,5 @@ func TestNoAgentButOneOfMakeRun(t *testing.T) {
 	// The socket of an installed agent is there, but this user may not open it.
 	p = startWith(t, []string{"XDG_STATE_HOME=" + state}, "admin", "force-release", "a", "--admin-socket", dev)
 	p.exits(69)
-	p.says("are you the superuser (sudo)?")
+	p.says("are you root (sudo)?")
 }

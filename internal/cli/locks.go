@@ -25,12 +25,9 @@ func newGet(g *global) *cobra.Command {
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "get NAME",
 		Short: "Show who holds a lock",
-		Long: `Show who holds the lock NAME, whether that process still runs, and who waits for the
-lock, in the order of the queue. If nobody holds it, the state is "free", and the exit
-status 0. The expected waits are estimates, made from how long the lock was held lately.
-
-The answer is up to date (a linearizable read). With --stale it comes from this
-agent's own copy and may be old, but a voter gives it without a quorum too.`,
+		Long: `Shows the holders, whether their processes still run, and the queue. Expected waits are
+estimated from recent hold times. A free lock has the state "free" and exit status 0.
+The read is linearizable unless --stale is set.`,
 		SuggestFor: []string{"show", "info", "who", "holder"},
 		Example: `  raftlock get nightly-report
   raftlock get nightly-report --json | jq .token`,
@@ -58,11 +55,9 @@ func newLs(g *global) *cobra.Command {
 	var stale, all, long bool
 	limit := listMax
 	cmd := g.addRequestFlags(&cobra.Command{
-		Use:   "ls [PREFIX]",
-		Short: "List the locks that are held or waited for",
-		Long: fmt.Sprintf(`List the first %d locks, sorted by name, or all of them with --all. If several
-conditions are given, a lock has to meet each of them. --json prints an array. --long
-adds the first ten holders and waiters of each lock, as raftlock get shows them.`, listMax),
+		Use:        "ls [PREFIX]",
+		Short:      "List held and awaited locks",
+		Long:       `Locks are sorted by name, and must match all filters. --json prints an array.`,
 		SuggestFor: []string{"list", "locks"},
 		Example: `  raftlock ls backup/
   raftlock ls --contested --long
@@ -74,10 +69,10 @@ adds the first ten holders and waiters of each lock, as raftlock get shows them.
 				f.Prefix = args[0]
 			}
 			if f.Expiring < 0 {
-				return exit(runner.ExitUsage, fmt.Errorf("--expiring %v is negative; give the time within which the leases end", f.Expiring))
+				return exit(runner.ExitUsage, fmt.Errorf("--expiring must not be negative, got %v", f.Expiring))
 			}
 			if limit < 1 {
-				return exit(runner.ExitUsage, fmt.Errorf("--limit %d lists no lock; give 1 or more", limit))
+				return exit(runner.ExitUsage, fmt.Errorf("--limit must be at least 1, got %d", limit))
 			}
 			if all {
 				limit = math.MaxInt
@@ -92,7 +87,7 @@ adds the first ten holders and waiters of each lock, as raftlock get shows them.
 					return err
 				}
 				if more {
-					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: there are more than %d; --all lists them, a prefix narrows them, --after goes on after a name\n", limit)
+					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: there are more than %d locks; use --all to list them all, --after for the next page, or a prefix\n", limit)
 				}
 				if g.json {
 					return printJSON(cmd.OutOrStdout(), locks)
@@ -105,22 +100,22 @@ adds the first ten holders and waiters of each lock, as raftlock get shows them.
 		},
 	})
 	cmd.Flags().BoolVar(&f.Contested, "contested", false, "only locks with waiters")
-	durationVar(cmd.Flags(), &f.Expiring, "expiring", "", 0, "only locks whose lease ends within this time if nobody renews them")
-	cmd.Flags().StringVar(&f.Owner, "owner", "", "only locks held by this owner (uid:1000@web-1)")
-	cmd.Flags().BoolVar(&f.Held, "held", false, "leave out locks that are only kept for their minimum time (--hold-at-least)")
-	cmd.Flags().StringToStringVar(&f.Metadata, "metadata", nil, "only locks whose holder has this `key=value`; repeatable")
+	durationVar(cmd.Flags(), &f.Expiring, "expiring", "", 0, "only locks that expire within this time unless renewed")
+	cmd.Flags().StringVar(&f.Owner, "owner", "", "only this owner's locks (uid:1000@web-1)")
+	cmd.Flags().BoolVar(&f.Held, "held", false, "omit locks only kept by --hold-at-least")
+	cmd.Flags().StringToStringVar(&f.Metadata, "metadata", nil, "only holders with this `key=value`; repeatable")
 	cmd.Flags().Lookup("metadata").DefValue = "" // not "[]"
-	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match: * is any number of characters, ? is one")
-	cmd.Flags().BoolVar(&all, "all", false, "list all locks, however many there are")
-	cmd.Flags().IntVar(&limit, "limit", listMax, "list at most so many locks")
-	cmd.Flags().StringVar(&f.After, "after", "", "begin after this name: the last one of the list before")
-	cmd.Flags().BoolVarP(&long, "long", "l", false, "show the holders and the queue of each lock, ten of each at most")
+	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match (wildcards: * and ?)")
+	cmd.Flags().BoolVar(&all, "all", false, "no limit")
+	cmd.Flags().IntVar(&limit, "limit", listMax, "maximum number of locks")
+	cmd.Flags().StringVar(&f.After, "after", "", "start after this name")
+	cmd.Flags().BoolVarP(&long, "long", "l", false, "show up to ten holders and waiters per lock")
 	staleFlag(cmd, &stale)
 	return cmd
 }
 
 func staleFlag(cmd *cobra.Command, stale *bool) {
-	cmd.Flags().BoolVar(stale, "stale", false, "answer from this agent's own copy: may be old, but needs no quorum")
+	cmd.Flags().BoolVar(stale, "stale", false, "read the local copy, which may be old; voters answer without a quorum")
 }
 
 func options(stale bool) []raftlock.ReadOption {
@@ -230,8 +225,8 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 	return t.Flush()
 }
 
-// severalText says how many hold a lock, if it is one that several can hold. Otherwise it returns
-// "".
+// severalText returns the number of holders of a shared lock or semaphore as text, and "" for an
+// exclusive lock.
 func severalText(l raftlock.LockInfo) string {
 	switch holders := max(1, l.Holders); {
 	case l.Shared:
@@ -257,7 +252,7 @@ func holderText(h raftlock.Holder) string {
 	return text
 }
 
-// processText says whether the holder's process lives. It returns "" if that is not known.
+// processText describes the state of the holder's process. It returns "" if the state is unknown.
 func processText(h raftlock.Holder) string {
 	ends := fmt.Sprintf("; its lease ends in %v", h.LeaseLeft.Round(time.Second))
 	switch h.Process {
@@ -273,7 +268,7 @@ func processText(h raftlock.Holder) string {
 	return ""
 }
 
-// waitsForText names the lock for which a holder waits itself, and who holds that one.
+// waitsForText names the other lock that a holder is waiting for, and that lock's holder.
 func waitsForText(h raftlock.Holder) string {
 	if h.WaitsFor == "" || h.WaitsForOwner == "" {
 		return h.WaitsFor

@@ -1,12 +1,11 @@
-// Package cli is the command raftlock: it runs a command under a lock, shows locks
-// and the cluster, and starts a whole cluster to try things out. It is a client of the
-// agent's socket like any application, and can do nothing that an application cannot.
-// Only the commands below "raftlock admin" do more; they need the administrator's socket.
+// Package cli is the raftlock CLI: it runs a command under a lock, shows locks and the cluster, and
+// starts a demo cluster. It is an ordinary client of the agent's socket. Only "raftlock admin" and
+// "raftlock snapshot" can do more than an application; they use the admin socket.
 //
-// Users can rely on three things: the exit statuses that "raftlock help" lists; errors go
-// to standard error and end with what to do next; and --json prints the Go SDK's types.
-// Everything that is printed without --json may change. What "raftlock run" and "raftlock
-// demo" promise is in internal/runner and internal/demo.
+// Users can rely on three things: the exit statuses that "raftlock help" lists; errors go to standard
+// error and say what is allowed or what to do next; and --json prints the Go SDK's types. Output
+// without --json may change. The guarantees of "raftlock run" and "raftlock demo" are in
+// internal/runner and internal/demo.
 //
 // This package has a few goroutines of its own, and waits for all of them. One handles the
 // signals of a demo, a bench or an acquire. One reports what an acquire is waiting for.
@@ -45,7 +44,7 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	case errors.As(err, &exit):
 	case isWriteError(err):
-		exit = &exitError{code: exitOutput, err: fmt.Errorf("the answer could not be written: %w", err)}
+		exit = &exitError{code: exitOutput, err: fmt.Errorf("the output could not be written: %w", err)}
 	default:
 		// The commands return no other errors, so this one comes from cobra.
 		exit = &exitError{code: runner.ExitUsage, err: errors.New(usage(cmd.CommandPath(), err.Error()))}
@@ -54,7 +53,7 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		// Write through a Log. If nobody reads standard error, a plain write could block,
 		// and the program would never return its exit status.
 		log := runner.OpenLog(stderr)
-		_, _ = fmt.Fprintf(log, "raftlock: %s\n", forPeople(exit.err.Error()))
+		_, _ = fmt.Fprintf(log, "raftlock: %s\n", cleanError(exit.err.Error()))
 		log.Close()
 	}
 	if exit.signal != 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/raftlock/raftlock/internal/runner"
 )
 
-// verbs are those of the agent's policy.
+// verbs are the actions that the agent's policy can allow.
 var verbs = []string{"take", "read", "force-release"}
 
 func newMay(g *global, a *admin) *cobra.Command {
@@ -23,15 +23,10 @@ func newMay(g *global, a *admin) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "may USER VERB NAME",
 		Short: "Explain what the agent's policy allows a user",
-		Long: `The answer names the line of the policy (--policy-file of the agent) that decides.
+		Long: `Prints the deciding line of the agent's --policy-file. USER is a local user name or UID,
+or http for TCP callers. VERB is take, read or force-release.
 
-USER is the name or number of a user of this host, or http for callers over TCP. VERB is
-take, read or force-release.
-
-Some rules are for systemd units or pods. Give the one in which the process runs with
---unit or --pod.
-
-Exit status 77: the policy does not allow it.`,
+Exit status 77: denied.`,
 		Example: `  raftlock admin may ci take bank/ledger
   raftlock admin may 1000 read bank/ledger --unit bank.service`,
 		Args: cobra.ExactArgs(3),
@@ -46,7 +41,7 @@ Exit status 77: the policy does not allow it.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(verbs, args[1]) {
-				return exit(runner.ExitUsage, fmt.Errorf("there is no verb %q: give take, read or force-release", args[1]))
+				return exit(runner.ExitUsage, fmt.Errorf("VERB must be take, read or force-release, got %q", args[1]))
 			}
 			req.Verb, req.Lock, req.Http = args[1], args[2], args[0] == "http"
 			if !req.Http {
@@ -58,8 +53,8 @@ Exit status 77: the policy does not allow it.`,
 			return a.may(cmd, req)
 		},
 	}
-	cmd.Flags().StringVar(&req.Unit, "unit", "", "the systemd unit in which the process runs")
-	cmd.Flags().StringVar(&req.Pod, "pod", "", "the uid of the pod in which the process runs")
+	cmd.Flags().StringVar(&req.Unit, "unit", "", "the process's systemd unit")
+	cmd.Flags().StringVar(&req.Pod, "pod", "", "UID of the process's pod")
 	return cmd
 }
 
@@ -83,8 +78,8 @@ func (a *admin) may(cmd *cobra.Command, req *raftlockv1.MayRequest) error {
 	return err
 }
 
-// idsOf returns the number of a user, and those of its groups. It asks the program id, which
-// knows the users of LDAP too. A number need not belong to any user.
+// idsOf returns the UID and GIDs of a user. It runs id(1), which also resolves LDAP users. A numeric
+// UID need not belong to a known user.
 func idsOf(ctx context.Context, user string) (uid uint32, groups []uint32, err error) {
 	ask := func(what string) (ids []uint32, err error) {
 		out, err := exec.CommandContext(ctx, "id", what, "--", user).Output()
@@ -101,7 +96,7 @@ func idsOf(ctx context.Context, user string) (uid uint32, groups []uint32, err e
 	}
 	uids, noUser := ask("-u")
 	if err = errors.Join(err, noUser); err != nil || len(uids) != 1 {
-		return 0, nil, fmt.Errorf("this host knows no user %q: give the name or number of one, or http", user)
+		return 0, nil, fmt.Errorf("unknown user %q: USER must be a user name or UID of this host, or http", user)
 	}
 	return uids[0], groups, nil
 }

@@ -16,12 +16,8 @@ func newMembers(g *global) *cobra.Command {
 	return g.addRequestFlags(&cobra.Command{
 		Use:   "members",
 		Short: "List the agents of the cluster",
-		Long: `List the agents that this one knows, by name: role, leader, address, and whether
-the agent answers. It works without a quorum. To see whether the cluster is
-healthy, use raftlock status.
-
-Columns hold one word each, and "-" if unknown, so that cut and awk can read them.
-If zones are set or versions differ, they come last. --json prints an array.`,
+		Long: `Works without a quorum. Each column is one word, or "-" if unknown. Zones (if set) and
+versions (if they differ) come last. --json prints an array.`,
 		SuggestFor: []string{"nodes", "agents", "peers"},
 		Example: `  raftlock members
   raftlock members --json | jq -r '.[] | select(.alive | not) | .name'`,

@@ -20,9 +20,9 @@ const inContainer = ` needs Linux. To try it in a container, type in a clone of 
 func linuxOnly(*global) (all []*cobra.Command) {
 	for _, c := range []struct{ name, short, instead string }{
 		{"run", "Run a command while holding a lock", inContainer + "raftlock run hello -- raftlock get hello\nFor a script on this system, use raftlock acquire and raftlock release"},
-		{"hold", "Hold a lock for as long as a process lives", " needs Linux. Use raftlock acquire, renew and release here"},
-		{"top", "Show the cluster and its locks in a terminal, live", inContainer + "raftlock top"},
-		{"demo", "Run a whole cluster on this host, to try it out and break it", " needs Linux, for example in a virtual machine"},
+		{"hold", "Hold a lock until a process exits", " needs Linux. Use raftlock acquire, renew and release here"},
+		{"top", "Show the cluster and its locks, live", inContainer + "raftlock top"},
+		{"demo", "Run a cluster on this host, to try and break", " needs Linux, for example in a virtual machine"},
 	} {
 		all = append(all, &cobra.Command{
 			Use:                c.name,

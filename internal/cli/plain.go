@@ -36,17 +36,12 @@ func newAcquire(g *global) *cobra.Command {
 	a := &acquisition{global: g}
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "acquire NAME --owner OWNER",
-		Short: "Take a lock for a script, and print its token",
-		Long: `Take the lock NAME for OWNER and print the fencing token. Send the token with
-every write, and let the store refuse lower ones.
+		Short: "Acquire a lock and print its fencing token",
+		Long: `Send the token with every write, and let the store refuse lower ones.
 
-The lock is held until raftlock release, or until its TTL has passed. It is not
-freed if your script dies: raftlock run does that. Choose an owner that no other
-job uses, such as "deploy-$BUILD": jobs with the same owner share the lock.
-If OWNER holds the lock already, it is renewed: running the command again is safe.
-Its TTL then only rises, as with raftlock renew.
-
-More on owners and on interrupted commands: docs/shell.md`,
+The lock is held until raftlock release or until its TTL expires, even if your script
+dies; raftlock run frees it at once. Choose a unique owner: jobs with the same owner share
+the lock. Repeating the command renews the lock. See docs/shell.md.`,
 		Example: `  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m) || exit
   raftlock acquire deploy --owner "deploy-$BUILD" --json | jq .token`,
 		SuggestFor:        []string{"lock", "take", "get-lock"},
@@ -61,28 +56,28 @@ More on owners and on interrupted commands: docs/shell.md`,
 }
 
 func (a *acquisition) addFlags(f *pflag.FlagSet) {
-	durationVar(f, &a.req.TTL, "ttl", "", plainTTL, "how long the lock is held if nobody renews it; with --wait at least 1s")
-	durationVar(f, &a.req.Wait, "wait", "w", 0, "how long to wait for the lock (default: do not wait)")
+	durationVar(f, &a.req.TTL, "ttl", "", plainTTL, "lease duration; with --wait at least 1s")
+	durationVar(f, &a.req.Wait, "wait", "w", 0, "how long to wait for the lock")
 	conflictFlag(f, &a.conflict)
-	f.BoolVarP(&a.quiet, "quiet", "q", false, "do not say that somebody else holds the lock")
-	f.Int32Var(&a.req.Priority, "priority", 0, "place in the queue: higher goes first")
-	f.BoolVar(&a.req.Shared, "shared", false, "hold the lock together with others who give --shared")
-	f.IntVar(&a.req.Permits, "permits", 0, "how many can hold the lock at once; --json shows the number of the permit")
-	durationVar(f, &a.req.HoldAtLeast, "hold-at-least", "", 0, "keep the lock taken for at least this time, even if it is released earlier")
+	f.BoolVarP(&a.quiet, "quiet", "q", false, "do not report a held lock")
+	f.Int32Var(&a.req.Priority, "priority", 0, "queue priority; higher goes first")
+	f.BoolVar(&a.req.Shared, "shared", false, "take a shared (read) lock")
+	f.IntVar(&a.req.Permits, "permits", 0, "maximum holders; --json shows the permit's number")
+	durationVar(f, &a.req.HoldAtLeast, "hold-at-least", "", 0, "keep the lock this long, even if released earlier")
 	metadataFlag(f, &a.req.Metadata)
-	f.StringVar(&a.req.RequestID, "request-id", "", "name of this wait, to repeat it without losing its place in the queue (see docs/shell.md)")
+	f.StringVar(&a.req.RequestID, "request-id", "", "lets a retry keep its place in the queue (docs/shell.md)")
 }
 
-// check refuses flags that contradict each other, before anything is asked.
+// check refuses flags that contradict each other, before any request is sent.
 func (a *acquisition) check(cmd *cobra.Command) error {
 	if err := checkExitStatuses(a.conflict); err != nil {
-		return exit(runner.ExitUsage, fmt.Errorf("--conflict-exit-code %w", err))
+		return exit(runner.ExitUsage, fmt.Errorf("--conflict-exit-code: %w", err))
 	}
 	if err := checkTTL(a.req.TTL); err != nil {
 		return err
 	}
 	if a.req.Wait < 0 {
-		return exit(runner.ExitUsage, fmt.Errorf("--wait %v is negative; give how long to wait", a.req.Wait))
+		return exit(runner.ExitUsage, fmt.Errorf("--wait must not be negative, got %v", a.req.Wait))
 	}
 	if err := checkPermits(cmd, a.req.Permits); err != nil {
 		return exit(runner.ExitUsage, err)
@@ -139,7 +134,7 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 	over()
 	notice.Wait()
 	if errors.Is(err, raftlock.ErrHeld) && (a.req.Shared || a.req.Permits > 0) && !a.quiet {
-		info, _ := c.Get(ctx, a.req.Lock, raftlock.WithPeople()) // without it, the error only says less
+		info, _ := c.Get(ctx, a.req.Lock, raftlock.WithPeople()) // if this fails, the error is only less detailed
 		if blocked := runner.BlockedText(info, a.terms()); blocked != "" {
 			return l, exit(runner.ExitNotAcquired, explained{fmt.Sprintf("acquire %q: %s", a.req.Lock, blocked), err})
 		}
@@ -182,14 +177,11 @@ func newRenew(g *global) *cobra.Command {
 	req := raftlock.PlainRenew{}
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "renew NAME --owner OWNER",
-		Short: "Hold a lock for another TTL, and print its token",
-		Long: `Renew a lock that raftlock acquire took. The token stays the same.
+		Short: "Renew a lock from raftlock acquire, and print its token",
+		Long: `The token stays the same. The TTL can only rise, because other processes of OWNER may rely
+on it; to shorten it, release and acquire again. Safe to repeat.
 
-The TTL of a held lock only rises: another process of OWNER may rely on the longer
-one. To get a shorter TTL, release the lock and acquire it again.
-
-Exit status 76: OWNER does not hold the lock any more, or not with this token.
-Stop the work that the lock protects. Running the command again is safe.`,
+Exit status 76: OWNER does not hold the lock, or not with this token. Stop the work.`,
 		Example: `  raftlock renew deploy --owner "deploy-$BUILD" --token "$token" || stop_work
   raftlock renew deploy --owner "deploy-$BUILD" --ttl 5m`,
 		Args:              oneLock,
@@ -204,12 +196,12 @@ Stop the work that the lock protects. Running the command again is safe.`,
 			}
 			return g.printToken(cmd, req.TTL, 0, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
 				l, err := c.Renew(ctx, req)
-				return l, adviseIfUnknown(err, "it may be renewed, or not: repeat the command")
+				return l, adviseIfUnknown(err, "the lock may or may not have been renewed: repeat the command")
 			})
 		},
 	})
 	ownerFlag(cmd, &req.Owner)
-	durationVar(cmd.Flags(), &req.TTL, "ttl", "", 0, "raise the TTL to this; a shorter one is ignored, with a warning (default: the one it has)")
+	durationVar(cmd.Flags(), &req.TTL, "ttl", "", 0, "new TTL; a shorter one is ignored with a warning")
 	tokenFlag(cmd, &req.Token)
 	return cmd
 }
@@ -218,12 +210,11 @@ func newRelease(g *global) *cobra.Command {
 	req := raftlock.PlainRelease{}
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "release NAME --owner OWNER",
-		Short: "Release a lock that raftlock acquire or hold took",
-		Long: `Release the lock NAME, so that the next one can get it. It prints nothing.
+		Short: "Release a lock from raftlock acquire or hold",
+		Long: `Prints nothing. Safe to repeat with --token; without it, a repeat also releases a lock
+that OWNER has acquired again.
 
-Exit status 76: OWNER did not hold the lock any more, or not with this token.
-With --token, running the command again is safe. Without, the second one releases
-the lock even if OWNER has acquired it anew since.`,
+Exit status 76: OWNER did not hold the lock, or not with this token.`,
 		SuggestFor: []string{"unlock", "free", "drop"},
 		Example: `  raftlock release deploy --owner "deploy-$BUILD" --token "$token"
   trap 'raftlock release deploy --owner "deploy-$BUILD"' EXIT`,
@@ -237,7 +228,7 @@ the lock even if OWNER has acquired it anew since.`,
 			return g.call(cmd, 0, func(ctx context.Context, c *raftlock.Client) error {
 				l, err := c.Release(ctx, req)
 				if err != nil || !g.json {
-					return adviseIfUnknown(err, "it may be given back, or not: raftlock get tells, and repeating it with --token is safe")
+					return adviseIfUnknown(err, "the lock may or may not have been released: check with raftlock get, or repeat the command with --token")
 				}
 				return printJSON(cmd.OutOrStdout(), l)
 			})
@@ -269,27 +260,27 @@ func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask f
 		}
 		if err != nil {
 			// Do not release it: the owner may have held it before, and may be working under it.
-			return exit(exitOutput, fmt.Errorf("the answer could not be written: %w; %q holds %q with token %d: raftlock release frees it", err, l.Owner, l.Name, l.Token))
+			return exit(exitOutput, fmt.Errorf("the output could not be written: %w; %q holds %q with token %d: raftlock release frees it", err, l.Owner, l.Name, l.Token))
 		}
 		return nil
 	})
 }
 
 func ownerFlag(cmd *cobra.Command, owner *string) {
-	cmd.Flags().StringVar(owner, "owner", "", "who holds the lock: a name of your choice (required)")
+	cmd.Flags().StringVar(owner, "owner", "", "holder's name (required)")
 	// It fails only for a flag that does not exist.
 	_ = cmd.MarkFlagRequired("owner")
 }
 
 func tokenFlag(cmd *cobra.Command, token *uint64) {
-	cmd.Flags().Uint64Var(token, "token", 0, "only if the lock is held with this token (default: any)")
+	cmd.Flags().Uint64Var(token, "token", 0, "only if held with this token")
 }
 
 // checkToken refuses --token 0, which no grant has. It also protects scripts in which the
 // variable for the token is empty: that must not mean "any token".
 func checkToken(cmd *cobra.Command, token uint64) error {
 	if token == 0 && cmd.Flags().Changed("token") {
-		return exit(runner.ExitUsage, errors.New("--token: no grant has the token 0; raftlock get shows the token"))
+		return exit(runner.ExitUsage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func TestPlainVerbs(t *testing.T) {
 			{"renew a --owner me --token 1", 0, "1\n", ""},
 			{"release a --owner me --token 1", 0, "", ""},
 			{"release a --owner me", 76, "", "not held"},
-			{"renew a --owner me", 76, "", "raftlock acquire takes it anew"},
+			{"renew a --owner me", 76, "", "take it again with raftlock acquire"},
 			{"acquire a --owner me", 0, "2\n", ""},
 		}},
 		{"a rival", []line{
@@ -58,13 +58,13 @@ func TestPlainVerbs(t *testing.T) {
 		}},
 		{"wrong use", []line{
 			{"acquire a", 64, "", "--owner"},
-			{"acquire --owner me", 64, "", "acquire takes one lock's name"},
-			{"acquire a --owner me --ttl 1ms", 64, "", "--ttl 1ms is out of range; give 200ms to 24h"},
-			{"acquire a --owner me --wait -1s", 64, "", "--wait -1s is negative"},
+			{"acquire --owner me", 64, "", "acquire takes one lock name"},
+			{"acquire a --owner me --ttl 1ms", 64, "", "--ttl must be between 200ms and 24h0m0s, got 1ms"},
+			{"acquire a --owner me --wait -1s", 64, "", "--wait must not be negative, got -1s"},
 			{"acquire a --owner me --metadata x", 64, "", "x"},
-			{"acquire a --owner me --timeout 0", 64, "", "--timeout 0s"},
-			{"renew a --owner me --token 0", 64, "", "no grant has the token 0"},
-			{"release a --owner me --token 0", 64, "", "no grant has the token 0"},
+			{"acquire a --owner me --timeout 0", 64, "", "raftlock: --timeout must be positive, got 0s"},
+			{"renew a --owner me --token 0", 64, "", "--token must be at least 1, got 0"},
+			{"release a --owner me --token 0", 64, "", "--token must be at least 1, got 0"},
 			{"release a --owner=", 64, "", "Owner must not be empty"},
 		}},
 	} {
@@ -234,8 +234,8 @@ func TestUnansweredVerbsSayWhatMayBe(t *testing.T) {
 	t.Cleanup(server.Stop)
 	for _, c := range []struct{ verb, next string }{
 		{"acquire", `; "me" may hold it`},
-		{"renew", "; it may be renewed"},
-		{"release", "; it may be given back"},
+		{"renew", "; the lock may or may not have been renewed"},
+		{"release", "; the lock may or may not have been released"},
 	} {
 		code, out, errs := typed(c.verb, "a", "--owner", "me", "--timeout", "1s", "--socket", socket)
 		if code != 69 || out != "" || !strings.Contains(errs, "(applied: unknown)"+c.next) {

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// backTime is how long a command waits until this host's agent is back in another
-	// cluster. systemd starts it again after 2 s.
-	backTime = time.Minute
-	// backPause is the time between two attempts to reach it.
-	backPause = 500 * time.Millisecond
+	// restartTimeout is how long a command waits for this host's agent to restart and join the new cluster.
+	// systemd restarts it after 2 s.
+	restartTimeout = time.Minute
+	// restartInterval is the interval between attempts to reach the agent.
+	restartInterval = 500 * time.Millisecond
 
-	aboveUsage = "make the new tokens higher than this `token` too: the highest that any resource has seen"
-	// mayStillRun is printed before a cluster without a leader is given up.
-	mayStillRun = "Hosts that do not answer may still run behind a cut network. Then two clusters grant the same locks: make sure that they are off."
+	aboveUsage = "start above this `token`: the highest that any resource has seen"
+	// mayStillRun is the warning before a cluster without a leader is replaced.
+	mayStillRun = "Hosts that do not answer may still run behind a network partition. Two clusters would then grant the same locks: make sure that these hosts are off."
 )
 
 func newRecover(a *admin) *cobra.Command {
@@ -33,22 +33,16 @@ func newRecover(a *admin) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Make a new cluster when most voters are lost for good",
-		Long: `Use it only if the majority of the voters will never come back with their disks. If
-they can come back, start them instead: then nothing is lost. Make sure that the lost
-hosts are off: if only the network is cut, two clusters grant the same locks afterwards.
+		Short: "Start a new cluster after permanent loss of quorum",
+		Long: `The command shows what is left, asks, and starts a new cluster from this host's state.
+Reachable hosts follow. The agent exits and must be restarted; old files are kept.
+Read docs/recover.md first: the last changes are lost, and without --now all holders
+lose their locks.
 
-The command shows what is left, and asks. Then the state of this host becomes the
-beginning of a new cluster, and the other hosts in reach follow into it. This host's
-agent ends, and has to be started again, as systemd does. The old files are kept.
+Danger: if the lost hosts still run behind a partition, two clusters grant the same locks.
+If they can return with their disks, start them instead.
 
-Locks are kept, except for what was decided in the last moments before the loss. New
-tokens are far above those that the hosts in reach know of. With --empty, give --above.
-
-The command waits until the last lease of the old cluster has ended, so all jobs that
-hold a lock lose it. With --now, those on the hosts that are left go on.
-
-Exit status 75: it is refused, nothing was changed, and the output says what to do.`,
+Exit status 75: refused, nothing changed; the output says what to do.`,
 		Example: `  raftlock admin recover
   raftlock admin recover --now`,
 		Args:              cobra.NoArgs,
@@ -60,10 +54,10 @@ Exit status 75: it is refused, nothing was changed, and the output says what to 
 			return withSignalStatus(ctx, a.recover(cmd, req, yes))
 		},
 	}
-	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait until the last lease of the lost cluster has ended (dangerous unless the lost hosts are off)")
-	cmd.Flags().BoolVar(&req.Empty, "empty", false, "begin without locks, if no host has a copy of them any more")
+	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait for old leases to expire (dangerous unless the lost hosts are off)")
+	cmd.Flags().BoolVar(&req.Empty, "empty", false, "start without locks, if no copy is left; also pass --above")
 	cmd.Flags().Uint64Var(&req.Above, "above", 0, aboveUsage)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip confirmation")
 	return cmd
 }
 
@@ -92,7 +86,7 @@ func (a *admin) recover(cmd *cobra.Command, req *raftlockv1.RecoverRequest, yes 
 		return err
 	}
 	if !yes && !confirmed(cmd, "Are the others lost for good? Type yes to make a new cluster: ") {
-		return exit(runner.ExitUsage, errors.New("nothing was done; it needs --yes, or the answer yes, typed at a terminal"))
+		return exit(runner.ExitUsage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
 	}
 	if wait := time.Duration(left.GetLeaseLeftNanos()); wait > 0 && !req.Now {
 		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "waiting %s for the last lease; to change nothing, interrupt now\n", roundUp(wait))
@@ -108,8 +102,8 @@ func (a *admin) recover(cmd *cobra.Command, req *raftlockv1.RecoverRequest, yes 
 	return a.followUp(cmd, left.GetBelongsTo(), made)
 }
 
-// followUp tells what was done, and waits until this host's agent is back. parent is the
-// cluster that was given up.
+// followUp prints the result of a recovery or restore, and waits for this host's agent to restart.
+// parent is the ID of the replaced cluster.
 func (a *admin) followUp(cmd *cobra.Command, parent string, made *raftlockv1.RecoverResponse) error {
 	if !a.json {
 		if err := printMade(cmd.OutOrStdout(), parent, made); err != nil {
@@ -120,7 +114,7 @@ func (a *admin) followUp(cmd *cobra.Command, parent string, made *raftlockv1.Rec
 	if wait > 0 {
 		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "the new cluster waits %s for the last lease of the old one\n", roundUp(wait))
 	}
-	if err := a.awaitReturn(cmd, made.GetClusterId(), backTime+wait); err != nil || !a.json {
+	if err := a.awaitReturn(cmd, made.GetClusterId(), restartTimeout+wait); err != nil || !a.json {
 		return err
 	}
 	return printJSON(cmd.OutOrStdout(), map[string]any{
@@ -199,7 +193,7 @@ func printMade(w io.Writer, parent string, made *raftlockv1.RecoverResponse) err
 	for _, name := range sortedKeys(made.GetLeftBehind()) {
 		lines = append(lines, name+" does not follow: "+made.GetLeftBehind()[name])
 	}
-	lines = append(lines, "each data directory keeps the old files in the folder old-"+parent,
+	lines = append(lines, "each data directory keeps the old files in the subdirectory old-"+parent,
 		"an agent with an empty data directory needs a host of the new cluster in --join, or it may start a second cluster")
 	if token := made.GetTokensAbove(); token > 0 {
 		lines = append(lines, fmt.Sprintf("new tokens are above %d; save a new backup, because older ones do not know that", token))
@@ -219,10 +213,10 @@ func leftBehind(made *raftlockv1.RecoverResponse) map[string]string {
 }
 
 // awaitReturn waits until this host's agent is back, belongs to the cluster and reaches its
-// leader. It gives up when patience has passed.
-func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, patience time.Duration) error {
+// leader. It gives up after timeout.
+func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, timeout time.Duration) error {
 	_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "waiting until this host's agent is back")
-	for end := time.Now().Add(patience); time.Now().Before(end) && cmd.Context().Err() == nil; {
+	for end := time.Now().Add(timeout); time.Now().Before(end) && cmd.Context().Err() == nil; {
 		now, err := a.whatIsLeft(cmd, &raftlockv1.RecoverRequest{})
 		if err == nil && now.GetBelongsTo() == clusterID && now.GetLeader() {
 			if a.json {
@@ -232,7 +226,7 @@ func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, patience time.
 			return err
 		}
 		select {
-		case <-time.After(backPause):
+		case <-time.After(restartInterval):
 		case <-cmd.Context().Done():
 		}
 	}
@@ -242,15 +236,10 @@ func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, patience time.
 func newFollow(a *admin) *cobra.Command {
 	return &cobra.Command{
 		Use:   "follow [CLUSTER_ID]",
-		Short: "Take this host into the recovered cluster",
-		Long: `Use it on a host that was not in reach when another host ran raftlock admin recover.
-raftlock status says so there.
-
-The host's agent ends, and has to be started again, as systemd does. It then belongs
-to the new cluster. The old files are kept.
-
-CLUSTER_ID is only needed if several clusters were made from this host's. Running the
-command again is safe.`,
+		Short: "Move this host to the recovered cluster",
+		Long: `Use it on a host that was unreachable during raftlock admin recover. The agent exits and
+must be restarted; old files are kept. CLUSTER_ID is needed only if several clusters were
+recovered from this one. Safe to repeat.`,
 		Example:           "  raftlock admin follow",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -263,7 +252,7 @@ command again is safe.`,
 			if err != nil {
 				return err
 			}
-			if err := a.awaitReturn(cmd, resp.GetClusterId(), backTime); err != nil || !a.json {
+			if err := a.awaitReturn(cmd, resp.GetClusterId(), restartTimeout); err != nil || !a.json {
 				return err
 			}
 			return printJSON(cmd.OutOrStdout(), map[string]string{"cluster_id": resp.GetClusterId()})
@@ -274,13 +263,11 @@ command again is safe.`,
 func newDisown(a *admin) *cobra.Command {
 	return &cobra.Command{
 		Use:   "disown",
-		Short: "Let this host vote in its old cluster, although it was recovered",
-		Long: `A voter that comes back after a recovery waits, because enough such voters could make
-the old cluster work again beside the new one. Use this command on each of them if
-that is what you want: because the recovery was a mistake.
+		Short: "Let this host vote in its old cluster again",
+		Long: `After a recovery, returning voters wait, so that they do not revive the old cluster. If the
+recovery was a mistake, run this on each of them (docs/recover.md). Safe to repeat.
 
-Danger: while both clusters work, both can grant the same lock. Stop the agents of the
-new cluster first. Running the command again is safe.`,
+Danger: both clusters can grant the same lock. Stop the new cluster's agents first.`,
 		Example:           "  raftlock admin disown",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -32,21 +32,21 @@ func TestRecover(t *testing.T) {
 		{"nobody has said yes", []string{"recover"}, whatIsLeft(""), 64,
 			"AGENT  VOTES  TERM  INDEX\nn1     yes    7     18231  newest copy of the locks, this host\nn2     no     -     -\n" +
 				"no answer from 4 of 5 voters: n3, n4, n5, n6\nWhat was decided after index 18231 is forgotten",
-			"nothing was done; it needs --yes", "", "recover"},
+			"nothing was done; this command needs confirmation: pass --yes", "", "recover"},
 		{"it is done", []string{"recover", "--yes"}, whatIsLeft(""), 0,
 			"a new cluster was made: lost-1-5a5a5a5a\nthese hosts follow: n2\nn3 does not follow: it is too old\n" +
-				"each data directory keeps the old files in the folder old-lost\n" +
+				"each data directory keeps the old files in the subdirectory old-lost\n" +
 				"an agent with an empty data directory needs a host of the new cluster in --join, or it may start a second cluster\n" +
 				"this host's agent is back, and the new cluster works\n",
 			"waiting 8s for the last lease", "now=false empty=false", ""},
-		{"what waiting does", []string{"recover"}, whatIsLeft(""), 64, "so all jobs that hold a lock lose it", "typed at a terminal", "", "recover"},
+		{"what waiting does", []string{"recover"}, whatIsLeft(""), 64, "so all jobs that hold a lock lose it", "type yes at a terminal", "", "recover"},
 		{"at once, without locks", []string{"recover", "--yes", "--now", "--empty"}, whatIsLeft(""), 0, "All locks are forgotten.", "", "now=true empty=true", ""},
 		{"for a script", []string{"recover", "--yes", "--json"}, whatIsLeft(""), 0,
 			`"cluster_id": "lost-1-5a5a5a5a"`, "", "now=false", ""},
 		{"it is refused", []string{"recover", "--yes"}, whatIsLeft("n2 has a newer copy of the state; run it there"), 75, "newest copy",
 			"raftlock: n2 has a newer copy of the state; run it there\n", "", "recover"},
 		{"the cluster works", []string{"recover", "--yes"}, &raftlockv1.RecoverResponse{Refusal: "this cluster works"}, 75, "", "raftlock: this cluster works\n", "", "recover"},
-		{"the hosts may still run", []string{"recover"}, whatIsLeft(""), 64, "make sure that they are off", "", "", "recover"},
+		{"the hosts may still run", []string{"recover"}, whatIsLeft(""), 64, "make sure that these hosts are off", "", "", "recover"},
 		{"an agent that ignores --above", []string{"recover", "--yes", "--above", "7"}, whatIsLeft(""), 75, "", "ignores --above", "", "recover"},
 		{"a typing error", []string{"recover", "n1"}, nil, 64, "", "unknown command", "", "recover"},
 		{"follow", []string{"follow"}, whatIsLeft(""), 0, "this host's agent is back", "", "", ""},

@@ -10,7 +10,7 @@ func TestReferenceIsFresh(t *testing.T) {
 	t.Setenv("RAFTLOCK_SOCKET", "")
 	t.Setenv("RAFTLOCK_ADMIN_SOCKET", "")
 	page := reference.Page{
-		Intro:             "The command-line tool. This is what `raftlock help VERB` says.",
+		Intro:             "The output of `raftlock help COMMAND`.",
 		ExamplesCheckedBy: "TestExamplesAreTaken",
 	}
 	if err := reference.Fresh("../../docs/reference-cli.md", page.Markdown(newRoot())); err != nil {

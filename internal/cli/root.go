@@ -17,10 +17,10 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-const rootLong = `This tool asks the RaftLock agent on this host. To have a shell complete
-commands, flags and the names of locks, see raftlock completion --help.
+const rootLong = `This CLI talks to the RaftLock agent on this host. For shell completion, see
+raftlock completion --help.
 
-Exit statuses, unless the help of a command says otherwise:
+Exit statuses, unless a command's help says otherwise:
 `
 
 // helpTemplate begins with the summary. cobra's own template leaves it out if there is a
@@ -108,45 +108,42 @@ func suggestions(cmd *cobra.Command, typed string) []string {
 // addRequestFlags adds the flags --json and --timeout to a command.
 func (g *global) addRequestFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&g.json, "json", false, "print JSON")
-	durationVar(cmd.Flags(), &g.timeout, "timeout", "", 5*time.Second, "how long to wait for the agent and a leader")
+	durationVar(cmd.Flags(), &g.timeout, "timeout", "", 5*time.Second, "request timeout")
 	return cmd
 }
 
-// checkTimeout refuses a --timeout of zero or less, because nothing can be done in that
-// time.
+// checkTimeout refuses a --timeout of zero or less.
 func checkTimeout(timeout time.Duration) error {
 	if timeout > 0 {
 		return nil
 	}
-	return exit(runner.ExitUsage, fmt.Errorf("--timeout %v is not above zero; give a longer one", timeout))
+	return exit(runner.ExitUsage, fmt.Errorf("--timeout must be positive, got %v", timeout))
 }
 
-// read calls f with a client, within --timeout. It is for commands that only show
-// something. If there is no agent, they fail after readPatience, so that the user is told
-// soon. If the user has set --timeout, they wait that long.
+// read calls f with a client, within --timeout. It is for read-only commands: if no agent is running,
+// they fail after readConnectTimeout, unless --timeout was set explicitly.
 func (g *global) read(cmd *cobra.Command, f func(context.Context, *raftlock.Client) error) error {
-	patience := g.timeout
+	timeout := g.timeout
 	if !cmd.Flags().Changed("timeout") {
-		patience = readPatience
+		timeout = readConnectTimeout
 	}
-	return g.callWithin(cmd, patience, g.timeout, f)
+	return g.callWithin(cmd, timeout, g.timeout, f)
 }
 
-// call is like read, but for commands that change something. They always look for an
-// agent during the whole --timeout, because it may be restarting. When the agent is
-// there, f may take --timeout plus longer.
-func (g *global) call(cmd *cobra.Command, longer time.Duration, f func(context.Context, *raftlock.Client) error) error {
-	return g.callWithin(cmd, g.timeout, g.timeout+longer, f)
+// call is like read, but for commands that change something. They try to connect for the whole
+// --timeout, because the agent may be restarting. Once connected, f has --timeout plus extra.
+func (g *global) call(cmd *cobra.Command, extra time.Duration, f func(context.Context, *raftlock.Client) error) error {
+	return g.callWithin(cmd, g.timeout, g.timeout+extra, f)
 }
 
-func (g *global) callWithin(cmd *cobra.Command, reaching, asking time.Duration, f func(context.Context, *raftlock.Client) error) error {
+func (g *global) callWithin(cmd *cobra.Command, connectTimeout, requestTimeout time.Duration, f func(context.Context, *raftlock.Client) error) error {
 	if err := checkTimeout(g.timeout); err != nil {
 		return err
 	}
-	if err := g.reach(cmd.Context(), reaching); err != nil {
+	if err := g.reach(cmd.Context(), connectTimeout); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), asking)
+	ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
 	defer cancel()
 	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
 	if err != nil {
@@ -156,33 +153,32 @@ func (g *global) callWithin(cmd *cobra.Command, reaching, asking time.Duration, 
 	return g.explain(f(ctx, client))
 }
 
-// checkAgent checks whether an agent listens on the socket; if not, obstacle says why. If
-// this user may not open the socket, denied is set too: waiting does not help then, so
-// the user is told at once.
+// checkAgent connects to the socket, and returns the dial error as obstacle. For a permission error it
+// also sets denied, because retrying would not help.
 func (g *global) checkAgent(ctx context.Context) (obstacle, denied error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", g.socket)
 	switch {
 	case err == nil:
 		return nil, conn.Close()
 	case errors.Is(err, fs.ErrPermission):
-		return err, exit(runner.ExitDenied, fmt.Errorf("%w; %s", err, runner.KeptOutHint))
+		return err, exit(runner.ExitDenied, fmt.Errorf("%w; %s", err, runner.SocketDeniedHint))
 	}
 	return err, nil
 }
 
 const (
-	// reachPause is the pause before the next try if nobody listens on the socket.
-	reachPause = 50 * time.Millisecond
-	// readPatience is how long commands that only show something look for an agent.
-	readPatience = time.Second
+	// dialInterval is the pause before the next try if nobody listens on the socket.
+	dialInterval = 50 * time.Millisecond
+	// readConnectTimeout is how long read-only commands try to connect.
+	readConnectTimeout = time.Second
 )
 
-// reach returns when an agent listens on the socket. If there is no agent, the user
-// should not have to wait long for an answer, or for a lock.
-func (g *global) reach(ctx context.Context, patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// reach waits until an agent listens on the socket. It has its own timeout, so that a missing agent is
+// reported without waiting for the whole request.
+func (g *global) reach(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	pause := time.NewTicker(reachPause)
+	pause := time.NewTicker(dialInterval)
 	defer pause.Stop()
 	var obstacle error
 	for {
@@ -190,14 +186,14 @@ func (g *global) reach(ctx context.Context, patience time.Duration) error {
 		if met == nil || denied != nil {
 			return denied
 		}
-		// A time-out does not tell the reason, so keep an earlier error.
+		// A timeout does not say why the dial failed, so keep an earlier error.
 		if n, ok := errors.AsType[net.Error](met); obstacle == nil || !ok || !n.Timeout() {
 			obstacle = met
 		}
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
-			return g.explain(fmt.Errorf("no agent for %v: %w", patience, obstacle))
+			return g.explain(fmt.Errorf("no agent for %v: %w", timeout, obstacle))
 		}
 	}
 }

@@ -15,17 +15,12 @@ import (
 	"github.com/raftlock/raftlock/internal/runner"
 )
 
-const runLong = `Wait for the lock NAME, run COMMAND while holding it, then release the lock and
-exit with the command's status. If the lock is lost, or this program is killed,
-the command is stopped before anyone else can get the lock.
+const runLong = `If the lock is lost or this program is killed, COMMAND is stopped before anyone else gets
+the lock. RAFTLOCK_TOKEN has the fencing token: send it with every write, and let the
+store refuse lower ones.
 
-The command finds the fencing token in RAFTLOCK_TOKEN. Send it with every write,
-and let the store refuse lower ones.
-
-Exit status: the command's. If it was not started: 75 if somebody else holds the
-lock (-E changes that), else one that raftlock help lists. 76 if the lock was lost.
-
-More on exit statuses, signals, cron and sudo: docs/shell.md`
+Exit status: the command's; 75 if the lock is held (see -E); 76 if it was lost.
+See docs/shell.md for the others, and for signals, cron and sudo.`
 
 func newRun(g *global) *cobra.Command {
 	cfg := runner.Config{}
@@ -56,9 +51,9 @@ func newRun(g *global) *cobra.Command {
 				cfg.Command = cfg.Command[1:]
 			}
 			if cfg.Terms.AtLeast > 0 && !cmd.Flags().Changed("wait") {
-				cfg.Try = true // to wait would mean to do the work again afterwards
+				cfg.Try = true // waiting would repeat work that the holder has done
 			}
-			if err := setPatience(cmd, &cfg, wait, timeout); err != nil {
+			if err := setTimeouts(cmd, &cfg, wait, timeout); err != nil {
 				return exit(runner.ExitUsage, err)
 			}
 			if err := errors.Join(checkExitStatuses(cfg.ConflictExit, cfg.FailureExit), checkPermits(cmd, cfg.Terms.Permits)); err != nil {
@@ -73,7 +68,7 @@ func newRun(g *global) *cobra.Command {
 				cfg.Metadata = runner.ProcessMetadata(cfg.Command[0])
 			}
 			maps.Copy(cfg.Metadata, metadata)
-			cfg.Warden, cfg.Witness = []string{"/proc/self/exe", wardenVerb}, []string{"/proc/self/exe", witnessVerb}
+			cfg.Warden, cfg.Witness = []string{"/proc/self/exe", runner.WardenCommand}, []string{"/proc/self/exe", witnessCommand}
 			outcome := runner.Run(cmd.Context(), cfg)
 			return &exitError{code: outcome.Code, err: outcome.Err, signal: outcome.Signal}
 		},
@@ -81,34 +76,34 @@ func newRun(g *global) *cobra.Command {
 	cmd.SetFlagErrorFunc(explainRunFlag)
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.BoolVarP(&cfg.Try, "try", "n", false, "do not wait if somebody else holds the lock")
-	durationVar(f, &wait, "wait", "w", 0, "how long to wait for the lock (default: for ever)")
-	durationVar(f, &timeout, "timeout", "", 0, "how long to wait for the agent (default: 10s; with --try: 5s for its answer, and it must be running)")
+	f.BoolVarP(&cfg.Try, "try", "n", false, "do not wait for the lock")
+	durationVar(f, &wait, "wait", "w", 0, "how long to wait for the lock (default: forever)")
+	durationVar(f, &timeout, "timeout", "", 0, "how long to wait for the agent (default: 10s; with --try: 5s, only if it is running)")
 	conflictFlag(f, &cfg.ConflictExit)
-	f.IntVar(&cfg.FailureExit, "error-exit-code", notGiven, "exit status if raftlock fails: no agent, no quorum, lock lost (default: one for each)")
-	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report that the lock is held; -qq: report nothing")
-	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "how long the lock stays held if this host dies; at least 6s to survive a leader's crash")
-	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time between SIGTERM and SIGKILL (default: 2s, at most a quarter of the TTL); also the time that leftover processes get to finish (default: 5s)")
-	f.Int32Var(&cfg.Priority, "priority", 0, "place in the queue: higher goes first")
-	f.BoolVar(&cfg.Terms.Shared, "shared", false, "hold the lock together with others who give --shared")
-	f.IntVar(&cfg.Terms.Permits, "permits", 0, "how many can hold the lock at once; RAFTLOCK_PERMIT has this one's number, from 0")
-	durationVar(f, &cfg.Terms.AtLeast, "hold-at-least", "", 0, "keep the lock taken for at least this time, even if the command is done earlier; without --wait it means --try")
+	f.IntVar(&cfg.FailureExit, "error-exit-code", notGiven, "one exit status for no agent, no quorum and lock lost")
+	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report a held lock; -qq: report nothing")
+	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "lease duration; at least 6s to survive a failover")
+	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time from SIGTERM to SIGKILL (default: 2s, at most TTL/4), and for leftover processes (default: 5s)")
+	f.Int32Var(&cfg.Priority, "priority", 0, "queue priority; higher goes first")
+	f.BoolVar(&cfg.Terms.Shared, "shared", false, "take a shared (read) lock")
+	f.IntVar(&cfg.Terms.Permits, "permits", 0, "maximum holders; RAFTLOCK_PERMIT has the permit's number, from 0")
+	durationVar(f, &cfg.Terms.AtLeast, "hold-at-least", "", 0, "keep the lock this long, even after the command; implies --try without --wait")
 	durationVar(f, &cfg.Terms.AtMost, "hold-at-most", "", 0, "stop the command after this time")
 	metadataFlag(f, &metadata)
-	f.BoolVar(&anonymous, "anonymous", false, "do not show pid, command, user and started in raftlock get")
+	f.BoolVar(&anonymous, "anonymous", false, "hide pid, command, user and started from raftlock get")
 	// pflag would print this default as a number.
 	f.Lookup("error-exit-code").DefValue = "0"
 	return cmd
 }
 
-// setPatience sets how long a run waits for the agent, for its answer and for the lock.
-func setPatience(cmd *cobra.Command, cfg *runner.Config, wait, timeout time.Duration) error {
+// setTimeouts sets how long a run waits for the agent, for its answer and for the lock.
+func setTimeouts(cmd *cobra.Command, cfg *runner.Config, wait, timeout time.Duration) error {
 	given := cmd.Flags().Changed
 	switch {
 	case wait < 0:
-		return fmt.Errorf("--wait %v is negative; leave it out to wait for ever", wait)
+		return fmt.Errorf("--wait must not be negative, got %v; omit it to wait forever", wait)
 	case timeout < 0:
-		return fmt.Errorf("--timeout %v is negative; give how long to wait for an agent", timeout)
+		return fmt.Errorf("--timeout must not be negative, got %v", timeout)
 	}
 	cfg.Wait = -1
 	if given("wait") && wait == 0 {
@@ -116,7 +111,7 @@ func setPatience(cmd *cobra.Command, cfg *runner.Config, wait, timeout time.Dura
 	} else if given("wait") {
 		cfg.Wait = wait
 	}
-	cfg.Reach, cfg.Answer = runner.ReachPatience, runner.TryPatience
+	cfg.Reach, cfg.Answer = runner.ConnectTimeout, runner.TryTimeout
 	if cfg.Try {
 		cfg.Reach = 0
 	}
@@ -129,10 +124,9 @@ func setPatience(cmd *cobra.Command, cfg *runner.Config, wait, timeout time.Dura
 	return nil
 }
 
-// lockAndCommand requires "--" before the command, so that no flag of the command
-// is taken for one of ours. If it comes before the name already (a name may begin
-// with a dash), a second one may follow the name. It must follow any other name: without
-// it, somebody has forgotten the name, as in "raftlock run -- sh -c ...".
+// lockAndCommand requires "NAME -- COMMAND", so that the command's flags are not parsed as ours. "--
+// NAME -- COMMAND" is accepted too, and for a name that starts with a dash also "-- NAME COMMAND". Any
+// other "-- X Y" means that the name was forgotten, as in "raftlock run -- sh -c ...".
 func lockAndCommand(cmd *cobra.Command, args []string) error {
 	dash, words := cmd.ArgsLenAtDash(), len(args)
 	if dash == 0 && words > 1 && args[1] == "--" {
@@ -144,7 +138,7 @@ func lockAndCommand(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-var errRunArguments = errors.New("raftlock run takes one lock's name, then --, then a command: raftlock run nightly-report -- ./report.sh")
+var errRunArguments = errors.New("raftlock run takes one lock name, then --, then a command: raftlock run nightly-report -- ./report.sh")
 
 // explainRunFlag recognizes a command that was given without "--", as flock takes it. Its flags
 // are then parsed as ours.
@@ -155,13 +149,11 @@ func explainRunFlag(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// wardenVerb is the hidden command that holds the lock and is the parent of the user's command (see
-// internal/runner).
-const wardenVerb = runner.WardenVerb
-
+// newWarden returns the hidden command that holds the lock and is the parent of the user's command
+// (see internal/runner).
 func newWarden() *cobra.Command {
 	return &cobra.Command{
-		Use:    wardenVerb + " LINE ALARM",
+		Use:    runner.WardenCommand + " LINE ALARM",
 		Hidden: true,
 		Args:   cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -175,20 +167,20 @@ func newWarden() *cobra.Command {
 	}
 }
 
-// witnessVerb is the hidden command that tells raftlock run which signals were sent to its whole
+// witnessCommand is the hidden command that tells raftlock run which signals were sent to its whole
 // process group (see internal/runner).
-const witnessVerb = "__witness"
+const witnessCommand = "__witness"
 
 func newWitness() *cobra.Command {
 	return &cobra.Command{
-		Use:    witnessVerb,
+		Use:    witnessCommand,
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE:   func(*cobra.Command, []string) error { return internalOnly(runner.Witness()) },
 	}
 }
 
-// internalOnly returns the error of a hidden command that has no runner.
+// internalOnly explains the error of a hidden command that was not started by raftlock run.
 func internalOnly(err error) error {
 	if err == nil {
 		return nil

@@ -47,13 +47,13 @@ func TestRunExitStatus(t *testing.T) {
 		{"a folder", []string{"run", "a", "--", dir}, 126, dir, true},
 		{"no dashes", []string{"run", "a", "true"}, 64, "--", false},
 		{"no command", []string{"run", "a", "--"}, 64, "--", false},
-		{"two names", []string{"run", "a", "b", "--", "true"}, 64, "one lock's name", false},
+		{"two names", []string{"run", "a", "b", "--", "true"}, 64, "one lock name", false},
 		{"a flag of nobody's", []string{"run", "--bogus", "a", "--", "true"}, 64, "raftlock run --help", false},
-		{"a TTL too short", []string{"run", "--ttl", "1ms", "a", "--", "true"}, 64, "raise it", false},
-		{"a TTL too long", []string{"run", "--ttl", "48h", "a", "--", "true"}, 64, "lower it", false},
+		{"a TTL too short", []string{"run", "--ttl", "1ms", "a", "--", "true"}, 64, "must be at least 200ms", false},
+		{"a TTL too long", []string{"run", "--ttl", "48h", "a", "--", "true"}, 64, "must be at most 24h", false},
 		{"a stopping time too long", []string{"run", "--stop-timeout", "16s", "a", "--", "true"}, 64, "half the TTL", false},
-		{"negative wait", []string{"run", "--wait", "-1s", "a", "--", "true"}, 64, "--wait -1s is negative", false},
-		{"try and wait", []string{"run", "--try", "--wait", "1s", "a", "--", "true"}, 64, "leave out --wait", false},
+		{"negative wait", []string{"run", "--wait", "-1s", "a", "--", "true"}, 64, "--wait must not be negative, got -1s", false},
+		{"try and wait", []string{"run", "--try", "--wait", "1s", "a", "--", "true"}, 64, "--try cannot be combined with --wait", false},
 		{"an impossible name", []string{"run", "a\nb", "--", "true"}, 64, "control characters", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -327,9 +327,9 @@ func TestRunStopsBeforeV(t *testing.T) {
 	})
 }
 
-// beforeV fails if in every try the command runs past V, or does not run until shortly before V.
+// beforeV fails if in every try the command runs past V, or does not run until shortly before the holder deadline.
 // In a single try that may happen: a kill takes as long as any wake-up, and a host can be busy for
-// longer than the margin before V, or stand still until V. But if the program itself is too late
+// longer than the margin before the holder deadline, or stand still until V. But if the program itself is too late
 // or too early, it is so every time.
 func beforeV(t *testing.T, shortly time.Duration, try func() (v, last time.Duration)) {
 	t.Helper()
@@ -339,9 +339,9 @@ func beforeV(t *testing.T, shortly time.Duration, try func() (v, last time.Durat
 		if last < v && v-last <= shortly {
 			return
 		}
-		t.Logf("the command ran until %v after V", last-v)
+		t.Logf("the command ran until %v after the holder deadline", last-v)
 	}
-	t.Errorf("the command did not end shortly before V in any of %d tries", tries)
+	t.Errorf("the command did not end shortly before the holder deadline in any of %d tries", tries)
 }
 
 func TestRunKillsBeforeV(t *testing.T) {
@@ -497,7 +497,7 @@ func TestRunEndsWithoutItsAgent(t *testing.T) {
 	a.Close()
 	p.exits(76)
 	if late := fakeagent.Clock() - v; late > 4*time.Second {
-		t.Errorf("it ended %v after V", late)
+		t.Errorf("it ended %v after the holder deadline", late)
 	}
 	p.says("no agent answers on " + socket)
 	if said := p.stderr.String(); strings.Count(said, "\n") != 2 || strings.Contains(said, "unlock") {

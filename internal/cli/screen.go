@@ -14,28 +14,28 @@ import (
 	"github.com/raftlock/raftlock/internal/runner"
 )
 
-// These are escape sequences that every terminal of today knows, from xterm to the Linux console.
+// These escape sequences work on all current terminals, from xterm to the Linux console.
 const (
-	// The second screen leaves what the user had on the first one as it is. Without wrapping,
-	// wide characters cannot push the lines below out of place.
+	// The alternate screen preserves the user's terminal contents. Line wrapping is turned off, so that
+	// wide characters cannot shift the lines below.
 	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l"
 	leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
 	home        = "\x1b[H"
 	clearLine   = "\x1b[K" // from the cursor to the end of the line
-	plainLook   = "\x1b[0m"
+	resetStyle  = "\x1b[0m"
 )
 
-// The looks of lines, and of the labels at their beginning. The colours can be read on dark and on
-// light terminals.
+// The escape sequences for line styles and labels. The colours are readable on dark and light
+// terminals.
 var (
-	colours = map[look]string{
+	colours = map[style]string{
 		title: "\x1b[1;7m", heading: "\x1b[30;43m", good: "\x1b[32m", alarm: "\x1b[1;31m", contested: "\x1b[1m",
 	}
-	withoutColours = map[look]string{title: "\x1b[1;7m", heading: "\x1b[1;4m", alarm: "\x1b[7m", contested: "\x1b[1m"}
+	withoutColours = map[style]string{title: "\x1b[1;7m", heading: "\x1b[1;4m", alarm: "\x1b[7m", contested: "\x1b[1m"}
 	labelColour    = "\x1b[36m"
 )
 
-// screen is a terminal on which one picture after the other is drawn.
+// screen is a terminal on which raftlock top draws its frames.
 type screen struct {
 	out   *os.File
 	keys  *os.File // nil if standard input is not a terminal
@@ -45,7 +45,7 @@ type screen struct {
 	colourless bool
 }
 
-// openScreen switches to the terminal's second screen. The caller has to close it.
+// openScreen switches to the terminal's alternate screen. The caller has to close it.
 func openScreen(in, out *os.File) (*screen, error) {
 	s := &screen{out: out, colourless: os.Getenv("NO_COLOR") != ""}
 	if runner.IsTerminal(in) {
@@ -54,8 +54,8 @@ func openScreen(in, out *os.File) (*screen, error) {
 			return nil, fmt.Errorf("read the terminal's settings: %w", err)
 		}
 		quiet := *settings
-		// A key is read at once, and not shown. Ctrl-C is still a signal. Ctrl-Z and Ctrl-\
-		// are not, because they would leave the terminal as it is.
+		// Read keys immediately, without echo. Ctrl-C still sends a signal. Ctrl-Z and Ctrl-\ are disabled,
+		// because the terminal would not be restored.
 		quiet.Lflag &^= unix.ICANON | unix.ECHO
 		quiet.Cc[unix.VMIN], quiet.Cc[unix.VTIME] = 1, 0
 		quiet.Cc[unix.VSUSP], quiet.Cc[unix.VQUIT] = 0, 0
@@ -71,7 +71,7 @@ func openScreen(in, out *os.File) (*screen, error) {
 	return s, nil
 }
 
-// close gives the terminal back as it was. If that fails, the terminal is gone.
+// close restores the terminal. Errors are ignored: they mean that the terminal is gone.
 func (s *screen) close() {
 	_, _ = io.WriteString(s.out, leaveScreen)
 	if s.saved != nil {
@@ -88,8 +88,8 @@ func (s *screen) size() (width, height int) {
 	return int(size.Col), int(size.Row)
 }
 
-// draw replaces the picture. It writes nothing if the picture is the same.
-func (s *screen) draw(p picture) error {
+// draw replaces the frame. It writes nothing if the frame is the same.
+func (s *screen) draw(p frame) error {
 	var b strings.Builder
 	width, height := s.size() // when the size changes, the terminal may move what is on it
 	b.WriteString(home)
@@ -97,7 +97,7 @@ func (s *screen) draw(p picture) error {
 		if i > 0 {
 			b.WriteString("\r\n")
 		}
-		b.WriteString(clearLine) // before the text: after a full line it would take the last character
+		b.WriteString(clearLine) // clear first: clearing after a full line would erase its last character
 		if i >= len(p) {
 			continue
 		}
@@ -112,13 +112,13 @@ func (s *screen) draw(p picture) error {
 	return nil
 }
 
-// lineText is a line with the escape sequences for its look.
-func (s *screen) lineText(line pictureLine) string {
+// lineText is a line with the escape sequences for its style.
+func (s *screen) lineText(line frameLine) string {
 	if s.colourless {
-		return withoutColours[line.look] + line.text + plainLook
+		return withoutColours[line.style] + line.text + resetStyle
 	}
 	label := line.text[:min(line.label, len(line.text))] // it has only ASCII letters
-	return labelColour + label + plainLook + colours[line.look] + line.text[len(label):] + plainLook
+	return labelColour + label + resetStyle + colours[line.style] + line.text[len(label):] + resetStyle
 }
 
 // awaitKey returns true when the key is pressed, and false when ctx ends or there are no keys.
@@ -128,7 +128,7 @@ func (s *screen) awaitKey(ctx context.Context, key byte) bool {
 	}
 	ready := []unix.PollFd{{Fd: int32(s.keys.Fd()), Events: unix.POLLIN}}
 	for ctx.Err() == nil {
-		n, err := unix.Poll(ready, int(drawPause.Milliseconds()))
+		n, err := unix.Poll(ready, int(drawInterval.Milliseconds()))
 		switch {
 		case err == unix.EINTR, err == nil && n == 0:
 			continue

@@ -21,15 +21,14 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// standard is the FILE that stands for standard output or standard input.
+// standard is the FILE argument that means standard output or standard input.
 const standard = "-"
 
 func newSnapshot() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "snapshot",
-		Short: "Save, inspect and restore backups of all locks",
-		Long: `A backup is one file with all locks, sessions and the last fencing token. It has a
-checksum.`,
+		Use:        "snapshot",
+		Short:      "Save, inspect and restore backups of all locks",
+		Long:       `A backup is one checksummed file with all locks, sessions and the last fencing token.`,
 		Example:    "  raftlock snapshot save locks.snap",
 		Args:       cobra.NoArgs,
 		SuggestFor: []string{"backup", "dump", "export"},
@@ -45,19 +44,15 @@ func newSnapshotSave() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save a backup of all locks",
-		Long: `Save everything that was acknowledged before the command began. Any agent can do it,
-through its socket for administrators. FILE appears when it is whole and on the disk.
-"-" is standard output.
-
-Without a leader there is no up-to-date backup. --stale then saves what an agent last
-knew.`,
+		Long: `It includes everything acknowledged before the command started. Any agent's admin socket
+will do. FILE appears only when complete and synced; "-" is standard output.`,
 		Example: `  raftlock snapshot save "locks-$(date +%F).snap"
   raftlock snapshot save locks.snap && gzip --force locks.snap`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return a.save(cmd, args[0], stale, force) },
 	}
 	a.addFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&stale, "stale", false, "save this agent's own copy: may be old, but needs no leader")
+	cmd.Flags().BoolVar(&stale, "stale", false, "save the local copy: may be old, needs no leader")
 	cmd.Flags().BoolVar(&force, "force", false, "replace FILE if it exists")
 	return cmd
 }
@@ -68,13 +63,13 @@ func (a *admin) save(cmd *cobra.Command, file string, stale, force bool) error {
 	}
 	out := cmd.OutOrStdout()
 	if file == standard && isTerminal(out) {
-		return exit(runner.ExitUsage, errors.New("a backup is not text, and standard output is a terminal; give a file, or redirect it"))
+		return exit(runner.ExitUsage, errors.New("cannot write a binary backup to a terminal; name a file, or redirect standard output"))
 	}
 	ctx, done := interruptible(cmd.Context())
 	defer done()
 	var index, size uint64
 	err := a.connected(func(c raftlockv1.AdminClient) error {
-		d := &download{patience: a.timeout}
+		d := &download{timeout: a.timeout}
 		defer d.stop()
 		if err := d.start(ctx, c, &raftlockv1.SaveSnapshotRequest{Stale: stale}); err != nil {
 			return err
@@ -125,16 +120,16 @@ func explainSave(err error) error {
 		return exit(runner.ExitNotAcquired, fmt.Errorf("nothing was saved, because the agent sent a %w; try again", err))
 	}
 	if file, ok := errors.AsType[*fs.PathError](err); ok {
-		err = file // without the place in the backup at which it happened
+		err = file // drop the offset in the backup
 	}
 	return exit(exitOutput, fmt.Errorf("nothing was saved: %w", err))
 }
 
 // download reads the backup that an agent sends.
 type download struct {
-	// patience is how long the agent may take for each part.
-	patience time.Duration
-	size     uint64
+	// timeout limits the wait for each chunk.
+	timeout time.Duration
+	size    uint64
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -147,7 +142,7 @@ type download struct {
 // start returns when the agent begins to send.
 func (d *download) start(ctx context.Context, c raftlockv1.AdminClient, req *raftlockv1.SaveSnapshotRequest) (err error) {
 	d.ctx, d.cancel = context.WithCancelCause(ctx)
-	d.late = time.AfterFunc(d.patience, func() { d.cancel(fmt.Errorf("the agent sent nothing for %v", d.patience)) })
+	d.late = time.AfterFunc(d.timeout, func() { d.cancel(fmt.Errorf("the agent sent nothing for %v", d.timeout)) })
 	if d.stream, err = c.SaveSnapshot(d.ctx, req); err != nil {
 		return err
 	}
@@ -165,7 +160,7 @@ func (d *download) stop() {
 }
 
 func (d *download) receive() (*raftlockv1.SaveSnapshotResponse, error) {
-	d.late.Reset(d.patience)
+	d.late.Reset(d.timeout)
 	defer d.late.Stop()
 	r, err := d.stream.Recv()
 	if cause := context.Cause(d.ctx); err != nil && cause != nil {
@@ -196,8 +191,8 @@ func newSnapshotInspect() *cobra.Command {
 		Use:     "inspect FILE",
 		Aliases: []string{"status"},
 		Short:   "Show what is in a backup",
-		Long: `Check the whole file, and show the cluster, the log index, the last fencing token and
-the locks that were held. This needs no agent. "-" is standard input.`,
+		Long: `Verifies the file and shows its cluster, log index, last token and locks. Needs no agent.
+"-" is standard input.`,
 		Example: `  raftlock snapshot inspect locks.snap
   raftlock snapshot inspect locks.snap --json | jq .token`,
 		Args: cobra.ExactArgs(1),
@@ -257,20 +252,12 @@ func newSnapshotRestore() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Make a new cluster from a backup",
-		Long: `Use it if all copies of the locks are lost. If one voter still has its disk, "raftlock
-admin recover" there keeps more.
+		Long: `Use it if all copies of the locks are lost; otherwise raftlock admin recover keeps more.
+Make sure that the lost hosts are off, start a cluster on new hosts, and run this on one
+of them. After confirmation, the backup replaces that cluster. All agents exit and must be
+restarted; old files are kept. docs/recover.md says when tokens need --above.
 
-Make sure that the lost hosts are off. Start agents on the new hosts, and let them make a
-cluster. Then run the command on one of them. It shows what is there, and asks. The
-cluster is given up, and a new one begins with the locks of the backup. All hosts follow
-into it. Their agents end, and have to be started again, as systemd does. The old files
-are kept.
-
-New tokens are far above those of the backup and of the present cluster. A lost cluster's
-tokens can be higher still: if it was restored or recovered after the backup was saved,
-or its majority was restarted more than 12 times since. Then give --above.
-
-Exit status 75: it is refused, and nothing was changed.`,
+Exit status 75: refused, nothing changed.`,
 		Example: `  raftlock snapshot restore locks.snap
   raftlock snapshot restore locks.snap --above 3787412260732928`,
 		Args: cobra.ExactArgs(1),
@@ -282,9 +269,9 @@ Exit status 75: it is refused, and nothing was changed.`,
 		},
 	}
 	a.addFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait until the last lease of the present cluster has ended (dangerous where tokens are not checked)")
+	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait for current leases to expire (dangerous without token checks)")
 	cmd.Flags().Uint64Var(&req.Above, "above", 0, aboveUsage)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip confirmation")
 	return cmd
 }
 
@@ -306,8 +293,8 @@ func (a *admin) restore(cmd *cobra.Command, file string, req *raftlockv1.Restore
 			return err
 		}
 	}
-	if !yes && !confirmed(cmd, "Type yes to give up the present cluster: ") {
-		return exit(runner.ExitUsage, errors.New("nothing was done; it needs --yes, or the answer yes, typed at a terminal"))
+	if !yes && !confirmed(cmd, "Type yes to replace the present cluster: ") {
+		return exit(runner.ExitUsage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
 	}
 	made, err := a.restoreRequest(cmd, req, data.Bytes())
 	if err != nil {

@@ -28,19 +28,14 @@ func newStatus(g *global) *cobra.Command {
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "status",
 		Short: "Show this agent and its cluster",
-		Long: `Show whether the cluster is healthy, the leader, this agent and its role, how
-many more voters may fail, the sessions on this host, the keys that protect the traffic
-between hosts, and the agents. While voters or keys are being replaced, or an upgrade
-is not finished, it also says what is still needed. On Linux before 6.9 it says what
-does not work there. Dead agents that are neither voters nor standbys are only counted:
-raftlock members and --json list them.
+		Long: `Shows health, leader, quorum, local sessions, keys, agents, unfinished changes and kernel
+limitations. Dead agents are only counted, except voters and standbys: raftlock members
+and --json list them.
 
-Exit status: 0 healthy; 1 degraded (there are fewer voters than the cluster is to
-have, or one is missing or catching up), or this host's programs get no lock; 2 unknown:
-no agent answers, or this user may not ask.
+Exit status: 0 healthy; 1 degraded (a voter is missing or catching up) or not granting
+locks; 2 no agent answers, or permission denied.
 
-In a liveness probe use --want alive. Otherwise one missing voter makes the probe
-restart all the others.`,
+In a liveness probe use --want alive, or one missing voter restarts all the others.`,
 		SuggestFor: []string{"health", "cluster"},
 		Example: `  raftlock status
   raftlock status --want serving
@@ -49,7 +44,7 @@ restart all the others.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains(wantValues, want) {
-				return exit(runner.ExitUsage, fmt.Errorf("--want %q: give one of %s", want, strings.Join(wantValues, ", ")))
+				return exit(runner.ExitUsage, fmt.Errorf("--want must be one of %s, got %q", strings.Join(wantValues, ", "), want))
 			}
 			var s raftlock.Status
 			err := g.read(cmd, func(ctx context.Context, c *raftlock.Client) (err error) {
@@ -60,7 +55,7 @@ restart all the others.`,
 				var cannot *exitError
 				errors.As(err, &cannot) // read returns no other errors
 				if want == wantAlive && agentAnswered(err) {
-					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: alive, and no more is known: %s\n", forPeople(cannot.err.Error()))
+					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: the agent is alive, but refused the status request: %s\n", cleanError(cannot.err.Error()))
 					return nil
 				}
 				return exit(exitUnknown, cannot.err)
@@ -71,7 +66,7 @@ restart all the others.`,
 		},
 	})
 	cmd.Flags().StringVar(&want, "want", want,
-		"exit with 0 if the agent is alive (it answers), serving (as /readyz: it grants locks, has finished starting, and has caught up if it votes), or healthy (no voter is missing either)")
+		"exit with 0 if alive (it answers), serving (as /readyz: started, caught up, granting locks) or healthy (also no voter missing)")
 	// It fails only for a flag that does not exist, which a test would see.
 	_ = cmd.RegisterFlagCompletionFunc("want", cobra.FixedCompletions(wantValues, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -110,7 +105,7 @@ type health struct {
 	voters int
 	alive  int
 	gone   []string // voters that are missing
-	lost   bool     // too many are missing, perhaps for good, and this agent is not alone
+	lost   bool     // the quorum is lost although this agent sees others, so a recovery may be needed
 	role   string   // of the agent that was asked
 }
 
@@ -212,8 +207,8 @@ func counted[N int | uint64](n N, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// changes returns the lines about an upgrade that is not finished, about what the leader is going
-// to change or what else stands in the way, and about lost voters. There are none if all is as it should be.
+// changes returns the lines about an unfinished upgrade, the leader's planned changes and what blocks
+// them, and lost voters. It returns "" for a healthy cluster.
 func changes(s raftlock.Status, v health) string {
 	var b strings.Builder
 	if others := otherVersions(s); len(others) > 0 {
@@ -234,7 +229,7 @@ func changes(s raftlock.Status, v health) string {
 	return b.String()
 }
 
-// titled returns lines of the report, the first one with the title.
+// titled formats lines of the report, with the title in front of the first.
 func titled(title string, lines []string) string {
 	var b strings.Builder
 	for _, line := range lines {
@@ -244,8 +239,8 @@ func titled(title string, lines []string) string {
 	return b.String()
 }
 
-// outside names the agents that could take part in this cluster, but belong to another one or
-// to none yet. After a recovery they may have to follow.
+// outside names the live agents that belong to another cluster or to none. After a recovery they may
+// need raftlock admin follow.
 func outside(s raftlock.Status) []string {
 	var out []string
 	for _, n := range s.Nodes {
@@ -260,10 +255,10 @@ func outside(s raftlock.Status) []string {
 	return out
 }
 
-// agentsNamed is how many agents a line names.
+// agentsNamed is the maximum number of agents listed in one line.
 const agentsNamed = 5
 
-// versionOlder is the version of an agent whose program is too old to name its version.
+// versionOlder is the version shown for agents that are too old to report theirs.
 const versionOlder = "older"
 
 // otherVersions names the agents that run another version than the one that was asked. It
@@ -284,7 +279,7 @@ func otherVersions(s raftlock.Status) []string {
 	return out
 }
 
-// column is a column of a table of agents that is only there if it says something.
+// column is an optional column in a table of agents.
 type column struct {
 	title string
 	of    func(raftlock.Node) string

@@ -13,9 +13,9 @@ var (
 	unixDial  = regexp.MustCompile(`dial unix ([^:\s]+): `)
 )
 
-// forPeople removes from an error's text what is only useful to programmers, and what the
+// cleanError removes from an error's text what is only useful to programmers, and what the
 // text says twice. If there are several problems, each one gets its own line.
-func forPeople(text string) string {
+func cleanError(text string) string {
 	text = rpcDial.ReplaceAllString(rpcStatus.ReplaceAllString(text, ""), "$1")
 	for _, m := range unixDial.FindAllStringSubmatch(text, -1) {
 		if strings.Count(text, m[1]) > 1 {
@@ -34,7 +34,7 @@ func socketHint(socket string, text string) string {
 	if strings.Contains(text, socket) {
 		return ""
 	}
-	return "; this was " + socket
+	return "; the socket is " + socket
 }
 
 // These match how package strconv refuses a value.
@@ -54,7 +54,7 @@ func usage(command, text string) string {
 	text = notABool.ReplaceAllString(text, "$1 is neither true nor false")
 	what, meant, found := strings.Cut(text, "\n\nDid you mean this?\n")
 	if !found {
-		return what + "; " + command + " --help shows how"
+		return what + "; " + command + " --help shows the usage"
 	}
 	return what + didYouMean(strings.Fields(meant))
 }

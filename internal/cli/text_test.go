@@ -8,22 +8,22 @@ import (
 // If the arguments are wrong, the error names the help of the command that was typed.
 func TestWrongUseNamesTheWayOn(t *testing.T) {
 	for _, c := range []struct{ typed, want string }{
-		{"acquire deploy", "--owner is missing: a name of your choice for the lock's holder; raftlock acquire --help shows how"},
-		{"hold deploy", "--pid is missing: the process for which the lock is held, such as $$; raftlock hold --help shows how"},
-		{"hold --pid abc deploy", `invalid argument "abc" for "--pid" flag: "abc" is not a whole number; raftlock hold --help shows how`},
-		{"run --permits many p -- true", `"many" is not a whole number; raftlock run --help shows how`},
-		{"release p --owner me --token abc", `"abc" is not a whole number; raftlock release --help shows how`},
-		{"run -- sh -c true", "then --, then a command: raftlock run nightly-report -- ./report.sh; raftlock run --help shows how"},
-		{"run hello --tyr -- true", "unknown flag: --tyr; raftlock run --help shows how"},
-		{"--sokcet /s", "unknown flag: --sokcet; raftlock --help shows how"},
-		{"acquire a --owner me --ttl 100d", "--ttl 2400h0m0s is out of range; give 200ms to 24h0m0s"},
-		{"renew a --owner me --ttl -1", "--ttl -1s is out of range; give 200ms to 24h0m0s"},
-		{"acquire a --owner me -E 300", "--conflict-exit-code 300 is no exit status; give 0 to 255"},
-		{"acquire a --owner me --priority 99999999999", `"99999999999" is out of range; raftlock acquire --help shows how`},
-		{"acquire a --owner me --shared=ja", `"ja" is neither true nor false; raftlock acquire --help shows how`},
-		{"acquire a --owner me --shared true", `2 words were given: ["a" "true"]; raftlock acquire --help shows how`},
-		{"admin drain --revoke-after -1", "--revoke-after -1s is negative; give 0 or more"},
-		{"demo --page 127.0.0.1:99999", `--page "127.0.0.1:99999": give a loopback host:port, such as 127.0.0.1:8080, or off`},
+		{"acquire deploy", "--owner is missing: a name of your choice for the lock's holder; raftlock acquire --help shows the usage"},
+		{"hold deploy", "--pid is missing: the process for which the lock is held, such as $$; raftlock hold --help shows the usage"},
+		{"hold --pid abc deploy", `invalid argument "abc" for "--pid" flag: "abc" is not a whole number; raftlock hold --help shows the usage`},
+		{"run --permits many p -- true", `"many" is not a whole number; raftlock run --help shows the usage`},
+		{"release p --owner me --token abc", `"abc" is not a whole number; raftlock release --help shows the usage`},
+		{"run -- sh -c true", "then --, then a command: raftlock run nightly-report -- ./report.sh; raftlock run --help shows the usage"},
+		{"run hello --tyr -- true", "unknown flag: --tyr; raftlock run --help shows the usage"},
+		{"--sokcet /s", "unknown flag: --sokcet; raftlock --help shows the usage"},
+		{"acquire a --owner me --ttl 100d", "--ttl must be between 200ms and 24h0m0s, got 2400h0m0s"},
+		{"renew a --owner me --ttl -1", "--ttl must be between 200ms and 24h0m0s, got -1s"},
+		{"acquire a --owner me -E 300", "--conflict-exit-code: exit status must be between 0 and 255, got 300"},
+		{"acquire a --owner me --priority 99999999999", `"99999999999" is out of range; raftlock acquire --help shows the usage`},
+		{"acquire a --owner me --shared=ja", `"ja" is neither true nor false; raftlock acquire --help shows the usage`},
+		{"acquire a --owner me --shared true", `got 2 arguments: ["a" "true"]; raftlock acquire --help shows the usage`},
+		{"admin drain --revoke-after -1", "--revoke-after must not be negative, got -1s"},
+		{"demo --page 127.0.0.1:99999", `--page must be a loopback host:port, such as 127.0.0.1:8080, or off, got "127.0.0.1:99999"`},
 		{"list", "did you mean raftlock ls?"},
 	} {
 		if code, _, errs := typed(strings.Fields(c.typed)...); code != 64 || !strings.HasSuffix(errs, c.want+"\n") {
@@ -41,7 +41,7 @@ func TestErrorsAreForPeople(t *testing.T) {
 		{"no connection to /s: dial unix /s: connect: no such file; go", "no connection to /s: connect: no such file; go"},
 		{"one\ntwo", "\n  one\n  two"},
 	} {
-		if got := forPeople(c.text); got != c.want {
+		if got := cleanError(c.text); got != c.want {
 			t.Errorf("%q: %q, want %q", c.text, got, c.want)
 		}
 	}

@@ -20,13 +20,9 @@ import (
 func newTop(g *global) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top [PREFIX]",
-		Short: "Show the cluster and its locks in a terminal, live",
-		Long: `Show the agents, the leader, and how many more voters may fail; the locks with their
-holders and queues, those with the most waiters first; and the last changes. With
-PREFIX, only locks whose names begin with it are shown. Press q or Ctrl-C to leave.
-
-If standard output is not a terminal, one picture is printed, without the changes. Set
-the variable NO_COLOR if you do not want colours.`,
+		Short: "Show the cluster and its locks, live",
+		Long: `Shows agents, leader, quorum, locks under PREFIX (most waiters first) and recent changes.
+q or Ctrl-C quits. Without a terminal it prints once, without changes. NO_COLOR disables colours.`,
 		SuggestFor: []string{"dashboard", "monitor"},
 		Example: `  raftlock top
   raftlock top backup/`,
@@ -37,22 +33,22 @@ the variable NO_COLOR if you do not want colours.`,
 			if out, ok := cmd.OutOrStdout().(*os.File); ok && isTerminal(out) && os.Getenv("TERM") != "dumb" {
 				return g.top(cmd, o, out)
 			}
-			g.timeout = topPatience
-			return g.callWithin(cmd, readPatience, topPatience, func(ctx context.Context, c *raftlock.Client) error {
+			g.timeout = topTimeout
+			return g.callWithin(cmd, readConnectTimeout, topTimeout, func(ctx context.Context, c *raftlock.Client) error {
 				if err := o.askStatus(ctx, c); err != nil {
 					return err
 				}
 				err := o.askLocks(ctx, c)
-				_, failed := io.WriteString(cmd.OutOrStdout(), o.picture(time.Now(), 0, 0).text())
+				_, failed := io.WriteString(cmd.OutOrStdout(), o.frame(time.Now(), 0, 0).text())
 				return errors.Join(err, failed)
 			})
 		},
 	}
 }
 
-// top draws the overview again and again, until somebody presses q or a signal comes.
+// top redraws the overview until q is pressed or a signal arrives.
 func (g *global) top(cmd *cobra.Command, o *overview, out *os.File) error {
-	if err := g.reach(cmd.Context(), readPatience); err != nil {
+	if err := g.reach(cmd.Context(), readConnectTimeout); err != nil {
 		return err
 	}
 	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
@@ -77,11 +73,11 @@ func (g *global) top(cmd *cobra.Command, o *overview, out *os.File) error {
 			leave()
 		}
 	})
-	tick := time.NewTicker(drawPause)
+	tick := time.NewTicker(drawInterval)
 	defer tick.Stop()
 	for {
 		width, height := s.size()
-		if err := s.draw(o.picture(time.Now(), width, height)); err != nil {
+		if err := s.draw(o.frame(time.Now(), width, height)); err != nil {
 			return exit(exitOutput, err)
 		}
 		select {

@@ -12,33 +12,33 @@ import (
 )
 
 const (
-	// topPatience is how long one question to the agent may take.
-	topPatience = 2 * time.Second
-	// askPause is the pause between two questions to the agent.
-	askPause = time.Second
-	// drawPause is the pause between two looks at what has changed, and at the terminal's size.
-	drawPause = 200 * time.Millisecond
-	// locksRead is how many locks with waiters are read, and how many others.
+	// topTimeout limits each request to the agent.
+	topTimeout = 2 * time.Second
+	// pollInterval is the interval at which the agent is polled.
+	pollInterval = time.Second
+	// drawInterval is the interval at which the screen is redrawn.
+	drawInterval = 200 * time.Millisecond
+	// locksRead is the page size for contested locks, and again for all locks.
 	locksRead = 100
 	// changesKept is how many changes are remembered.
 	changesKept = 100
 )
 
-// overview is what raftlock top knows.
+// overview is the state that raftlock top displays.
 type overview struct {
-	prefix string // of the names of the locks
+	prefix string // only locks with this name prefix are shown
 
-	mu       sync.Mutex // guards the other fields, and is never held during a request
-	status   raftlock.Status
-	statusAt time.Time // when the agent has answered; zero before its first answer
-	silence  error     // why it does not answer now
-	locks    []raftlock.LockInfo
-	more     bool // there are more than these
-	locksAt  time.Time
-	noLocks  error // why the locks cannot be read now
+	mu        sync.Mutex // guards the other fields, and is never held during a request
+	status    raftlock.Status
+	statusAt  time.Time // time of the agent's last response; zero before the first
+	statusErr error     // the error of the last status request
+	locks     []raftlock.LockInfo
+	more      bool // the list of locks is truncated
+	locksAt   time.Time
+	locksErr  error // the error of the last list request
 
-	changes   []timedChange // the newest last
-	noChanges error
+	changes    []timedChange // the newest last
+	changesErr error
 }
 
 type timedChange struct {
@@ -46,14 +46,14 @@ type timedChange struct {
 	raftlock.Change
 }
 
-// ask asks the agent again and again, until ctx ends.
+// ask polls the agent until ctx ends.
 func (o *overview) ask(ctx context.Context, c *raftlock.Client) {
-	pause := time.NewTicker(askPause)
+	pause := time.NewTicker(pollInterval)
 	defer pause.Stop()
 	for ctx.Err() == nil {
 		for _, question := range []func(context.Context, *raftlock.Client) error{o.askStatus, o.askLocks} {
-			asking, cancel := context.WithTimeout(ctx, topPatience)
-			_ = question(asking, c) // the picture shows the error
+			asking, cancel := context.WithTimeout(ctx, topTimeout)
+			_ = question(asking, c) // the frame shows the error
 			cancel()
 		}
 		select {
@@ -67,7 +67,7 @@ func (o *overview) askStatus(ctx context.Context, c *raftlock.Client) error {
 	s, err := c.Status(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.silence = err
+	o.statusErr = err
 	if err == nil {
 		o.status, o.statusAt = s, time.Now()
 	}
@@ -85,7 +85,7 @@ func (o *overview) askLocks(ctx context.Context, c *raftlock.Client) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.noLocks = err
+	o.locksErr = err
 	if err != nil {
 		return err
 	}
@@ -100,12 +100,12 @@ func (o *overview) askLocks(ctx context.Context, c *raftlock.Client) error {
 	return nil
 }
 
-// follow notes the changes, until ctx ends. The watch begins with what is held, which is not new.
+// follow records changes until ctx ends. It skips the initial state with which each watch begins.
 func (o *overview) follow(ctx context.Context, c *raftlock.Client) {
 	isNew := false
 	for change, err := range c.Watch(ctx, raftlock.WatchFilter{Prefix: o.prefix}) {
 		o.mu.Lock()
-		o.noChanges = err
+		o.changesErr = err
 		if err == nil && (isNew || change.What == raftlock.Missed) && change.What != raftlock.Current {
 			o.changes = append(o.changes, timedChange{time.Now(), change})
 			o.changes = o.changes[max(0, len(o.changes)-changesKept):]

@@ -50,7 +50,7 @@ prices  shared by 3                       -      -
 LAST CHANGES
 11:59:55  prices: held by ben on n1, token 42, shared
 `
-	got := busy().picture(noon, 80, 24).text()
+	got := busy().frame(noon, 80, 24).text()
 	got = regexp.MustCompile(`(?m) +$`).ReplaceAllString(got, "") // the headings are bars
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -73,7 +73,7 @@ func TestCells(t *testing.T) {
 	}
 }
 
-// Whatever the size of the terminal and the number of locks, the picture fits.
+// Whatever the size of the terminal and the number of locks, the frame fits.
 func TestPictureOfTopFits(t *testing.T) {
 	o := busy()
 	for i := range 300 {
@@ -81,9 +81,9 @@ func TestPictureOfTopFits(t *testing.T) {
 		o.status.Nodes = append(o.status.Nodes, raftlock.Node{Name: fmt.Sprintf("host-%d", i), Role: "forwarder", Alive: i != 200})
 		o.changes = append(o.changes, timedChange{noon, raftlock.Change{What: raftlock.Taken, Lock: fmt.Sprint(i), Token: 1}})
 	}
-	o.more, o.silence, o.noLocks, o.noChanges = true, errors.New("a\nb"), errors.New("c"), errors.New("d")
+	o.more, o.statusErr, o.locksErr, o.changesErr = true, errors.New("a\nb"), errors.New("c"), errors.New("d")
 	for _, size := range [][2]int{{80, 24}, {200, 60}, {30, 10}, {5, 3}, {1, 1}} {
-		p := o.picture(noon, size[0], size[1])
+		p := o.frame(noon, size[0], size[1])
 		if len(p) > size[1] {
 			t.Errorf("%v: %d lines", size, len(p))
 		}
@@ -93,7 +93,7 @@ func TestPictureOfTopFits(t *testing.T) {
 			}
 		}
 	}
-	text := o.picture(noon, 80, 24).text()
+	text := o.frame(noon, 80, 24).text()
 	for _, want := range []string{"no answer since 12:00:00: a b", "host-200 missing, web-1", "and 290 more", "these are the locks of 12:00:00: c", "no more changes: d", "more: raftlock ls"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)

@@ -19,15 +19,10 @@ func newTrace() *cobra.Command {
 	listen, slower := "", time.Duration(0)
 	cmd := &cobra.Command{
 		Use:   "trace",
-		Short: "Show where the time of slow acquires went",
-		Long: `Receive the traces of agents and applications, as a collector does, and show each
-acquire that took longer than --slower: what each step took, and who had the lock. The
-command prints them, and the link of a web page that draws them. It goes on until you
-press Ctrl-C, and stores nothing.
-
-Agents send traces if they are started with
-OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318. A trace is shown some seconds after
-the acquire has ended.`,
+		Short: "Show where slow acquires spend their time",
+		Long: `Receive traces like a collector, and show each slow acquire's steps and the lock's holders,
+here and on a web page, some seconds after it ends. Nothing is stored. Start agents with
+OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 		Example: `  raftlock trace
   raftlock trace --slower 2s`,
 		Args:              cobra.NoArgs,
@@ -54,8 +49,8 @@ the acquire has ended.`,
 			return exit(runner.ExitSignal+int(by.signal), nil)
 		},
 	}
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:4318", "the address for OTLP over HTTP, and for the web page")
-	durationVar(cmd.Flags(), &slower, "slower", "", 100*time.Millisecond, "show acquires that took longer than this")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:4318", "address for OTLP/HTTP and the web page")
+	durationVar(cmd.Flags(), &slower, "slower", "", 100*time.Millisecond, "only acquires slower than this")
 	return cmd
 }
 

@@ -57,7 +57,7 @@ func TestRunTellsAnObstacleThatLasts(t *testing.T) {
 		{"no agent", (*fakeagent.Agent).Close, "no agent answers"},
 		{"an agent that restarts", func(a *fakeagent.Agent) {
 			a.SetStatus(&raftlockv1.StatusResponse{Doing: "returning to its cluster"})
-		}, "the agent is not ready yet: returning to its cluster; raftlock status tells more"},
+		}, "the agent is not ready yet: returning to its cluster; see raftlock status"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -133,7 +133,7 @@ func TestRunRefusesBadNames(t *testing.T) {
 	for _, name := range []string{"", "a\nb", "\xff", strings.Repeat("a", 513)} {
 		p := start(t, t.TempDir()+"/nobody.sock", "run", name, "--", "true")
 		p.exits(64)
-		p.says("a lock's name")
+		p.says("the lock name")
 	}
 }
 
@@ -156,7 +156,7 @@ func TestRunWaitsOnAfterASuspension(t *testing.T) {
 	a.StrangerTakes("a")
 	p := start(t, socket, "run", "a", "--", "true")
 	await(t, a, "wait a")
-	warden := helperOf(t, p, wardenVerb)
+	warden := helperOf(t, p, "__warden")
 	halt(t, warden)
 	a.EndSessions()
 	a.StrangerLeaves("a")

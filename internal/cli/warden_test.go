@@ -20,7 +20,7 @@ import (
 // wardenOf returns the warden of a running job, when it has left the caller's session.
 func wardenOf(t *testing.T, p *program) int {
 	t.Helper()
-	warden := helperOf(t, p, wardenVerb)
+	warden := helperOf(t, p, "__warden")
 	for until := time.Now().Add(patience); time.Now().Before(until); {
 		if session, _ := unix.Getsid(warden); session == warden {
 			return warden
@@ -285,7 +285,7 @@ func TestSignalArrivesOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			runner := p.cmd.Process.Pid
-			for _, pid := range targets(runner, wardenOf(t, p), helperOf(t, p, witnessVerb), job) {
+			for _, pid := range targets(runner, wardenOf(t, p), helperOf(t, p, witnessCommand), job) {
 				send(t, pid, syscall.SIGTERM)
 			}
 			first := p.line()

@@ -19,12 +19,9 @@ func newWatch(g *global) *cobra.Command {
 	var f raftlock.WatchFilter
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "watch [PREFIX]",
-		Short: "Show each change of some locks as it happens",
-		Long: `Show who holds the locks whose names begin with PREFIX, and then each change once,
-in the order in which they happen, until you stop it with Ctrl-C.
-
---json prints one object for each line. Its field "position" names the change: with
---after POSITION, the command goes on after that change.`,
+		Short: "Stream changes to locks",
+		Long: `Prints the current holders of the locks under PREFIX, then each change once, in order,
+until Ctrl-C. --json prints one object per line.`,
 		SuggestFor: []string{"follow", "tail", "events"},
 		Example: `  raftlock watch backup/
   raftlock watch --json | jq -r 'select(.what == "freed") | .lock'`,
@@ -37,22 +34,22 @@ in the order in which they happen, until you stop it with Ctrl-C.
 			return g.watch(cmd, f)
 		},
 	})
-	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match: * is any number of characters, ? is one")
-	cmd.Flags().StringVar(&f.After, "after", "", "go on after the change with this position, which --json shows")
+	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match (wildcards: * and ?)")
+	cmd.Flags().StringVar(&f.After, "after", "", "resume after this position from --json")
 	return cmd
 }
 
-// watch prints changes until a signal comes. --timeout limits only the wait for the first
-// answer: unless the watch goes on after a position, the agent tells at once what is held.
+// watch prints changes until a signal arrives. --timeout applies only to the first response, and only
+// without --after: in that case the agent sends the current holders at once.
 func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
 	if err := checkTimeout(g.timeout); err != nil {
 		return err
 	}
-	patience := g.timeout
+	timeout := g.timeout
 	if !cmd.Flags().Changed("timeout") {
-		patience = readPatience
+		timeout = readConnectTimeout
 	}
-	if err := g.reach(cmd.Context(), patience); err != nil {
+	if err := g.reach(cmd.Context(), timeout); err != nil {
 		return err
 	}
 	ctx, done := interruptible(cmd.Context())
@@ -94,10 +91,10 @@ func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
 	return nil
 }
 
-// missingLeader returns an error if the agent finds no leader or no quorum. Its answer to a watch that
-// waits for them can come later than --timeout.
+// missingLeader returns an error if the agent has no leader or no quorum. The watch itself may report
+// that only after --timeout.
 func missingLeader(ctx context.Context, client *raftlock.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	ctx, cancel := context.WithTimeout(ctx, readConnectTimeout)
 	defer cancel()
 	status, err := client.Status(ctx)
 	switch {

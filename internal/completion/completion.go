@@ -1,5 +1,4 @@
-// Package completion has what the command lines of all programs need for the completion of
-// shells. It starts no goroutine.
+// Package completion has the shell completion code that both programs share.
 package completion
 
 import "github.com/spf13/cobra"

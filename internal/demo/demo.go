@@ -19,7 +19,7 @@ import (
 	"github.com/raftlock/raftlock/internal/page"
 )
 
-// ErrAllGone: all agents have ended by themselves, so there is nothing left to show.
+// ErrAllGone means that all agents have exited on their own.
 var ErrAllGone = errors.New("all agents have exited")
 
 // Config says what to run. Only Dir has a default.
@@ -34,7 +34,7 @@ type Config struct {
 	Sidecar string
 	// Extra holds more flags, which every agent gets.
 	Extra []string
-	// Program is the name by which the user has called the command-line tool.
+	// Program is the name by which the user has called the CLI.
 	Program string
 	Out     io.Writer
 	// Page is the loopback address on which the page is served, or PageOff.
@@ -50,17 +50,17 @@ const PageOff = "off"
 func (c *Config) Validate() error {
 	var wrong []error
 	if c.Voters != 1 && c.Voters != 3 && c.Voters != 5 {
-		wrong = append(wrong, fmt.Errorf("--voters %d: ask for 1, 3 or 5", c.Voters))
+		wrong = append(wrong, fmt.Errorf("--voters must be 1, 3 or 5, got %d", c.Voters))
 	}
 	if c.Forwarders < 0 || c.Voters+c.Forwarders > agentsMax {
-		wrong = append(wrong, fmt.Errorf("--forwarders %d: ask for 0 to %d", c.Forwarders, agentsMax-c.Voters))
+		wrong = append(wrong, fmt.Errorf("--forwarders must be between 0 and %d, got %d", agentsMax-c.Voters, c.Forwarders))
 	}
 	host, port, err := net.SplitHostPort(c.Page)
 	if err == nil {
 		_, err = net.LookupPort("tcp", port)
 	}
 	if c.Page != PageOff && (err != nil || !page.LoopbackHost(host)) {
-		wrong = append(wrong, fmt.Errorf("--page %q: give a loopback host:port, such as 127.0.0.1:8080, or off", c.Page))
+		wrong = append(wrong, fmt.Errorf("--page must be a loopback host:port, such as 127.0.0.1:8080, or off, got %q", c.Page))
 	}
 	return errors.Join(wrong...)
 }
@@ -98,7 +98,7 @@ type cluster struct {
 	processes []*process
 	state     *clusterState
 	starter   *starter
-	exits     chan *process // has room for each agent: one that has exited is started again only after that was read
+	exits     chan *process // one slot per agent, which is restarted only after its exit was received
 	waits     sync.WaitGroup
 	relay     *relay.Relay // nil: the agents reach each other directly
 	stage     *stage       // nil: there is no page
@@ -151,7 +151,7 @@ func directory(cfg Config) (string, func(), error) {
 	}
 	dir, err := os.MkdirTemp("", "raftlock-demo-")
 	if err != nil {
-		return "", nil, fmt.Errorf("%w; name a place with --dir", err)
+		return "", nil, fmt.Errorf("%w; choose a directory with --dir", err)
 	}
 	if cfg.Keep {
 		return dir, func() {}, nil
@@ -240,7 +240,7 @@ func (c *cluster) write() error {
 	if err != nil {
 		return err
 	}
-	return writeWhole(filepath.Join(c.dir, "cluster.json"), append(text, '\n'))
+	return writeAtomically(filepath.Join(c.dir, "cluster.json"), append(text, '\n'))
 }
 
 // watch prints what happens until ctx ends or all agents have exited.
@@ -285,8 +285,8 @@ func (c *cluster) ended(p *process) {
 	}
 }
 
-// allGone reports whether all agents have exited, and no visitor of the page has killed one of
-// them: that one can be brought back.
+// allGone reports whether all agents have exited on their own. An agent that was killed from the web
+// page does not count, because it can be restarted there.
 func (c *cluster) allGone() bool {
 	return !slices.ContainsFunc(c.processes, func(p *process) bool { return !p.ended || p.killed })
 }
@@ -371,7 +371,7 @@ func (c *cluster) stop(hurry <-chan struct{}) {
 	}
 	if others := c.restartedAgents(); others != nil {
 		c.needed = true
-		c.print("%s runs on, since it was not started here: %s is kept", strings.Join(others, " "), c.dir)
+		c.print("%s is still running, because this demo did not start it: %s is kept", strings.Join(others, " "), c.dir)
 		return
 	}
 	c.print("all agents are stopped")

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlock/raftlock/internal/demo/show"
 )
 
-// obey carries out what a visitor of the page wants.
+// obey performs an action requested on the web page.
 func (c *cluster) obey(o show.Order) error {
 	i := slices.IndexFunc(c.processes, func(p *process) bool { return p.Name == o.Name })
 	if i < 0 {
@@ -32,17 +32,17 @@ func (c *cluster) obey(o show.Order) error {
 		p.cut = true
 		c.relay.Cut(i, true)
 		c.stage.tell(p.Name + " was cut off from the others")
-	case show.Mend:
+	case show.Restore:
 		c.stage.tell(p.Name + " was brought back")
-		return c.mend(i)
+		return c.restore(i)
 	default:
-		return fmt.Errorf("there is no action %q", o.Do)
+		return fmt.Errorf("unknown action %q: must be kill, pause, cut or restore", o.Do)
 	}
 	return nil
 }
 
-// mend undoes everything that was done to an agent. If it is dead, it is started again.
-func (c *cluster) mend(i int) error {
+// restore undoes everything that was done to an agent. If it is dead, it is started again.
+func (c *cluster) restore(i int) error {
 	p := c.processes[i]
 	if p.cut {
 		p.cut = false

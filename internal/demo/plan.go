@@ -38,8 +38,8 @@ type plan struct {
 	Network    string `json:"network"`
 	Voters     int    `json:"voters"`
 	Forwarders int    `json:"forwarders"`
-	// Relayed: the agents reach each other only through a relay, which can cut them off. A
-	// cluster that was started without one cannot get one later.
+	// Relayed is true if the agents reach each other only through a relay, which can partition them. It
+	// cannot be turned on for an existing cluster.
 	Relayed bool `json:"relayed,omitempty"`
 }
 
@@ -91,7 +91,7 @@ func loadOrMakePlan(dir string, voters, forwarders int) (plan, net.Listener, err
 	}
 	text, err = json.Marshal(p)
 	if err == nil {
-		err = writeWhole(file, append(text, '\n'))
+		err = writeAtomically(file, append(text, '\n'))
 	}
 	if err != nil {
 		_ = reserved.Close()
@@ -108,12 +108,12 @@ func reusePlan(file string, text []byte, want plan) (plan, net.Listener, error) 
 		return plan{}, nil, fmt.Errorf("%s: %w; remove it together with its directory, or choose another --dir", file, err)
 	}
 	if p.Voters != want.Voters || p.Forwarders != want.Forwarders {
-		return plan{}, nil, fmt.Errorf("%s is of a cluster with %d voters and %d forwarders, not %d and %d; ask for these, or choose another --dir",
+		return plan{}, nil, fmt.Errorf("%s describes a cluster with %d voters and %d forwarders, not %d and %d; use the same numbers, or choose another --dir",
 			file, p.Voters, p.Forwarders, want.Voters, want.Forwarders)
 	}
 	reserved, err := p.probe()
 	if err != nil {
-		return plan{}, nil, fmt.Errorf("the addresses of the cluster in %s are in use: %w; end who uses them (agents of an earlier demo, or of another), or choose another --dir",
+		return plan{}, nil, fmt.Errorf("the addresses of the cluster in %s are in use: %w; stop the demo or the leftover agents that use them, or choose another --dir",
 			filepath.Dir(file), err)
 	}
 	return p, reserved, nil
@@ -136,7 +136,7 @@ func findFreeNetwork(p plan) (plan, net.Listener, error) {
 		}
 		last = err
 	}
-	return plan{}, nil, fmt.Errorf("no free loopback network in %d tries: %w; end other demos", networksTried, last)
+	return plan{}, nil, fmt.Errorf("no free loopback network in %d tries: %w; stop other demos", networksTried, last)
 }
 
 // probe binds every port that the agents will use, to see whether it is free, and
@@ -184,7 +184,7 @@ func claim(dir string) (*os.File, error) {
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = f.Close()
-		return nil, fmt.Errorf("another demo runs in %s: %w; end it, or choose another --dir", dir, err)
+		return nil, fmt.Errorf("another demo runs in %s: %w; stop it, or choose another --dir", dir, err)
 	}
 	return f, nil
 }
@@ -234,14 +234,14 @@ func (p plan) describe(dir, sidecar string, m member, extra []string) Agent {
 func fits(dir string, agents int) error {
 	longest := filepath.Join(dir, "n"+strconv.Itoa(agents)+".admin.sock")
 	if len(longest) > socketPathMax {
-		return fmt.Errorf("%s would be the path of a socket and has %d bytes, the kernel takes %d; choose a --dir that is shorter by %d",
+		return fmt.Errorf("the socket path %s has %d bytes, but the kernel allows %d; choose a --dir that is shorter by %d",
 			longest, len(longest), socketPathMax, len(longest)-socketPathMax)
 	}
 	return nil
 }
 
-// writeWhole writes a file in such a way that it is complete as soon as it appears.
-func writeWhole(path string, text []byte) error {
+// writeAtomically writes a file atomically.
+func writeAtomically(path string, text []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// stopPatience is the time between SIGTERM and SIGKILL when an agent is stopped.
-	stopPatience = 5 * time.Second
+	// stopTimeout is the time between SIGTERM and SIGKILL when an agent is stopped.
+	stopTimeout = 5 * time.Second
 	// logTailLines is how many lines of the log are shown when an agent ends by itself.
 	logTailLines = 3
 	logTailBytes = 4 << 10
@@ -61,8 +61,8 @@ type process struct {
 	cmd  *exec.Cmd
 	gone chan struct{}
 
-	// Only the goroutine of Run uses these. ended: it has exited, and that was printed. The others
-	// say what a visitor of the page has done to it.
+	// Only the goroutine of Run uses these. ended is true once the exit was printed. The others record
+	// actions from the web page.
 	ended, killed, paused, cut bool
 }
 
@@ -122,12 +122,11 @@ func (p *process) alive() bool {
 // gone.
 func stop(all []*process, hurry <-chan struct{}) (killed []string) {
 	for _, p := range all {
-		// If a process is gone already, the error does not matter. One that was paused has to go
-		// on, or it would not stop.
+		// Errors only mean that the process is gone. A paused process must be continued to handle SIGTERM.
 		_ = p.cmd.Process.Signal(syscall.SIGTERM)
 		_ = p.cmd.Process.Signal(syscall.SIGCONT)
 	}
-	timer := time.After(stopPatience)
+	timer := time.After(stopTimeout)
 	late := false
 	for _, p := range all {
 		if !late {

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// lockEvery is how often the cluster is asked who holds the lock, and lockPatience how long
+	// lockEvery is how often the cluster is asked who holds the lock, and lockTimeout how long
 	// one agent may take to answer.
-	lockEvery, lockPatience = 150 * time.Millisecond, 500 * time.Millisecond
+	lockEvery, lockTimeout = 150 * time.Millisecond, 500 * time.Millisecond
 )
 
 var errEnding = errors.New("the demo is ending")
@@ -137,8 +137,8 @@ func (s *stage) pauseWorker(o show.Order) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	pause := o.Do == show.Pause
-	if s.pool == nil || !pause && o.Do != show.Mend || !s.pool.Pause(o.Name, pause) {
-		return fmt.Errorf("%q is no agent, and no worker that can be paused", o.Name)
+	if s.pool == nil || !pause && o.Do != show.Restore || !s.pool.Pause(o.Name, pause) {
+		return fmt.Errorf("%q is neither an agent nor a worker that can be paused", o.Name)
 	}
 	condition, what := show.Up, " goes on"
 	if pause {
@@ -165,7 +165,7 @@ func (s *stage) pollLock() {
 	tick := time.NewTicker(lockEvery)
 	defer tick.Stop()
 	for next := 0; ; {
-		ctx, cancel := context.WithTimeout(s.ctx, lockPatience)
+		ctx, cancel := context.WithTimeout(s.ctx, lockTimeout)
 		lock, err := clients[next].Get(ctx, workers.LockName)
 		cancel()
 		if err != nil {

@@ -15,14 +15,14 @@ const (
 	slowStart = 10 * time.Second
 )
 
-// statusAnswer is the result of one question to an agent.
+// statusAnswer is the result of one status request.
 type statusAnswer struct {
 	agent  string
 	err    error
 	status raftlock.Status
 }
 
-// pollStatus asks one agent for its status, again and again, until ctx ends.
+// pollStatus polls one agent's status until ctx ends.
 func pollStatus(ctx context.Context, a Agent, found chan<- statusAnswer) {
 	client, err := raftlock.NewClient(raftlock.WithSocket(a.Socket))
 	if err != nil {
@@ -70,7 +70,7 @@ func newClusterState(want int) *clusterState {
 	return &clusterState{want: want, serving: map[string]bool{}, role: map[string]string{}, quorum: map[string]bool{}, doing: map[string]string{}}
 }
 
-// update adds the result of one question and returns the lines to print.
+// update adds the result of one status request and returns the lines to print.
 func (p *clusterState) update(s statusAnswer) (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if s.err != nil {

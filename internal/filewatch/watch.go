@@ -1,6 +1,6 @@
-// Package filewatch picks up changes of small files while a program runs. An editor or a
-// copying tool can take a moment to write a file. So a change counts only when two reads, a
-// second apart, give the same.
+// Package filewatch picks up changes to small files while a program runs. An editor or cp can take a
+// moment to write a file, so a change counts only when two reads, a second apart, return the same
+// contents.
 package filewatch
 
 import (
@@ -17,7 +17,7 @@ import (
 // Interval is the time between two reads.
 const Interval = time.Second
 
-// sizeMax bounds the size of a file.
+// sizeMax limits the size of a file.
 const sizeMax = 1 << 20
 
 // Read returns the contents of the files, in the order of paths.
@@ -50,7 +50,7 @@ func read(path string) (string, error) {
 		return "", err
 	}
 	if len(content) > sizeMax {
-		return "", fmt.Errorf("%s is larger than 1 MiB: it cannot be the right file", path)
+		return "", fmt.Errorf("%s is larger than 1 MiB, the limit for this file; check the path", path)
 	}
 	return string(content), nil
 }

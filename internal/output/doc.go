@@ -7,12 +7,12 @@
 //
 //   - Writing a line never blocks and never fails. Lines wait in a queue in
 //     memory, and one goroutine writes them.
-//   - If the queue is full, further lines are left out and counted. The count is
-//     logged as soon as lines are taken again. Warnings and errors have room of
+//   - If the queue is full, further lines are dropped and counted. The count is
+//     logged as soon as the output recovers. Warnings and errors have room of
 //     their own in the queue, so that a flood of other lines does not push them out.
 //   - No error of the file ends the process or loses a line that is queued: a pipe
 //     without a reader, a closed terminal, a full disk. The write is tried again.
-//   - Close waits for a bounded time.
+//   - Close has a timeout.
 //
 // It does not promise that a line was written when Write returns. If the process
 // crashes, the last lines may be missing. The Go runtime prints the crash itself

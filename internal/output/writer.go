@@ -22,8 +22,8 @@ const (
 	// blockedAfter is the time without any progress after which a file counts as
 	// blocked.
 	blockedAfter = time.Second
-	// closeBound is how long Close waits for the last lines.
-	closeBound = time.Second
+	// closeTimeout is how long Close waits for the last lines.
+	closeTimeout = time.Second
 )
 
 // A Writer accepts lines for standard output or standard error. It may be used from any
@@ -35,15 +35,15 @@ type Writer struct {
 	path string // where the file was at the start; empty if it is not a regular file
 
 	done   chan struct{} // closed when the goroutine has ended
-	change *sync.Cond    // of mu: a line was queued, or closing was set
+	change *sync.Cond    // uses mu; signalled when a line was queued, or closing was set
 
 	mu      sync.Mutex // guards the rest
 	queue   [][]byte
-	bytes   int // in queue
-	leftOut int // lines since the last call of report
+	bytes   int // total size of queue
+	leftOut int // lines dropped since the last call of report
 	since   time.Time
 	report  func(lines int, since time.Time)
-	blocked bool      // the file takes nothing, and std is /dev/null
+	blocked bool      // the file accepts no writes, and std is /dev/null
 	closing time.Time // when to give up; zero until Close
 }
 
@@ -78,7 +78,7 @@ func (w *Writer) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// leave counts a line that is left out. The caller has mu.
+// leave counts a dropped line. The caller holds mu.
 func (w *Writer) leave() {
 	if w.leftOut == 0 {
 		w.since = time.Now()
@@ -86,16 +86,16 @@ func (w *Writer) leave() {
 	w.leftOut++
 }
 
-// Close waits until all lines are written, for closeBound at most. Lines that
+// Close waits until all lines are written, for closeTimeout at most. Lines that
 // come later are lost.
 func (w *Writer) Close() {
 	w.mu.Lock()
-	w.closing = time.Now().Add(closeBound)
+	w.closing = time.Now().Add(closeTimeout)
 	w.change.Signal()
 	w.mu.Unlock()
 	select {
 	case <-w.done:
-	case <-time.After(closeBound + pollEvery): // a write blocks if another process fills the pipe first
+	case <-time.After(closeTimeout + pollEvery): // a write blocks if another process fills the pipe first
 	}
 }
 

@@ -48,11 +48,11 @@ type file struct {
 	content   []byte
 }
 
-// New makes a page from the files of one folder. The file index.html is the page itself. New
+// New makes a page from the files of one directory. The file index.html is the page itself. New
 // panics if a file has an unknown type, because the files are part of the program.
-func New(folder fs.FS) *Page {
+func New(dir fs.FS) *Page {
 	p := &Page{files: map[string]file{}}
-	for _, from := range []fs.FS{shared, folder} {
+	for _, from := range []fs.FS{shared, dir} {
 		err := fs.WalkDir(from, ".", func(name string, e fs.DirEntry, err error) error {
 			if err != nil || e.IsDir() {
 				return err

@@ -17,7 +17,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-var errNobody = errors.New("no agent on the socket")
+var errNoAgent = errors.New("no agent on the socket")
 
 // awaitLock waits for the lock. If it returns neither a lock nor an error, a signal or the
 // runner's death ended the wait, and the exit status says which signal.
@@ -47,7 +47,7 @@ func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lo
 			}
 		case o := <-done:
 			if ended != 0 && o.lock != nil {
-				// The lock was granted all the same, so give it back.
+				// The lock was granted despite the interruption, so release it.
 				return nil, nil, ended, w.releaseLock(ctx, o.session, o.lock)
 			}
 			if ended != 0 {
@@ -62,8 +62,8 @@ func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lo
 	}
 }
 
-// interruption returns the exit status if the order means that the command must not be started,
-// and else 0. alive is false if there was no order because the runner is gone.
+// interruption returns the exit status if this message from the runner means that the command must not
+// start, and otherwise 0. alive is false if the runner is gone.
 func (o order) interruption(alive bool) int {
 	switch {
 	case !alive:
@@ -74,13 +74,13 @@ func (o order) interruption(alive bool) int {
 	return 0
 }
 
-// wasSuspended reports whether this process was continued since the last call. A wait that is
-// suspended for longer than the TTL loses its session, and a grant that came meanwhile.
+// wasSuspended reports whether this process got SIGCONT since the last call. A waiter that is
+// suspended for longer than the TTL loses its session, and any lock granted in that time.
 func wasSuspended(continued <-chan os.Signal) bool {
 	select {
 	case <-continued:
 		return true
-	case <-time.After(lookMax): // the signal may still be on its way
+	case <-time.After(checkInterval): // the signal may still be on its way
 		return false
 	}
 }
@@ -123,7 +123,7 @@ func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, 
 	options := append(r.cfg.Terms.options(), raftlock.WithPriority(r.cfg.Priority), raftlock.WithMetadata(r.cfg.Metadata))
 	lock, err := take(session)(ctx, r.cfg.Lock, options...)
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveMax)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 		defer cancel()
 		_ = session.Close(ctx)
 		return nil, nil, err
@@ -131,8 +131,8 @@ func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, 
 	return session, lock, nil
 }
 
-// tryFirst returns the method for a wait that may be shorter than the agent needs to answer. It
-// tries the lock, and queues for it only until the given time.
+// tryFirst returns a taker for a --wait that may be shorter than one round trip. It first tries the
+// lock, so that a free lock is always granted, and then queues until the given time.
 func (r *run) tryFirst(wait func(*raftlock.Session) taker, until time.Time) func(*raftlock.Session) taker {
 	try := r.cfg
 	try.Try = true
@@ -158,11 +158,11 @@ func (r *run) tryFirst(wait func(*raftlock.Session) taker, until time.Time) func
 // this user may not open the socket, reach fails at once, because waiting does not change
 // that.
 func (r *run) reach(ctx context.Context) error {
-	patience := r.cfg.Reach
+	timeout := r.cfg.Reach
 	if r.cfg.Wait >= 0 {
-		patience = min(patience, r.cfg.Wait)
+		timeout = min(timeout, r.cfg.Wait)
 	}
-	giveUp := time.After(patience)
+	giveUp := time.After(timeout)
 	var obstacle error
 	for {
 		conn, err := new(net.Dialer).DialContext(ctx, "unix", r.cfg.Socket)
@@ -174,7 +174,7 @@ func (r *run) reach(ctx context.Context) error {
 		case errors.Is(err, fs.ErrPermission):
 			return err
 		}
-		// A time-out does not tell the reason. The dialer's can come a moment before that of ctx.
+		// A timeout does not say why the dial failed. The dialer can time out just before ctx does.
 		if n, ok := errors.AsType[net.Error](err); ctx.Err() == nil && (!ok || !n.Timeout()) {
 			obstacle = err
 		}
@@ -189,7 +189,7 @@ func (r *run) reach(ctx context.Context) error {
 		if obstacle == nil {
 			return ctx.Err() // it is not certain that there is no agent
 		}
-		return fmt.Errorf("%w: %w", errNobody, obstacle)
+		return fmt.Errorf("%w: %w", errNoAgent, obstacle)
 	}
 }
 
@@ -201,16 +201,16 @@ func (r *run) explainRefusal(err error) (int, error) {
 	switch {
 	case errors.Is(err, errNested):
 		err = fmt.Errorf("%q: %w; use another lock, or leave out the inner raftlock run", r.cfg.Lock, err)
-		if r.cfg.Wait >= 0 { // with a time limit, it ends like a wait for any other holder
+		if r.cfg.Wait >= 0 { // with a timeout, it ends like a wait for any other holder
 			return r.cfg.ConflictExit, heldError(err.Error())
 		}
 		return ExitUsage, err
-	case errors.Is(err, errNobody):
+	case errors.Is(err, errNoAgent):
 		code, next = ExitNoAgent, NoAgentHint(r.cfg.Socket)
 	case errors.Is(err, fs.ErrPermission):
-		code, next = ExitDenied, KeptOutHint
+		code, next = ExitDenied, SocketDeniedHint
 	case errors.Is(err, raftlock.ErrInvalid):
-		code, next = ExitUsage, "change it; repeating is useless"
+		code, next = ExitUsage, "fix the request; retrying will not help"
 	case errors.Is(err, context.DeadlineExceeded):
 		if err = r.overdue(err); errors.Is(err, raftlock.ErrHeld) {
 			return r.cfg.ConflictExit, err
@@ -223,7 +223,7 @@ func (r *run) explainRefusal(err error) (int, error) {
 	case errors.Is(err, raftlock.ErrUnsupported):
 		next = UpgradeHint
 	case errors.Is(err, raftlock.ErrDenied):
-		code, next = ExitDenied, "ask who administers this host's agent"
+		code, next = ExitDenied, "ask this host's administrator for access"
 	}
 	if told := (*raftlock.Error)(nil); errors.As(err, &told) && strings.Contains(told.Detail, "; ") {
 		return r.cfg.failureStatus(code), err // the agent's text says what to do

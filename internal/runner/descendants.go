@@ -49,7 +49,7 @@ func readStat(name string) (descendant, bool) {
 	return parseStat(string(stat))
 }
 
-// listings is how often allProcesses lists /proc.
+// listings is how many times allProcesses lists /proc.
 const listings = 3
 
 // allProcesses returns the processes in /proc. On a big host, reading them takes longer than a
@@ -89,11 +89,11 @@ func (d descendant) isWarden() bool {
 		return false
 	}
 	args, _ := os.ReadFile("/proc/" + strconv.Itoa(d.pid) + "/cmdline")
-	return strings.HasPrefix(string(args), "raftlock\x00"+WardenVerb+"\x00")
+	return strings.HasPrefix(string(args), "raftlock\x00"+WardenCommand+"\x00")
 }
 
 // signal sends signals to the process, and never to a later one with the same id. Errors are
-// dropped: the process is gone or belongs to another user, and the next look shows which.
+// dropped: the process is gone or belongs to another user, and the next scan shows which.
 func (d descendant) signal(signals ...syscall.Signal) {
 	if d.exited {
 		return
@@ -108,7 +108,7 @@ func (d descendant) signal(signals ...syscall.Signal) {
 		return
 	}
 	for _, s := range signals {
-		// Before Linux 5.1, and under some seccomp filters, there is only the id.
+		// Before Linux 5.1, and under some seccomp filters, only kill(2) is available.
 		if err := unix.PidfdSendSignal(dir, s, nil, 0); err != nil && err != unix.ESRCH && procIsOurs() {
 			_ = unix.Kill(d.pid, s)
 		}
@@ -125,8 +125,8 @@ func procIsOurs() bool {
 // whose parent exits, so none of them can escape.
 type family struct {
 	self descendant // this process as newFamily saw it, with the caller's group and session
-	// strangers are the children that this process had before. A shell leaves them to a program
-	// that it starts with exec. They and their descendants do not belong to the family.
+	// strangers are children that this process already had at its start, inherited from a shell that ran
+	// it with exec. They and their descendants are not part of the family.
 	strangers []descendant
 }
 
@@ -217,7 +217,7 @@ func reap(exited func(pid int, status syscall.WaitStatus)) (left bool) {
 	}
 }
 
-// idsOf returns the ids as ps -p takes them.
+// idsOf formats the PIDs for ps -p.
 func idsOf(members []descendant) string {
 	const most = 10
 	var ids []string

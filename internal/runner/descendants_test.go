@@ -72,10 +72,10 @@ func TestSignalSparesALaterProcess(t *testing.T) {
 // The death of an inner run's warden frees its lock, so it must outlive its job.
 func TestInnerWardenIsKilledLast(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(dir+"/"+WardenVerb, []byte("sleep 60 & echo began; wait; exit 7"), 0o600); err != nil {
+	if err := os.WriteFile(dir+"/"+WardenCommand, []byte("sleep 60 & echo began; wait; exit 7"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	inner := exec.CommandContext(t.Context(), "sh", WardenVerb)
+	inner := exec.CommandContext(t.Context(), "sh", WardenCommand)
 	inner.Args[0], inner.Dir, inner.SysProcAttr = "raftlock", dir, &syscall.SysProcAttr{Setsid: true}
 	out, err := inner.StdoutPipe()
 	if err != nil {

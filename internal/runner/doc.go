@@ -1,5 +1,5 @@
 // Package runner runs a command while it holds a lock. It is what "raftlock run" does. It
-// also has the keeper of "raftlock hold".
+// also has the background holder of "raftlock hold".
 //
 // # Processes
 //
@@ -10,7 +10,7 @@
 //
 // The job stays in the caller's process group, so terminals, pipelines and job control need
 // no code here. The lock is held from outside that group, so it is renewed while the job is
-// suspended, and a SIGKILL to the group leaves somebody to clean up. The warden also leaves the
+// suspended, and a SIGKILL to the group leaves the warden to clean up. The warden also leaves the
 // login session, because a parent in the same session would change whether the kernel takes the
 // caller's group for orphaned.
 //
@@ -40,13 +40,12 @@
 //   - A process of the job belongs to another user, and cannot be killed. The lock is kept for as
 //     long as it can be renewed.
 //
-// # The keeper
+// # The background holder
 //
 // "raftlock hold" has no command to run. It takes a lock without a session, and starts a
-// keeper: a process in the background that renews the lock while another process lives (see
-// Keeping). A session would end with the keeper, and the lock would be free while the work
-// goes on. Without one, a killed keeper costs the lock only when its TTL has passed. Nobody
-// stops the work when the lock is lost.
+// [BackgroundHolder] process, which renews the lock while another process lives. A session would end
+// if the background holder were killed, and free the lock while the work continues. Without a session,
+// the lock lasts until its TTL expires. Nothing stops the work when the lock is lost.
 //
 // # Goroutines
 //

@@ -19,36 +19,37 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// lookMax is the longest pause between two looks at the clock. While the host is
-// suspended, a timer stops, but the deadline comes nearer.
-const lookMax = 100 * time.Millisecond
+// checkInterval is the longest sleep between two checks of the clock. Timers stop while the host is
+// suspended, but the holder deadline does not.
+const checkInterval = 100 * time.Millisecond
 
-// silenceMax is how long a lock may be without a renewal before the user is told. Most
-// restarts and elections take less time.
+// silenceMax is how long a lock may go without renewal before the user is warned. Most restarts and
+// elections take less time.
 const silenceMax = 5 * time.Second
 
 // exitPoll is how often to check for processes that are expected to end.
 const exitPoll = 20 * time.Millisecond
 
-// daemonsAfter is how long the lock is kept after the command has ended, if only daemons are left.
-// A signal that the runner has not reported yet may have ended it, and then they must end too.
+// daemonsAfter is how long the lock is kept after the command exits, if only daemons are left. The
+// command may have exited because of a signal that the runner has not reported yet, and in that case
+// the daemons must be stopped too.
 const daemonsAfter = 100 * time.Millisecond
 
 // never is a time that the clock does not reach.
 const never = time.Duration(math.MaxInt64)
 
 var (
-	errNear       = errors.New("the lock was not renewed in time")
+	errNotRenewed = errors.New("the lock was not renewed in time")
 	errRevoked    = errors.New("the lock was revoked")
 	errGone       = errors.New("the lock was lost")
-	errTooLong    = errors.New("the time of --hold-at-most is over")
+	errTooLong    = errors.New("--hold-at-most has expired")
 	errWardenLate = errors.New("the lock was not renewed in time, because raftlock run was paused or the host too busy")
 	errNoRunner   = errors.New("raftlock run was killed")
-	errUndead     = errors.New("the command's processes were killed, but have not ended")
+	errUnkillable = errors.New("the command's processes were killed, but have not ended")
 )
 
-func undeadError(left []descendant) error {
-	return fmt.Errorf("%w; look at them with ps -o pid,user,stat,args -p %s", errUndead, idsOf(left))
+func unkillableError(left []descendant) error {
+	return fmt.Errorf("%w; inspect them with ps -o pid,user,stat,args -p %s", errUnkillable, idsOf(left))
 }
 
 // heldRun is one held lock and its job. Only the goroutine of hold uses it.
@@ -62,12 +63,12 @@ type heldRun struct {
 	alarmAt time.Duration // when the runner kills the job
 	endedAt time.Duration // when the command's own process ended, or never
 
-	cause          error          // why we told the command to stop; nil if we did not
-	interruptedBy  syscall.Signal // the last ending signal that the runner got
-	endDaemons     bool           // the job was stopped or interrupted, so its daemons must end too
-	killed         bool
-	undeadReported bool // the user was told that killed processes do not end
-	warned         bool // the user is told that the lock is not renewed
+	cause              error          // why we told the command to stop; nil if we did not
+	interruptedBy      syscall.Signal // the last ending signal that the runner got
+	endDaemons         bool           // the job was stopped or interrupted, so its daemons must end too
+	killed             bool
+	unkillableReported bool // the user was told that killed processes do not end
+	warned             bool // the user is told that the lock is not renewed
 
 	cancelWarning context.CancelFunc // cancels that warning, if it is not printed yet
 }
@@ -95,7 +96,7 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 	h.line.send(report{Pass: session.Pass().Encode()})
 	for joined := false; !joined; {
 		select {
-		case <-time.After(lookMax):
+		case <-time.After(checkInterval):
 		case o, alive := <-h.orders:
 			if code := o.interruption(alive); code != 0 {
 				return code, nil
@@ -106,7 +107,7 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 			joined = o.Joined
 		}
 		if clock() >= h.stopAt() {
-			return ExitLost, fmt.Errorf(notStarted, errNear)
+			return ExitLost, fmt.Errorf(notStarted, errNotRenewed)
 		}
 	}
 	token, err := h.lock.Token()
@@ -139,7 +140,7 @@ func (h *heldRun) environ(token uint64) []string {
 		runsVariable+"="+withRun(variable(os.Environ(), runsVariable), token))
 }
 
-// supervise looks after the lock and the job until the job is gone. exits receives SIGCHLD.
+// supervise monitors the lock and the job until the job is gone. exits receives SIGCHLD.
 func (h *heldRun) supervise(exits <-chan os.Signal) error {
 	defer func() { h.cancelWarning() }()
 	asked, revoked, lost, orders := h.lock.Asked(), h.lock.Revoked(), h.lock.Lost(), h.orders
@@ -179,7 +180,7 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 	}
 }
 
-// obey acts on an order about a signal.
+// obey handles a signal that the runner reports or forwards.
 func (h *heldRun) obey(o order) {
 	if ends(o.Arrived) {
 		h.interruptedBy = o.Arrived
@@ -189,7 +190,7 @@ func (h *heldRun) obey(o order) {
 	}
 }
 
-// whyText adds to a message the reason of the user who wants the lock, if there is one.
+// whyText formats the reason given by the user who wants the lock, if there is one.
 func whyText(w raftlock.Wanted) string {
 	if w.Why == "" {
 		return ""
@@ -197,15 +198,14 @@ func whyText(w raftlock.Wanted) string {
 	return fmt.Sprintf(" (%q)", w.Why)
 }
 
-// checkTimes does what must be done at this time, and returns how long it can wait until
-// it must look again.
+// checkTimes warns, stops or kills the job if that is due, and returns the time until the next check.
 func (h *heldRun) checkTimes() (time.Duration, error) {
 	now, stopAt := clock(), h.stopAt()
 	h.warn(now, stopAt)
 	if h.killAt == never {
 		switch {
 		case now >= stopAt:
-			h.stop(errNear, stopAt+h.cfg.StopTimeout)
+			h.stop(errNotRenewed, stopAt+h.cfg.StopTimeout)
 		case now >= h.endAt:
 			h.stop(errTooLong, now+h.cfg.StopTimeout)
 		case now-h.endedAt >= max(h.cfg.Linger, daemonsAfter):
@@ -216,14 +216,14 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 		h.killed = true
 		left := h.job.kill(h.mustEnd)
 		h.moveAlarm()
-		if late := now >= h.killAt+undeadMax; late && !h.lock.Valid() {
-			return 0, undeadError(left)
-		} else if late && !h.undeadReported {
-			h.undeadReported = true
-			h.printMessage("%q: %v; the lock is kept", h.cfg.Lock, errUndead)
+		if late := now >= h.killAt+killTimeout; late && !h.lock.Valid() {
+			return 0, unkillableError(left)
+		} else if late && !h.unkillableReported {
+			h.unkillableReported = true
+			h.printMessage("%q: %v; the lock is kept", h.cfg.Lock, errUnkillable)
 		}
-		if h.undeadReported {
-			return lookMax, nil
+		if h.unkillableReported {
+			return checkInterval, nil
 		}
 		return exitPoll, nil
 	}
@@ -234,8 +234,8 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 	if now-h.endedAt >= 0 && now-h.endedAt < daemonsAfter {
 		next = min(next, h.endedAt+daemonsAfter)
 	}
-	// Look at least every TTL/9, so that the alarm is moved long before it matters.
-	return min(max(next-now, 0), lookMax, h.cfg.TTL/9), nil
+	// Check at least every TTL/9, so that the alarm is moved long before it matters.
+	return min(max(next-now, 0), checkInterval, h.cfg.TTL/9), nil
 }
 
 // warn tells the user that the lock is not renewed and that the command will be stopped,
@@ -252,11 +252,11 @@ func (h *heldRun) warn(now, stopAt time.Duration) {
 		ctx, cancel := context.WithCancel(context.Background())
 		h.cancelWarning = cancel
 		h.background.Go(func() {
-			what := cmp.Or(h.waiting().obstacle(ctx), "the agent reaches no leader, or is held up") // it has a time limit
+			what := cmp.Or(h.waiting().obstacle(ctx), "the agent reaches no leader, or is stalled") // obstacle has its own timeout
 			if ctx.Err() != nil {
 				return
 			}
-			h.printMessage("%q: the lock has not been renewed for %v: %s; the command is stopped in %v if that lasts",
+			h.printMessage("%q: the lock has not been renewed for %v: %s; the command is stopped in %v if this continues",
 				h.cfg.Lock, silenceMax, what, (stopAt - now).Round(time.Second))
 		})
 	}
@@ -275,8 +275,8 @@ func (h *heldRun) lastKill() time.Duration { return h.lock.Deadline() - h.cfg.ki
 // before the lock's deadline.
 func (h *heldRun) moveAlarm() {
 	at := h.lastKill() + h.cfg.killMargin()/2
-	if h.killed { // the warden has done its part, and needs time to see the job end
-		at = max(at, clock()+undeadMax)
+	if h.killed { // SIGKILL was sent; leave time for the job to exit
+		at = max(at, clock()+killTimeout)
 	}
 	if at > h.alarmAt {
 		h.alarmAt = at
@@ -299,9 +299,9 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 	left := h.job.signal(h.mustEnd, syscall.SIGTERM, syscall.SIGCONT)
 	switch {
 	case h.job.ended && len(left) > 0:
-		h.printMessage("%q: %v; stopping the processes that the command left running (%s); look at what they left unfinished, and make the command wait for them",
+		h.printMessage("%q: %v; stopping the processes that the command left running (%s); check for unfinished work, and make the command wait for them",
 			h.cfg.Lock, cause, idsOf(left))
-	case !h.job.ended && cause != errTooLong: // that was to be expected, so one message at the end is enough
+	case !h.job.ended && cause != errTooLong: // --hold-at-most is reported once, at the end
 		h.printMessage("%q: %v; stopping the command", h.cfg.Lock, cause)
 	}
 }
@@ -309,8 +309,8 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 // mustEnd reports whether a process of the job has to end before the lock is released.
 func (h *heldRun) mustEnd(d descendant) bool { return h.endDaemons || h.job.inSession(d) }
 
-// leftoversGone looks after the processes that the command has left behind, and reports whether
-// the lock can be released.
+// leftoversGone handles the processes that the command left behind, and reports whether the lock can
+// be released.
 func (h *heldRun) leftoversGone() bool {
 	now := clock()
 	if h.endedAt == never {
@@ -332,18 +332,18 @@ func (h *heldRun) leftoversGone() bool {
 
 // outcome returns the exit status and the error. If the command ended by itself, its own
 // exit status is returned, even if the lock was lost while its leftovers were still running.
-func (h *heldRun) outcome(undead error) (int, error) {
+func (h *heldRun) outcome(unkillable error) (int, error) {
 	how := "stopped"
 	if h.killed {
 		how = "killed"
 	}
 	switch {
-	case undead != nil:
-		return ExitLost, undead
+	case unkillable != nil:
+		return ExitLost, unkillable
 	case h.cause == errTooLong:
-		return ExitLost, fmt.Errorf("the command was %s after %v (--hold-at-most); look at what it left unfinished", how, h.cfg.Terms.AtMost)
+		return ExitLost, fmt.Errorf("the command was %s after %v (--hold-at-most); check for unfinished work", how, h.cfg.Terms.AtMost)
 	case h.cause != nil:
-		return ExitLost, fmt.Errorf("%w; the command was %s, look at what it left unfinished", h.cause, how)
+		return ExitLost, fmt.Errorf("%w; the command was %s, check for unfinished work", h.cause, how)
 	}
 	return h.job.exitCode(), nil
 }

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inheritedLine is the only descriptor that the witness and the keeper get from their parents,
+// inheritedLine is the only descriptor that the witness and the background holder inherit,
 // besides the standard ones, which are /dev/null.
 const inheritedLine = 3
 

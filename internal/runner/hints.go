@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// KeptOutHint is the advice for a user who may not open the socket.
-	KeptOutHint = "join the group that owns the socket (ls -l shows it) and log in again, or run as root"
+	// SocketDeniedHint is the advice for a user who may not open the socket.
+	SocketDeniedHint = "join the group that owns the socket (ls -l shows it) and log in again, or run as root"
 	// UpgradeHint is the advice if not every agent supports the request yet.
 	UpgradeHint = "upgrade and start all agents, then run raftlock admin finish-upgrade"
 )
@@ -24,16 +24,16 @@ func NoAgentHint(socket string) string {
 	if dev := devSocket("raftlock.sock"); dev != "" && dev != socket {
 		return "is the agent running? You have started one with make run: export RAFTLOCK_SOCKET=" + dev
 	}
-	return "is the agent running? If its socket has another path, set RAFTLOCK_SOCKET in this terminal, or give --socket"
+	return "is the agent running? If its socket has another path, set RAFTLOCK_SOCKET in this terminal, or pass --socket"
 }
 
-// NoAdminHint returns the advice if no agent answers on the socket for administrators.
+// NoAdminHint returns the advice if no agent answers on the admin socket.
 func NoAdminHint(socket string) string {
-	_, err := os.Stat(socket) // if it is there, only the superuser may open it
+	_, err := os.Stat(socket) // if it is there, only root may open it
 	if dev := devSocket("admin.sock"); dev != "" && errors.Is(err, fs.ErrNotExist) {
 		return "is the agent running? You have started one with make run: export RAFTLOCK_ADMIN_SOCKET=" + dev
 	}
-	return "is the agent running, and are you the superuser (sudo)? If its socket has another path, set RAFTLOCK_ADMIN_SOCKET in this terminal, or give --admin-socket"
+	return "is the agent running, and are you root (sudo)? If its socket has another path, set RAFTLOCK_ADMIN_SOCKET in this terminal, or pass --admin-socket"
 }
 
 // devSocket returns the path of a socket of raftlock-sidecar --dev, or "" if it is not there.

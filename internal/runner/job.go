@@ -111,9 +111,9 @@ func lookupError(name string, err error) error {
 	next := "check the command's name and PATH"
 	switch {
 	case statusOf(err) == ExitNotRunnable:
-		next = "give an executable file"
+		next = "the command must be an executable file"
 	case strings.ContainsAny(name, " |&;<>$"):
-		next = fmt.Sprintf("to run a line of shell, write sh -c %q", name)
+		next = fmt.Sprintf("to run a shell command line, write sh -c %q", name)
 	}
 	return fmt.Errorf("%s: %w; %s", name, errors.Unwrap(err), next) // an exec.Error repeats the name
 }

@@ -9,7 +9,7 @@ import (
 
 // If an answer came late, little of the lease is left. The next renewal must come before its end.
 func TestRenewalAfterALateAnswer(t *testing.T) {
-	k := Keeping{TTL: 30 * time.Second}
+	k := BackgroundHolder{TTL: 30 * time.Second}
 	for left, want := range map[time.Duration]time.Duration{
 		time.Minute:      10 * time.Second, // another process with the same owner name has a longer TTL
 		29 * time.Second: 9 * time.Second,

@@ -11,7 +11,7 @@ import (
 
 // order is a message from the runner to the warden. The first message is the Config.
 type order struct {
-	// Joined: the runner has joined the session, or Failure says why it could not.
+	// Joined is true when the runner has joined the session. Failure is the error if it could not.
 	Joined  bool
 	Failure string
 	// Arrived is a signal that the runner has just got. Forward follows with the same signal when the
@@ -23,13 +23,13 @@ type order struct {
 // report is a message from the warden to the runner. The goroutine that supervises the job sends
 // none, so a suspended runner never makes it wait.
 type report struct {
-	// Signal was sent to the warden. The runner decides whether the job has it too.
+	// Signal was sent to the warden. The runner decides whether to forward it.
 	Signal syscall.Signal
 	// Pass asks the runner to join the session. It is never put in an argument or an environment
 	// variable, because others can read those.
 	Pass string
-	// Done: the job is gone, and the warden exits. Code is the exit status and Error the message.
-	// Failed says that Code is not the command's own, even if the message is left out.
+	// Done is true when the job is gone and the warden is about to exit. Code is the exit status and Error
+	// the message. Failed is true if Code is not the command's own, even if --quiet omits Error.
 	Done, Failed bool
 	Code         int
 	Error        string

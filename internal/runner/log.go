@@ -20,9 +20,9 @@ const (
 // held whether or not anybody reads: the standard error may be a pipe that is full
 // or has no reader, a terminal that was closed, or a file on a full disk.
 //
-// One goroutine writes the lines. Close waits for it, within a bound.
+// One goroutine writes the lines. Close waits for it, with a timeout.
 type Log struct {
-	// Terminal reports that a person may be reading.
+	// Terminal is true if the output is a terminal.
 	Terminal bool
 
 	lines chan []byte
@@ -66,11 +66,8 @@ func (l *Log) Close() {
 // fileTooLarge is SIGXFSZ. Package syscall has no name for it on Windows.
 const fileTooLarge = syscall.Signal(25)
 
-// SurviveLostOutput protects this process from two signals: one comes when it writes to a
-// pipe without a reader, the other when it writes beyond the limit of a file's size. The
-// write returns an error instead. Commands that this process starts, or becomes, still
-// get the signals. That is why the signals are not simply ignored: the commands would
-// inherit that.
+// SurviveLostOutput catches SIGPIPE and SIGXFSZ, so that a failed write returns an error instead of
+// killing this process. It does not ignore the signals, because child processes would inherit that.
 func SurviveLostOutput() {
 	for _, s := range []os.Signal{syscall.SIGPIPE, fileTooLarge} {
 		if !signal.Ignored(s) {

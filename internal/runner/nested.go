@@ -18,9 +18,8 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// runsVariable names an environment variable that tells a command, and everything that it
-// starts, inside which runs it is. For each run it has the id of the login session and
-// the token of the lock: "4711/12,4711/17". The outermost run comes first.
+// runsVariable is the environment variable that lists the enclosing runs of a command, outermost
+// first. Each entry is a login session ID and a lock token: "4711/12,4711/17".
 const runsVariable = "RAFTLOCK_RUNS"
 
 var (
@@ -69,24 +68,24 @@ func variable(environ []string, name string) string {
 
 // checkNested returns errNested if this run would wait for a run that waits for it.
 //
-// If both share the lock, or have permits of it, somebody in front of this run can wait for the outer
-// run. Then this run must not wait behind that one. So checkNested returns how to take the lock.
+// If both runs share the lock or hold permits of it, a waiter ahead of this run may be waiting for the
+// outer run, and queueing behind it would deadlock. So checkNested also returns how to take the lock.
 func (r *run) checkNested(ctx context.Context) (take func(*raftlock.Session) taker, err error) {
 	tokens := outerTokens(os.Environ())
 	if len(tokens) == 0 {
 		return r.cfg.take, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, TryPatience)
+	ctx, cancel := context.WithTimeout(ctx, TryTimeout)
 	defer cancel()
 	info, err := r.client.Get(ctx, r.cfg.Lock, raftlock.WithPeople())
 	if err != nil {
 		return r.cfg.take, nil // the wait for the lock will report the problem
 	}
 	holders := info.HeldBy
-	if len(holders) == 0 { // agents of the first release do not list them
+	if len(holders) == 0 { // agents of 0.1.0 do not list them
 		holders = []raftlock.Holder{{Token: info.Token}}
 	}
-	outer, taken := false, 0 // taken: of the permits that this run could get
+	outer, taken := false, 0 // taken counts the permits within this run's limit that outer runs hold
 	for _, h := range holders {
 		if !slices.Contains(tokens, h.Token) {
 			continue
@@ -109,8 +108,8 @@ func (r *run) checkNested(ctx context.Context) (take func(*raftlock.Session) tak
 	return nil, errNested
 }
 
-// isBehind reports whether a permit is free that this run could get, and others wait all the same. The
-// first of them cannot use the permit, because it wants the whole lock.
+// isBehind reports whether the queue is blocked although a permit is free for this run. That happens
+// when the first waiter wants the lock exclusively.
 func (r *run) isBehind(info raftlock.LockInfo) bool {
 	free := r.cfg.Terms.Permits
 	for _, h := range info.HeldBy {
@@ -121,8 +120,8 @@ func (r *run) isBehind(info raftlock.LockInfo) bool {
 	return info.Permit != nil && free > 0 && len(info.Queue) > 0 && uint64(len(info.HeldBy)) == max(1, info.Holders)
 }
 
-// besideOuter returns the method that takes another permit than a run around this one has. It stops
-// waiting if somebody who wants the whole lock is in front.
+// besideOuter returns a taker for a further permit of a lock that an outer run holds. It stops waiting
+// if an exclusive waiter is ahead.
 func (r *run) besideOuter(s *raftlock.Session) taker {
 	return func(ctx context.Context, name string, options ...raftlock.LockOption) (*raftlock.Lock, error) {
 		var looking sync.WaitGroup
@@ -149,8 +148,7 @@ func (r *run) besideOuter(s *raftlock.Session) taker {
 	}
 }
 
-// joinOuter returns the method that takes a lock which a run around this one shares. It never
-// waits.
+// joinOuter returns a taker for a shared lock that an outer run holds. It never waits.
 func joinOuter(s *raftlock.Session) taker {
 	return func(ctx context.Context, name string, options ...raftlock.LockOption) (*raftlock.Lock, error) {
 		lock, err := s.TryRLock(ctx, name, options...)

@@ -16,30 +16,28 @@ const (
 	// obstacleAfter is how long a run waits before it looks for a problem. Most elections
 	// are over by then.
 	obstacleAfter = 2 * time.Second
-	// obstacleConfirm is the pause before the second look. A problem that goes away in
-	// that time is not reported.
+	// obstacleConfirm is the delay before a problem is checked again. It is reported only if it is still
+	// there.
 	obstacleConfirm = time.Second
-	// obstacleEvery is the pause between looks while there is no problem. It is long
-	// because each look asks the leader, and there may be many runs that wait.
+	// obstacleEvery is the interval between checks while there is no problem. It is long because each
+	// check asks the leader, and many runs may be waiting.
 	obstacleEvery = 10 * time.Second
-	// obstacleAgain is the shortest pause between two messages.
+	// obstacleAgain is the minimum interval between two messages.
 	obstacleAgain = 30 * time.Second
-	// obstacleLook limits the time for one look. If the agent finds no leader, it answers
-	// within that time.
-	obstacleLook = 3 * time.Second
-	// holderLook limits the time to find the holder after the wait has ended.
-	holderLook = 500 * time.Millisecond
+	// obstacleTimeout limits one check. An agent without a leader responds within this time.
+	obstacleTimeout = 3 * time.Second
+	// holderLookupTimeout limits the time to find the holder after the wait has ended.
+	holderLookupTimeout = 500 * time.Millisecond
 )
 
-// A person at a terminal is told what a run waits for after noticeAfter. In a log the
-// message appears only after logNoticeAfter. It is there for jobs that pile up, because
-// only their logs can show that.
+// A waiting run reports the lock's holder after noticeAfter on a terminal, and after logNoticeAfter in
+// a log, where the message reveals jobs that pile up.
 const (
 	noticeAfter    = 400 * time.Millisecond
 	logNoticeAfter = 10 * time.Second
 )
 
-// Waiting is a wait for a lock. It reports to people and logs why the wait lasts.
+// Waiting reports why a wait for a lock has not ended yet.
 type Waiting struct {
 	Client       *raftlock.Client
 	Socket, Lock string
@@ -115,7 +113,7 @@ func (w Waiting) watchObstacle(ctx context.Context) {
 // obstacle returns why the cluster does not answer, as far as the agent knows. It returns
 // "" if there is no problem, or none that can be named.
 func (w Waiting) obstacle(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, obstacleLook)
+	ctx, cancel := context.WithTimeout(ctx, obstacleTimeout)
 	defer cancel()
 	nobody := "no agent answers on " + w.Socket
 	// Check this first, because the client would wait for an agent.
@@ -131,13 +129,13 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	case err != nil:
 		return ""
 	case s.ClusterID == "":
-		return fmt.Sprintf("the agent is not ready yet: %s; raftlock status tells more", s.Doing)
+		return fmt.Sprintf("the agent is not ready yet: %s; see raftlock status", s.Doing)
 	case s.Draining:
 		return "this host's agent is being drained, and accepts no new locks"
 	case s.Reach == "NO_QUORUM":
-		return "no quorum; raftlock status tells more"
+		return "no quorum; see raftlock status"
 	case s.Reach == "NO_LEADER":
-		return "no leader; raftlock status tells more"
+		return "no leader; see raftlock status"
 	}
 	return ""
 }
@@ -149,8 +147,8 @@ func (e heldError) Error() string { return string(e) }
 
 func (e heldError) Is(target error) bool { return target == raftlock.ErrHeld }
 
-// overdue returns the error of a wait whose time is over. It says what the run was
-// waiting for and what the problem was. If somebody else held the lock, it is an ErrHeld.
+// overdue returns the error for a wait that timed out, with the cause. It is an ErrHeld if somebody
+// else held the lock.
 func (r *run) overdue(err error) error {
 	const next = "; the command was not started; look at raftlock status"
 	text := fmt.Sprintf("still waiting after %v", r.cfg.Wait)
@@ -163,13 +161,13 @@ func (r *run) overdue(err error) error {
 	case errors.Is(err, raftlock.ErrNoLeader):
 		return errors.New(text + ": no leader" + next)
 	case errors.Is(err, raftlock.ErrQueueFull):
-		return errors.New(text + ": the agent accepts no new locks now, because it is being drained or has too much to do" + next)
+		return errors.New(text + ": the agent accepts no new locks now, because it is being drained or is overloaded" + next)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), holderLook) // the wait's own has ended
+	ctx, cancel := context.WithTimeout(context.Background(), holderLookupTimeout) // the wait's context has ended
 	defer cancel()
 	info, looking := r.client.Get(ctx, r.cfg.Lock, raftlock.Stale(), raftlock.WithPeople())
 	switch {
-	case errors.Is(err, raftlock.ErrHeld) && (looking != nil || !info.Held): // the first try has said so
+	case errors.Is(err, raftlock.ErrHeld) && (looking != nil || !info.Held): // only the first try saw the lock held
 		return heldError(fmt.Sprintf("still held after %v; the command was not started", r.cfg.Wait))
 	case looking != nil && errors.Is(looking, context.DeadlineExceeded):
 		return fmt.Errorf("%s: no agent answers on %s%s", text, r.cfg.Socket, next)
@@ -187,7 +185,7 @@ func (r *run) overdue(err error) error {
 // name is useful in a log: when somebody reads it later, another process may hold the
 // lock.
 func (r *run) held(err error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), holderLook) // the try's own may have ended
+	ctx, cancel := context.WithTimeout(context.Background(), holderLookupTimeout) // the try's context may have ended
 	defer cancel()
 	info, looking := r.client.Get(ctx, r.cfg.Lock, raftlock.WithPeople())
 	switch kept, blocked := KeptText(info), BlockedText(info, r.cfg.Terms); {

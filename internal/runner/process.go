@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Process is a process of this host, which need not be a child of this one. It never stands
-// for a later process with the same id.
+// Process is a handle to a process of this host, which need not be a child. It is safe against PID
+// reuse.
 type Process struct {
 	// file is a pidfd or, if polled, the process's stat file in /proc. Both stay with their process.
 	file   *os.File
@@ -113,7 +113,7 @@ func NameProcess(id int) (string, error) {
 	return fmt.Sprintf("pid:%d@%s/%x", id, host, sum[:8]), nil
 }
 
-// absolute returns a path that other processes can use, which run in other folders.
+// absolute returns a path that other processes can use, whatever their working directory.
 func absolute(path string) string {
 	whole, _ := filepath.Abs(path)
 	return cmp.Or(whole, path)

@@ -7,9 +7,9 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// QueueText names the waiter that blocks the queue of a lock that several can hold. Nobody passes
-// that waiter, even if the lock has room for them. QueueText returns "" for other locks, and if
-// nobody waits. The read must have been made with WithPeople.
+// QueueText names the waiter that blocks the queue of a shared lock or semaphore. Nobody overtakes
+// that waiter, even if the lock has room for more holders. QueueText returns "" for an exclusive lock
+// or an empty queue. The read must have been made with WithPeople.
 func QueueText(l raftlock.LockInfo) string {
 	if len(l.Queue) == 0 || !l.Shared && l.Permit == nil {
 		return ""

@@ -27,8 +27,8 @@ func (s wardenSignal) String() string { return s.number.String() }
 // relay passes the runner's signals to the warden until ctx ends, so that the job gets each of
 // them once.
 func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *line) {
-	// own says when the runner itself last got each signal. One that only its children got, the
-	// witness and the warden, has not reached the job.
+	// own records when the runner itself last got each signal. A signal that only its children (the
+	// witness and the warden) got has not reached the job.
 	own := map[syscall.Signal]time.Time{}
 	for {
 		var gathered []syscall.Signal

@@ -24,9 +24,9 @@ type Outcome struct {
 	Code int
 	// Err is for people and ends with what to do next. It is nil if Code says everything.
 	Err error
-	// Signal, if not 0, has ended the run and was sent to the caller's whole process group or
-	// service. The process should die of it: only then does a shell end its script, and systemd
-	// take the stop for a clean one.
+	// Signal, if not 0, ended the run and was sent to the caller's whole process group or service. The
+	// process should die of this signal: only then does a shell abort its script, and systemd treat the
+	// stop as clean.
 	Signal syscall.Signal
 }
 
@@ -143,14 +143,14 @@ func takeOver(f *family, late <-chan struct{}) error {
 		reap(func(int, syscall.WaitStatus) {})
 		left := f.kill(everybody)
 		if len(left) == 0 {
-			return fmt.Errorf("%w; the command was killed, look at what it left unfinished", cause)
+			return fmt.Errorf("%w; the command was killed, check for unfinished work", cause)
 		}
 		select {
 		case <-time.After(exitPoll):
 		case <-late:
-			late, giveUp = nil, time.After(undeadMax)
+			late, giveUp = nil, time.After(killTimeout)
 		case <-giveUp:
-			return undeadError(left)
+			return unkillableError(left)
 		}
 	}
 }

@@ -30,22 +30,20 @@ const (
 )
 
 const (
-	// ReachPatience is how long a run looks for an agent by default. An agent can restart
-	// in that time.
-	ReachPatience = 10 * time.Second
-	// TryPatience is how long a run with Try waits for the agent's answer by default. It
+	// ConnectTimeout is how long a run tries to connect by default. It allows for an agent restart.
+	ConnectTimeout = 10 * time.Second
+	// TryTimeout is how long a run with Try waits for the agent's answer by default. It
 	// is longer than an election.
-	TryPatience = 5 * time.Second
-	// leaveMax limits how long a run that has stopped waiting for the lock waits for the
-	// cluster to confirm that. If the cluster does not, the agent notices when this
-	// process ends.
-	leaveMax = time.Second
-	// givebackMax limits how long the end of a run waits for the cluster to confirm the
-	// release. If the cluster does not, the lock is free when its lease ends.
-	givebackMax = 5 * time.Second
-	// undeadMax limits the wait for processes that were killed but do not end, for
+	TryTimeout = 5 * time.Second
+	// cancelTimeout limits the wait for the cluster to confirm a cancelled wait. Without confirmation, the
+	// agent cancels it when this process exits.
+	cancelTimeout = time.Second
+	// releaseTimeout limits the wait for the cluster to confirm the release. Without confirmation, the lock
+	// is freed when its lease ends.
+	releaseTimeout = 5 * time.Second
+	// killTimeout limits the wait for processes that were killed but do not end, for
 	// example because they hang in a disk operation.
-	undeadMax = 5 * time.Second
+	killTimeout = 5 * time.Second
 )
 
 // Config says what to run under which lock. No field has a default here.
@@ -61,7 +59,7 @@ type Config struct {
 	// Reach is how long to wait if there is no agent on the socket. 0 means that the
 	// agent must be there already.
 	Reach time.Duration
-	// Answer is how long the first try waits for the agent's answer, however short Wait is.
+	// Answer is the timeout of the first try, even if Wait is shorter.
 	Answer time.Duration
 	// Wait limits the wait for the lock. A negative value means to wait for ever.
 	Wait     time.Duration
@@ -108,20 +106,20 @@ func (c *Config) Validate() error {
 		wrong = append(wrong, err)
 	}
 	if len(c.Command) == 0 {
-		wrong = append(wrong, errors.New("no command is given; put it after --"))
+		wrong = append(wrong, errors.New("the command is missing; put it after --"))
 	}
 	if c.TTL < raftlock.TTLMin {
-		wrong = append(wrong, fmt.Errorf("--ttl %v is below %v; raise it", c.TTL, raftlock.TTLMin))
+		wrong = append(wrong, fmt.Errorf("--ttl must be at least %v, got %v", raftlock.TTLMin, c.TTL))
 	}
 	if c.TTL > raftlock.TTLMax {
-		wrong = append(wrong, fmt.Errorf("--ttl %v is above %v; lower it: a lock is renewed for as long as the command runs", c.TTL, raftlock.TTLMax))
+		wrong = append(wrong, fmt.Errorf("--ttl must be at most %v, got %v; the lock is renewed for as long as the command runs", raftlock.TTLMax, c.TTL))
 	}
 	if c.StopTimeout < 0 || c.StopTimeout > c.TTL/2 {
-		wrong = append(wrong, fmt.Errorf("--stop-timeout %v is not between 0 and half the TTL (%v); lower it or raise --ttl",
-			c.StopTimeout, c.TTL/2))
+		wrong = append(wrong, fmt.Errorf("--stop-timeout must be between 0 and half the TTL (%v), got %v; lower it or raise --ttl",
+			c.TTL/2, c.StopTimeout))
 	}
 	if c.Try && c.Wait >= 0 {
-		wrong = append(wrong, errors.New("--try does not wait; leave out --wait"))
+		wrong = append(wrong, errors.New("--try cannot be combined with --wait"))
 	}
 	wrong = append(wrong, c.Terms.Validate()) // nil is left out
 	return errors.Join(wrong...)
@@ -135,13 +133,13 @@ const lockBytesMax = 512
 func validName(lock string) error {
 	switch {
 	case lock == "":
-		return errors.New("a lock's name is missing: it is empty, perhaps an unset variable")
+		return errors.New("the lock name is empty; is a variable unset?")
 	case len(lock) > lockBytesMax:
-		return fmt.Errorf("a lock's name has at most %d bytes, and this one has %d; shorten it", lockBytesMax, len(lock))
+		return fmt.Errorf("the lock name must be at most %d bytes, got %d", lockBytesMax, len(lock))
 	case !utf8.ValidString(lock):
-		return fmt.Errorf("a lock's name must be valid UTF-8, and %q is not; change it", lock)
+		return fmt.Errorf("the lock name must be valid UTF-8, got %q", lock)
 	case strings.ContainsFunc(lock, unicode.IsControl):
-		return fmt.Errorf("a lock's name cannot have control characters, such as a line break, and %q has; change it", lock)
+		return fmt.Errorf("the lock name must not contain control characters, such as a line break, got %q", lock)
 	}
 	return nil
 }

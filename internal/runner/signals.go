@@ -16,7 +16,7 @@ import (
 var (
 	// ending lists the signals that are meant to end a job.
 	ending = []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
-	// messages lists those and the signals that a job may take as a message.
+	// messages lists the ending signals, and those that a job may use for its own purposes.
 	messages = append([]syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2}, ending...)
 	// forwarded lists the signals that the runner passes on.
 	forwarded = append([]syscall.Signal{syscall.SIGWINCH, syscall.SIGTSTP, syscall.SIGCONT}, messages...)

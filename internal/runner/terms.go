@@ -18,12 +18,12 @@ const permitVariable = "RAFTLOCK_PERMIT"
 
 // Terms say how a lock is held. The zero value is an ordinary exclusive lock.
 type Terms struct {
-	// Shared: others can hold the lock at the same time, if they want it shared too.
+	// Shared lets other shared holders have the lock at the same time.
 	Shared bool
-	// Permits is how many can hold the lock at once; 0: it has no permits.
+	// Permits is the maximum number of holders of a semaphore; 0 for other locks.
 	Permits int
-	// AtLeast is for how long the lock stays taken, even if the command is done before. AtMost
-	// is how long the command may run; 0 means any time.
+	// AtLeast is how long the lock stays taken, even if the command exits earlier. AtMost is how long the
+	// command may run; 0 means no limit.
 	AtLeast, AtMost time.Duration
 }
 
@@ -31,19 +31,19 @@ type Terms struct {
 func (t Terms) Validate() error {
 	var wrong []error
 	if t.Shared && t.Permits != 0 {
-		wrong = append(wrong, errors.New("--shared and --permits exclude each other; leave one out"))
+		wrong = append(wrong, errors.New("--permits cannot be combined with --shared"))
 	}
 	if t.Permits < 0 || t.Permits > permitsMax {
-		wrong = append(wrong, fmt.Errorf("--permits %d is not between 1 and %d; give how many may hold the lock at once", t.Permits, permitsMax))
+		wrong = append(wrong, fmt.Errorf("--permits must be between 1 and %d, got %d", permitsMax, t.Permits))
 	}
 	if t.Shared && t.AtLeast != 0 {
-		wrong = append(wrong, errors.New("a shared lock has no minimum time; leave out --hold-at-least"))
+		wrong = append(wrong, errors.New("--hold-at-least cannot be combined with --shared"))
 	}
 	if t.AtLeast < 0 || t.AtLeast > raftlock.TTLMax {
-		wrong = append(wrong, fmt.Errorf("--hold-at-least %v is not between 0 and %v; give how long the lock stays taken", t.AtLeast, raftlock.TTLMax))
+		wrong = append(wrong, fmt.Errorf("--hold-at-least must be between 0 and %v, got %v", raftlock.TTLMax, t.AtLeast))
 	}
 	if t.AtMost < 0 {
-		wrong = append(wrong, fmt.Errorf("--hold-at-most %v is negative; give how long the command may run", t.AtMost))
+		wrong = append(wrong, fmt.Errorf("--hold-at-most must not be negative, got %v", t.AtMost))
 	}
 	return errors.Join(wrong...)
 }

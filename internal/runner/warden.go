@@ -18,8 +18,8 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// WardenVerb is the hidden command that calls Warden. A run recognizes the wardens of inner runs by it.
-const WardenVerb = "__warden"
+// WardenCommand is the hidden command that calls Warden. A run recognizes the wardens of inner runs by it.
+const WardenCommand = "__warden"
 
 // warden is the state of a Warden.
 type warden struct {
@@ -102,7 +102,7 @@ func (w *warden) work(ctx context.Context) (code int, err error) {
 	}
 	code, err = w.hold(session, lock)
 	releaseErr := w.releaseLock(ctx, session, lock)
-	if errors.Is(err, errNear) {
+	if errors.Is(err, errNotRenewed) {
 		if what := w.waiting().obstacle(ctx); what != "" {
 			err = fmt.Errorf("%w; %s", err, what)
 		}
@@ -116,7 +116,7 @@ func (w *warden) setAlarm(at time.Duration) {
 	_ = unix.TimerfdSettime(w.alarm, unix.TFD_TIMER_ABSTIME, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(at))}, nil)
 }
 
-// releaseLock releases the lock and ends the session. It waits for givebackMax at most, and not
+// releaseLock releases the lock and ends the session. It waits for releaseTimeout at most, and not
 // past the lock's deadline. If the agent does not get the request, it notices when runner and
 // warden end.
 func (w *warden) releaseLock(ctx context.Context, session *raftlock.Session, lock *raftlock.Lock) error {
@@ -124,7 +124,7 @@ func (w *warden) releaseLock(ctx context.Context, session *raftlock.Session, loc
 	if left == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(left, givebackMax))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(left, releaseTimeout))
 	defer cancel()
 	if w.cfg.Terms.AtLeast > 0 && !w.executed {
 		// The command never ran, so do not keep the lock for its minimum time. Unlock waits for

@@ -20,14 +20,14 @@ const (
 	// roundTrip is a signal that only the runner sends to the witness. Signals with lower numbers
 	// are delivered first, so when it is reported, all earlier signals have been reported.
 	roundTrip = syscall.Signal(60)
-	// witnessPatience limits the wait for that report.
-	witnessPatience = time.Second
+	// witnessTimeout limits the wait for that report.
+	witnessTimeout = time.Second
 )
 
-// Witness runs in a process that stays in the caller's process group, and reports each signal
-// that it gets as one byte. Nobody has a reason to signal the witness alone. So if it gets a
-// signal, that was sent to the whole group or service, and the job has it too. The kernel does not
-// tell the runner that.
+// Witness runs in a process that stays in the caller's process group, and reports each signal that it
+// gets as one byte. Nobody has a reason to signal only the witness, so such a signal was sent to the
+// whole group or service, and the job got it too. The kernel gives the runner no other way to find
+// that out.
 //
 // Witness returns when the runner is gone.
 func Witness() error {
@@ -107,7 +107,7 @@ func (w *witness) note(s syscall.Signal) {
 
 // catchUp returns when the witness has reported all signals that were sent to it so far.
 func (w *witness) catchUp() {
-	timeout := time.After(witnessPatience)
+	timeout := time.After(witnessTimeout)
 	select {
 	case <-w.ready:
 	case <-timeout:

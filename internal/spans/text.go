@@ -33,7 +33,7 @@ func (s *Span) IsAcquire() bool {
 	return s.GetName() == "serve" && Attribute(s.GetAttributes(), "raftlock.request") == "acquire" || slices.Contains(acquires, s.GetName())
 }
 
-// IsWhole reports whether nothing that the leader did for an agent is missing.
+// IsWhole reports whether all of the leader's spans for this request have arrived.
 func (s *Span) IsWhole() bool {
 	return s.Find(func(s *Span) bool { return s.GetName() == "forward" && len(s.Below) == 0 }) == nil
 }
@@ -55,14 +55,14 @@ type Step struct {
 	Process string `json:"process"`
 	// Holder names who had the lock when the step began, if the span says it.
 	Holder string `json:"holder"`
-	// Depth is 0 for the first step, and 1 for those that are parts of it.
+	// Depth is the nesting level: 0 for the root span, 1 for its children, and so on.
 	Depth int `json:"depth"`
-	// From is the time between the beginning of the first step and that of this one.
+	// From is the start of this step, relative to the start of the first.
 	From time.Duration `json:"from"`
 	Took time.Duration `json:"took"`
 }
 
-// Steps returns s and all spans below it. Names in them come from other users.
+// Steps returns s and all spans below it. Names in them are untrusted input.
 func (s *Span) Steps() []Step {
 	var steps []Step
 	var add func(x *Span, depth int)
@@ -157,7 +157,7 @@ func number(text string) uint64 {
 	return n
 }
 
-// bar shows when a step began and ended, within all the time.
+// bar draws the start and end of a step, relative to the total duration.
 func bar(x Step, all time.Duration) string {
 	all = max(all, 1)
 	place := func(t time.Duration) int {

@@ -10,15 +10,15 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 )
 
-// Span is a span with those below it, in the order in which they began.
+// Span is a span with its children, ordered by start time.
 type Span struct {
 	*otlp.Span
-	// Process made the span: an agent's name, or the name of a service.
+	// Process is the name of the agent or service that recorded the span.
 	Process string
 	Below   []*Span
 }
 
-// Trees returns the spans whose parent was not received, each with those below it.
+// Trees builds the span trees. Each span whose parent was not received is a root.
 func Trees(received []*otlp.ResourceSpans) []*Span {
 	var all, tops []*Span
 	byID := map[string]*Span{}

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// acquiresDrawn is how many acquires the page has.
+	// acquiresDrawn is the maximum number of acquires on the page.
 	acquiresDrawn = 50
 	// grantsKept is how many grants are remembered.
 	grantsKept = 10_000
@@ -30,7 +30,7 @@ type drawing struct {
 	Holders []holding     `json:"holders"`
 }
 
-// holding says that somebody had the lock during a wait.
+// holding is a period during a wait in which another client held the lock.
 type holding struct {
 	Token uint64 `json:"token"`
 	Who   string `json:"who"`

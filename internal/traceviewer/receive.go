@@ -23,9 +23,9 @@ const (
 	spansKept  = 1000
 	// requestMax limits one request.
 	requestMax = 16 << 20
-	// patience is how long to wait for the spans of other agents. They send theirs every
+	// spansTimeout is how long to wait for the spans of other agents. They send theirs every
 	// five seconds, unless OTEL_BSP_SCHEDULE_DELAY is set.
-	patience = 6 * time.Second
+	spansTimeout = 6 * time.Second
 )
 
 // receiver receives spans, and remembers them by their trace.
@@ -37,7 +37,7 @@ type receiver struct {
 	ids    []string // of the traces, the oldest first
 	slow   []slowAcquire
 	ready  []*spans.Span // the slow acquires whose spans are there, the oldest first
-	grants []grant       // to those who waited, the oldest first
+	grants []grant       // grants to waiters, the oldest first
 }
 
 // slowAcquire is an acquire that is shown as soon as the other agents have sent their spans.
@@ -72,7 +72,7 @@ func readSpans(r *http.Request) (*otlp.TracesData, error) {
 	}
 	text, err := io.ReadAll(io.LimitReader(body, requestMax+1))
 	if err == nil && len(text) > requestMax {
-		err = errors.New("too many spans at once")
+		err = errors.New("the request is larger than 16 MiB; send fewer spans at once")
 	}
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (r *receiver) add(received *otlp.TracesData, now time.Time) {
 				r.all[id] = r.all[id][max(0, len(r.all[id])-spansKept):]
 				one := spans.Trees(alone)[0]
 				if one.IsAcquire() && one.Took() > r.slower {
-					r.slow = append(r.slow, slowAcquire{id, string(s.GetSpanId()), now.Add(patience)})
+					r.slow = append(r.slow, slowAcquire{id, string(s.GetSpanId()), now.Add(spansTimeout)})
 				}
 				r.noteGrant(one)
 			}

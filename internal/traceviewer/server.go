@@ -22,8 +22,8 @@ import (
 //go:embed files
 var files embed.FS
 
-// lookPause is the pause between two looks for acquires that can be shown.
-const lookPause = 200 * time.Millisecond
+// checkInterval is the interval between checks for acquires that are ready to be shown.
+const checkInterval = 200 * time.Millisecond
 
 // Server receives spans at /v1/traces, and serves the page.
 type Server struct {
@@ -37,7 +37,7 @@ type Server struct {
 func New(l net.Listener, slower time.Duration) *Server {
 	folder, err := fs.Sub(files, "files")
 	if err != nil {
-		panic(err) // the folder is part of the program
+		panic(err) // the directory is part of the program
 	}
 	return &Server{receiver: receiver{slower: slower}, listener: l, secret: rand.Text(), page: page.New(folder)}
 }
@@ -48,11 +48,11 @@ func (s *Server) Link() string { return fmt.Sprintf("http://%s/%s/", s.listener.
 
 // Serve calls show for each slow acquire, until ctx ends or show returns an error.
 func (s *Server) Serve(ctx context.Context, show func(*spans.Span) error) error {
-	server := &http.Server{Handler: s, ReadHeaderTimeout: patience, ReadTimeout: time.Minute}
+	server := &http.Server{Handler: s, ReadHeaderTimeout: spansTimeout, ReadTimeout: time.Minute}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(s.listener) }) // it fails only when it is closed
 	defer func() { _ = server.Close(); serving.Wait() }()
-	tick := time.NewTicker(lookPause)
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
 		select {

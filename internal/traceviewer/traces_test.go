@@ -108,7 +108,7 @@ func TestWaitForTheLeader(t *testing.T) {
 	if got := tr.next(now); len(got) != 1 || got[0].Lock() != "a" {
 		t.Errorf("got %d acquires", len(got))
 	}
-	if got := tr.next(now.Add(patience)); len(got) != 1 || got[0].Lock() != "b" || len(tr.slow) != 0 {
+	if got := tr.next(now.Add(spansTimeout)); len(got) != 1 || got[0].Lock() != "b" || len(tr.slow) != 0 {
 		t.Errorf("got %d acquires later", len(got))
 	}
 	for i := range tracesKept {

@@ -1,5 +1,5 @@
-// Package undecided bounds the connections that have not said yet what they are for, or
-// have not proved yet who they are. The peer, gossip and metrics ports use it.
+// Package undecided limits the number of connections that have not completed their handshake or
+// authentication. The peer, gossip and metrics ports use it.
 package undecided
 
 import (
@@ -8,7 +8,7 @@ import (
 )
 
 // Conns is a list of such connections. The code that accepts a connection adds it, and
-// removes it when it has said enough. Its methods may be called from any goroutine.
+// removes it after the handshake. Its methods may be called from any goroutine.
 type Conns struct {
 	max int
 

@@ -1,7 +1,7 @@
 // Package reference writes the reference page of a command from the command itself, so
-// that the page always says the same as --help. It is for the tests of cmd/raftlock and
-// cmd/sidecar. They fail if a page in docs/ differs from what this package would write
-// now. "make generate" runs the same tests, but lets them write the pages.
+// that the page always says the same as --help. It is for the tests of internal/cli and
+// internal/sidecar. They fail if a page in docs/ differs from what this package would write
+// now. "make reference" runs the same tests, but lets them write the pages.
 //
 // The same commands and flags always give the same text. The package does not check
 // that the text is true. It starts no goroutine.
@@ -50,15 +50,15 @@ func Fresh(path, want string) error {
 	return nil
 }
 
-// Markdown returns the page for root and all its verbs.
+// Markdown returns the page for root and all its subcommands.
 func (p Page) Markdown(root *cobra.Command) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %s\n\n<!-- written by make reference from the program's own help -->\n\n%s\n\n", root.Name(), strings.TrimSpace(p.Intro))
-	p.verb(&b, root)
+	p.command(&b, root)
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }
 
-func (p Page) verb(b *strings.Builder, cmd *cobra.Command) {
+func (p Page) command(b *strings.Builder, cmd *cobra.Command) {
 	if cmd.HasParent() {
 		fmt.Fprintf(b, "## %s\n\n", cmd.CommandPath())
 		if !strings.HasPrefix(cmd.Long, cmd.Short) {
@@ -66,7 +66,7 @@ func (p Page) verb(b *strings.Builder, cmd *cobra.Command) {
 		}
 	}
 	prose(b, cmd.Long)
-	if cmd.Runnable() && cmd.HasParent() {
+	if cmd.Runnable() && cmd.HasParent() && cmd.Use != cmd.Name() { // without arguments, the heading says it all
 		fmt.Fprintf(b, "Usage: `%s`\n\n", cmd.UseLine())
 	}
 	if cmd.Example != "" {
@@ -75,7 +75,7 @@ func (p Page) verb(b *strings.Builder, cmd *cobra.Command) {
 	p.flags(b, cmd)
 	for _, below := range cmd.Commands() {
 		if !below.Hidden && below.Name() != "help" && below.Name() != "completion" {
-			p.verb(b, below)
+			p.command(b, below)
 		}
 	}
 }
@@ -127,9 +127,9 @@ func (p Page) flags(b *strings.Builder, cmd *cobra.Command) {
 	if len(rows) == 0 {
 		return
 	}
-	head, rule := "| flag | default | what it says |", "| --- | --- | --- |"
+	head, rule := "| flag | default | meaning |", "| --- | --- | --- |"
 	if p.Variable != nil {
-		head, rule = "| flag | variable | default | what it says |", "| --- | --- | --- | --- |"
+		head, rule = "| flag | variable | default | meaning |", "| --- | --- | --- | --- |"
 	}
 	fmt.Fprintf(b, "%s\n%s\n%s\n\n", head, rule, strings.Join(rows, "\n"))
 }

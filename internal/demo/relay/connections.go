@@ -13,14 +13,14 @@ import (
 // agent that had ended.
 const pause = 50 * time.Millisecond
 
-// accept connects each caller with the agent to whose second address it has come. While the agent
-// does not listen, the second address refuses callers too, so they know at once that it has ended.
+// accept forwards connections from an agent's relay address to the agent. While the agent is not
+// listening, the relay address refuses connections too, so peers notice at once that it has exited.
 func (r *Relay) accept(l net.Listener, to, port int) {
 	for l != nil {
 		c, err := l.Accept()
 		switch {
 		case err == nil:
-			from := l // the next turn may change l
+			from := l // the next iteration may change l
 			r.running.Go(func() { r.connect(&connection{Conn: c, from: nobody, to: to}, from, port) })
 		case errors.Is(err, net.ErrClosed):
 			l = r.listenAgain(l.Addr().String(), net.JoinHostPort(r.hosts[to].Agent, strconv.Itoa(port)))
@@ -30,7 +30,7 @@ func (r *Relay) accept(l net.Listener, to, port int) {
 	}
 }
 
-// listenAgain waits until an agent listens, and then listens at its second address. It returns nil
+// listenAgain waits until an agent listens, and then listens at its relay address. It returns nil
 // when the relay is closed.
 func (r *Relay) listenAgain(second, agent string) net.Listener {
 	for ; !r.isClosed(); time.Sleep(pause) {
@@ -89,7 +89,7 @@ func (r *Relay) isClosed() bool {
 	return r.closed
 }
 
-// keep notes what Close has to close. It returns false if the relay is closed already.
+// keep registers a listener or connection for Close. It returns false if the relay is already closed.
 func (r *Relay) keep(one io.Closer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,8 +127,8 @@ func (r *Relay) copy(dst, src net.Conn, of *connection) {
 	}
 }
 
-// forward passes on the packets that come to the second address of an agent. The agent sees them
-// come from the second address of the sender.
+// forward passes on the packets that come to the relay address of an agent. The agent sees them
+// come from the relay address of the sender.
 func (r *Relay) forward(to int, port uint16) {
 	packet := make([]byte, datagramBytesMax)
 	agent := net.UDPAddr{IP: net.ParseIP(r.hosts[to].Agent), Port: int(port)}

@@ -1,5 +1,5 @@
 // Package relay carries the traffic between the agents of a demo, so that the demo can cut one of
-// them off. It needs no rights: each agent has a second address, which belongs to the relay. The
+// them off. It needs no privileges: each agent has a second address, which belongs to the relay. The
 // agents give each other only these second addresses (--advertise).
 //
 // While an agent is cut off, nothing passes from it or to it. Open connections fall silent, as in

@@ -67,8 +67,8 @@ func Start(hosts []Host, tcp []int, udp int) (*Relay, error) {
 	return r, nil
 }
 
-// SetPID says which process the agent with this index is now. The relay finds out by it who has
-// opened a connection.
+// SetPID records the current PID of agent i. The relay uses it to find which agent opened a
+// connection.
 func (r *Relay) SetPID(i, pid int) {
 	if r == nil {
 		return
@@ -78,7 +78,7 @@ func (r *Relay) SetPID(i, pid int) {
 	r.pids[i] = pid
 }
 
-// Cut cuts an agent off, or ends that.
+// Cut partitions an agent from the others, or heals the partition.
 func (r *Relay) Cut(i int, cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,7 +23,7 @@ type State struct {
 	Story Telling `json:"story"`
 }
 
-// Condition says how an agent or a worker is.
+// Condition is the state of an agent or a worker.
 type Condition string
 
 // The conditions. Workers are only Up or Paused.
@@ -52,8 +52,8 @@ type Worker struct {
 	Doing     Doing     `json:"doing"`
 	Token     uint64    `json:"token"`
 	Condition Condition `json:"condition"`
-	// Place is the worker's place in the queue, from 1 on. 0: it does not wait, or its agent does
-	// not work, so that others get the lock before it.
+	// Place is the worker's position in the queue, starting at 1. It is 0 if the worker is not waiting, or
+	// if its agent is down.
 	Place int `json:"place"`
 	// asked is when it began to wait.
 	asked time.Time
@@ -96,7 +96,7 @@ type News struct {
 const (
 	bookMax = 12
 	newsMax = 12
-	// tokensJump is a difference between two tokens that visitors wonder about.
+	// tokensJump is the gap between consecutive tokens from which the page explains the jump.
 	tokensJump = 1e6
 )
 

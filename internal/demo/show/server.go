@@ -45,8 +45,8 @@ const (
 	Kill  Action = "kill"
 	Pause Action = "pause"
 	Cut   Action = "cut"
-	// Mend undoes all of these.
-	Mend Action = "mend"
+	// Restore undoes all of these.
+	Restore Action = "restore"
 )
 
 // Server serves the page.
@@ -68,7 +68,7 @@ type Server struct {
 func Serve(l net.Listener, board *Board, story *Story, do func(context.Context, Order) error, opened func()) *Server {
 	folder, err := fs.Sub(files, "files")
 	if err != nil {
-		panic(err) // the folder is part of the program
+		panic(err) // the directory is part of the program
 	}
 	s := &Server{board: board, story: story, do: do, opened: opened, secret: rand.Text(), page: page.New(folder)}
 	s.link = fmt.Sprintf("http://%s/%s/", l.Addr(), s.secret)

@@ -46,7 +46,7 @@ func killLeader(t *teller) {
 	t.await(func(s *State) bool { return s.wrote(holder) })
 	t.say("%s leads now. %s has kept the lock and token %s, and has written as if nothing had happened.", next, holder.Worker, short(holder.Token))
 	t.pause()
-	t.do(Mend, leader)
+	t.do(Restore, leader)
 	t.line("We start %s again. It catches up by itself.", leader)
 	t.await(func(s *State) bool { return s.Agent(leader).Condition == Up })
 }
@@ -62,7 +62,7 @@ func writeLate(t *teller) {
 	t.line("%s has got the lock and has written, with token %s.", next.Worker, short(next.Token))
 	t.say("Now %s goes on. It does not know that it was paused, and writes.", paused.Worker)
 	t.pause()
-	t.do(Mend, paused.Worker)
+	t.do(Restore, paused.Worker)
 	var refused Entry
 	t.await(func(s *State) bool {
 		for _, e := range s.Book {
@@ -84,7 +84,7 @@ func short(token uint64) string {
 	return fmt.Sprintf("…%04d", token%1e4)
 }
 
-// newHolder waits until a worker that fits has just got the lock.
+// newHolder waits until a worker that satisfies fits has just got the lock.
 func (t *teller) newHolder(fits func(*State, *Worker) bool) (got Lock) {
 	var before Lock
 	t.await(func(s *State) bool { before = s.Lock; return true })

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// stepTimeout is how long one thing in the story may take. If it takes longer, a visitor has
-	// broken something else.
+	// stepTimeout limits each wait in the story. A longer wait means that the visitor broke something
+	// else.
 	stepTimeout = 30 * time.Second
-	// mendTimeout is how long a story that was stopped takes to bring back what it has broken.
-	mendTimeout = 5 * time.Second
+	// restoreTimeout is how long a story that was stopped takes to bring back what it has broken.
+	restoreTimeout = 5 * time.Second
 	// A reader needs this time for a line.
 	readTime, readTimeOfLetter = time.Second, 35 * time.Millisecond
 )
@@ -20,7 +20,7 @@ const (
 // ending is said after the last step, if all were told.
 const ending = "Now take a lock yourself: the terminal in which the demo runs says what to type."
 
-// Telling is how far the story is.
+// Telling is the progress of the story.
 type Telling struct {
 	// Steps has the titles of all steps.
 	Steps []string `json:"steps"`
@@ -50,7 +50,7 @@ func NewStory(board *Board, do func(context.Context, Order) error) *Story {
 // Play tells one step, or all of them if step is 0. If a story plays already, it is stopped.
 func (s *Story) Play(step int) error {
 	if step < 0 || step > len(steps) {
-		return fmt.Errorf("there is no step %d", step)
+		return fmt.Errorf("step must be between 0 and %d, got %d", len(steps), step)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +97,7 @@ func (s *Story) tell(ctx context.Context, number int) bool {
 		st.Story.Step, st.Story.Playing, st.Story.Lines = number, true, []string{}
 	})
 	t := &teller{ctx: ctx, story: s, read: time.Now()}
-	t.mend()
+	t.restore()
 	t.await(healthy)
 	steps[number-1].tell(t)
 	t.pause()
@@ -105,10 +105,10 @@ func (s *Story) tell(ctx context.Context, number int) bool {
 		return true
 	}
 	// Bring back what this step has broken.
-	mending, cancel := context.WithTimeout(context.WithoutCancel(ctx), mendTimeout)
+	restoring, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
 	defer cancel()
-	after := &teller{ctx: mending, story: s}
-	after.mend()
+	after := &teller{ctx: restoring, story: s}
+	after.restore()
 	if ctx.Err() == nil {
 		after.line("This did not work out: something else was broken at the same time, or the cluster has fewer than three voters. Play it again.")
 	}
@@ -162,8 +162,8 @@ func (t *teller) do(a Action, name string) {
 	}
 }
 
-// mend brings back everything that is broken.
-func (t *teller) mend() {
+// restore brings back everything that is broken.
+func (t *teller) restore() {
 	var broken []string
 	t.await(func(s *State) bool {
 		for _, a := range s.Agents {
@@ -179,7 +179,7 @@ func (t *teller) mend() {
 		return true
 	})
 	for _, name := range broken {
-		t.do(Mend, name)
+		t.do(Restore, name)
 	}
 }
 

@@ -37,7 +37,7 @@ func (c *cluster) do(_ context.Context, o Order) error {
 	stuck := c.stuck
 	c.mu.Unlock()
 	c.board.Change(func(s *State) {
-		condition := map[Action]Condition{Kill: Dead, Pause: Paused, Cut: CutOff, Mend: Up}[o.Do]
+		condition := map[Action]Condition{Kill: Dead, Pause: Paused, Cut: CutOff, Restore: Up}[o.Do]
 		if o.Name == stuck {
 			return
 		}
@@ -129,8 +129,8 @@ func TestStory(t *testing.T) {
 		did, says []string
 	}{
 		{1, nil, []string{"Four programs", "token", "Now it was"}},
-		{2, []string{"kill n1", "mend n1"}, []string{"n1. We kill it", "n1 is dead. Ben holds the lock", "n2 leads now. Ben has kept the lock and token", "We start n1 again"}},
-		{3, []string{"pause Ben", "mend Ben"}, []string{"can be paused", "Ben is paused", "Ann has got the lock", "Ben goes on", "Refused. The logbook has seen token"}},
+		{2, []string{"kill n1", "restore n1"}, []string{"n1. We kill it", "n1 is dead. Ben holds the lock", "n2 leads now. Ben has kept the lock and token", "We start n1 again"}},
+		{3, []string{"pause Ben", "restore Ben"}, []string{"can be paused", "Ben is paused", "Ann has got the lock", "Ben goes on", "Refused. The logbook has seen token"}},
 	} {
 		t.Run(titles()[c.step-1], func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -176,7 +176,7 @@ func TestStoryIsStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		story.Stop()
-		if want := []string{"kill n1", "mend n1"}; !slices.Equal(demo.did, want) {
+		if want := []string{"kill n1", "restore n1"}; !slices.Equal(demo.did, want) {
 			t.Errorf("did %q, want %q", demo.did, want)
 		}
 		if told := demo.telling(t); told.Playing {

@@ -31,7 +31,7 @@ type Worker struct {
 
 // Config is what a Pool needs.
 type Config struct {
-	// Dir is the folder for the logbook's socket.
+	// Dir is the directory for the logbook's socket.
 	Dir     string
 	Workers []Worker
 	// Go is the command that runs [Work], with the three fields of a [Job] as its last
@@ -63,7 +63,7 @@ func PythonProgram() string {
 func Start(c Config) (*Pool, error) {
 	p := &Pool{workers: map[string]*exec.Cmd{}}
 	logbook := filepath.Join(c.Dir, "logbook.sock")
-	_ = os.Remove(logbook) // of an earlier demo in this folder
+	_ = os.Remove(logbook) // of an earlier demo in this directory
 	server, l, err := serveLogbook(logbook, c.Board)
 	if err != nil {
 		return nil, err

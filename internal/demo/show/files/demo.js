@@ -32,11 +32,11 @@ function makeHost(agent) {
       button('Pause', `Pause ${agent.name}`, order('pause')),
       button('Cut off', `Cut off ${agent.name} from the others`, order('cut')),
     ],
-    mend: button('Bring back', `Bring back ${agent.name}`, order('mend')),
+    restore: button('Bring back', `Bring back ${agent.name}`, order('restore')),
   };
-  h.mend.className = 'mend';
+  h.restore.className = 'restore';
   h.rail.append(h.sign);
-  h.actions.append(...h.breaks, h.mend);
+  h.actions.append(...h.breaks, h.restore);
   const host = make('div', 'host');
   host.append(make('h3', 'name', agent.name), h.role, h.actions);
   e.append(host, h.rail, h.place); // the style sheet puts the worker on top
@@ -55,10 +55,10 @@ function drawHost(agent, leader) {
   write(h.role, agent.condition !== 'up' ? agent.condition : leads ? 'leader' : agent.votes ? 'voter' : 'forwarder');
   h.role.className = up ? 'role' : 'role bad';
   const focused = h.actions.contains(document.activeElement);
-  const changed = h.mend.hidden !== up;
+  const changed = h.restore.hidden !== up;
   for (const b of h.breaks) b.hidden = !up;
-  h.mend.hidden = up;
-  if (focused && changed) (up ? h.breaks[0] : h.mend).focus();
+  h.restore.hidden = up;
+  if (focused && changed) (up ? h.breaks[0] : h.restore).focus();
 }
 
 function makeWorker(worker) {
@@ -66,7 +66,7 @@ function makeWorker(worker) {
   const name = make('span', 'name', worker.name + ' ');
   name.append(make('span', 'soft', worker.language));
   const w = { e, name: worker.name, seat: make('div', 'seat'), doing: make('span', 'doing'), token: make('span', 'token') };
-  w.pause = button('Pause', '', () => act(w.paused ? 'mend' : 'pause', worker.name));
+  w.pause = button('Pause', '', () => act(w.paused ? 'restore' : 'pause', worker.name));
   w.seat.append(w.token);
   e.append(w.seat, name, w.doing, w.pause);
   hosts.get(worker.agent).place.append(e);

@@ -10,26 +10,26 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// picture is what raftlock top shows, line by line.
-type picture []pictureLine
+// frame is what raftlock top shows, line by line.
+type frame []frameLine
 
-type pictureLine struct {
-	text string
-	look look
-	// label is how many letters at the beginning say what the rest is.
+type frameLine struct {
+	text  string
+	style style
+	// label is the length of the label at the start of text.
 	label int
 }
 
-// look says how a line is drawn on a terminal.
-type look int
+// style is the style of a line.
+type style int
 
 const (
-	normal    look = iota
-	title          // of the whole picture
-	heading        // of a table
-	good           // nothing has to be done
-	alarm          // somebody has to do something
-	contested      // a lock that others wait for
+	normal    style = iota
+	title           // the top line
+	heading         // a table header
+	good            // healthy
+	alarm           // needs attention
+	contested       // a lock that others wait for
 )
 
 const (
@@ -40,7 +40,7 @@ const (
 	labelWidth = 11
 )
 
-func (p picture) text() string {
+func (p frame) text() string {
 	var b strings.Builder
 	for _, line := range p {
 		b.WriteString(line.text + "\n")
@@ -48,8 +48,8 @@ func (p picture) text() string {
 	return b.String()
 }
 
-// picture describes what is known. It fits into width and height, unless they are 0.
-func (o *overview) picture(now time.Time, width, height int) picture {
+// frame renders the overview within width and height; 0 means no limit.
+func (o *overview) frame(now time.Time, width, height int) frame {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := o.cluster(now, width)
@@ -62,16 +62,16 @@ func (o *overview) picture(now time.Time, width, height int) picture {
 		locksMax = min(len(o.locks), max(rest*2/3, rest-len(changes)))
 		changes = changes[:min(len(changes), rest-locksMax)]
 	}
-	p = append(append(p, pictureLine{}), o.lockTable(now, locksMax, width)...)
+	p = append(append(p, frameLine{}), o.lockTable(now, locksMax, width)...)
 	if len(changes) > 0 {
-		p = append(append(p, pictureLine{}, pictureLine{text: "LAST CHANGES", look: heading}), changes...)
+		p = append(append(p, frameLine{}, frameLine{text: "LAST CHANGES", style: heading}), changes...)
 	}
 	if height > 0 {
 		p = p[:min(len(p), height)]
 	}
 	for i := range p {
 		p[i].text = cut(p[i].text, width)
-		if p[i].look == title || p[i].look == heading { // a bar from edge to edge
+		if p[i].style == title || p[i].style == heading { // a bar from edge to edge
 			p[i].text = pad(p[i].text, width)
 		}
 	}
@@ -79,42 +79,42 @@ func (o *overview) picture(now time.Time, width, height int) picture {
 }
 
 // cluster describes the agents.
-func (o *overview) cluster(now time.Time, width int) picture {
+func (o *overview) cluster(now time.Time, width int) frame {
 	s, v := o.status, assessHealth(o.status)
 	top := "RaftLock at agent " + plain(s.Agent) + ", " + now.Format(time.TimeOnly)
 	if width > 0 {
 		top += "  (q quits)"
 	}
 	if o.statusAt.IsZero() {
-		return o.silent(picture{{text: "asking the agent", look: title}})
+		return o.silent(frame{{text: "asking the agent", style: title}})
 	}
-	health := pictureLine{text: "healthy:    " + plain(v.text), look: good, label: labelWidth}
+	health := frameLine{text: "healthy:    " + plain(v.text), style: good, label: labelWidth}
 	if v.code != 0 {
-		health.look = alarm
+		health.style = alarm
 	}
-	p := o.silent(picture{{text: top, look: title}})
-	p = append(p, health, pictureLine{text: "leader:     " + leaderText(s), label: labelWidth},
-		pictureLine{text: "quorum:     " + quorumText(s, v), label: labelWidth})
+	p := o.silent(frame{{text: top, style: title}})
+	p = append(p, health, frameLine{text: "leader:     " + leaderText(s), label: labelWidth},
+		frameLine{text: "quorum:     " + quorumText(s, v), label: labelWidth})
 	for _, role := range []struct{ name, title string }{
 		{"voter", "voters:"}, {"standby", "standbys:"}, {"forwarder", "forwarders:"}, {"fresh", "new agents:"}, {"unknown", "agents:"},
 	} {
 		for _, line := range agentLines(role.title, s.Nodes, role.name, width) {
-			p = append(p, pictureLine{text: line, label: labelWidth})
+			p = append(p, frameLine{text: line, label: labelWidth})
 		}
 	}
 	return p
 }
 
 // silent adds a line if the agent does not answer.
-func (o *overview) silent(p picture) picture {
-	if o.silence == nil {
+func (o *overview) silent(p frame) frame {
+	if o.statusErr == nil {
 		return p
 	}
 	text := "no answer"
 	if !o.statusAt.IsZero() {
 		text += " since " + o.statusAt.Format(time.TimeOnly)
 	}
-	return append(p, pictureLine{text: text + ": " + oneLine(o.silence), look: alarm})
+	return append(p, frameLine{text: text + ": " + oneLine(o.statusErr), style: alarm})
 }
 
 // agentLines names the agents of one role. Those that are missing come first.
@@ -154,20 +154,20 @@ func agentLines(title string, nodes []raftlock.Node, role string, width int) []s
 	return lines
 }
 
-// lockTable describes the first most locks.
-func (o *overview) lockTable(now time.Time, most, width int) picture {
-	var p picture
-	if o.noLocks != nil {
+// lockTable renders the table of locks, with up to most rows.
+func (o *overview) lockTable(now time.Time, most, width int) frame {
+	var p frame
+	if o.locksErr != nil {
 		text := "the locks cannot be read"
 		if !o.locksAt.IsZero() {
 			text = "these are the locks of " + o.locksAt.Format(time.TimeOnly)
 			now = o.locksAt
 		}
-		p = append(p, pictureLine{text: text + ": " + oneLine(o.noLocks), look: alarm})
+		p = append(p, frameLine{text: text + ": " + oneLine(o.locksErr), style: alarm})
 	}
 	if len(o.locks) == 0 {
 		if !o.locksAt.IsZero() {
-			p = append(p, pictureLine{text: "no lock is held"})
+			p = append(p, frameLine{text: "no lock is held"})
 		}
 		return p
 	}
@@ -176,20 +176,20 @@ func (o *overview) lockTable(now time.Time, most, width int) picture {
 		rows = append(rows, []string{plain(l.Name), plain(heldByText(l)), o.heldFor(l, now), plain(queueText(l))})
 	}
 	for i, line := range table(rows, width) {
-		look := normal
+		style := normal
 		switch {
 		case i == 0:
-			look = heading
+			style = heading
 		case o.locks[i-1].Waiters > 0:
-			look = contested
+			style = contested
 		}
-		p = append(p, pictureLine{text: line, look: look})
+		p = append(p, frameLine{text: line, style: style})
 	}
 	switch {
 	case o.more:
-		p = append(p, pictureLine{text: "and more: raftlock ls"})
+		p = append(p, frameLine{text: "and more: raftlock ls"})
 	case len(o.locks) > most:
-		p = append(p, pictureLine{text: fmt.Sprintf("and %d more: raftlock ls", len(o.locks)-most)})
+		p = append(p, frameLine{text: fmt.Sprintf("and %d more: raftlock ls", len(o.locks)-most)})
 	}
 	return p
 }
@@ -236,7 +236,7 @@ func queueText(l raftlock.LockInfo) string {
 	return fmt.Sprintf("%d: %s", l.Waiters, strings.Join(names, ", "))
 }
 
-// shortWho is who, without the agent if the owner's name ends with it: "uid:1000@web-1".
+// shortWho is like who, but omits the agent if the owner already names it: "uid:1000@web-1".
 func shortWho(owner, session, agent string) string {
 	if strings.HasSuffix(owner, "@"+agent) {
 		agent = ""
@@ -245,17 +245,17 @@ func shortWho(owner, session, agent string) string {
 }
 
 // lastChanges describes the changes, the newest first.
-func (o *overview) lastChanges() picture {
-	var p picture
-	if o.noChanges != nil {
-		p = append(p, pictureLine{text: "no more changes: " + oneLine(o.noChanges), look: alarm})
+func (o *overview) lastChanges() frame {
+	var p frame
+	if o.changesErr != nil {
+		p = append(p, frameLine{text: "no more changes: " + oneLine(o.changesErr), style: alarm})
 	}
 	for _, c := range slices.Backward(o.changes) {
 		text := changeText(c.Change)
 		if c.What == raftlock.Missed {
 			text = "some changes were missed"
 		}
-		p = append(p, pictureLine{text: c.at.Format(time.TimeOnly) + "  " + text, label: len(time.TimeOnly)})
+		p = append(p, frameLine{text: c.at.Format(time.TimeOnly) + "  " + text, label: len(time.TimeOnly)})
 	}
 	return p
 }
@@ -285,5 +285,5 @@ func table(rows [][]string, width int) []string {
 
 // oneLine returns an error's text for people, without line breaks.
 func oneLine(err error) string {
-	return plain(strings.Join(strings.Fields(forPeople(err.Error())), " "))
+	return plain(strings.Join(strings.Fields(cleanError(err.Error())), " "))
 }

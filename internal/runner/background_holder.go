@@ -1,0 +1,130 @@
+//go:build linux
+
+package runner
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// BackgroundHolder is a background process that renews a lock while another process lives, and then
+// releases it. The lock was taken without a session.
+type BackgroundHolder struct {
+	Socket string        `json:"socket"`
+	Lock   string        `json:"lock"`
+	Owner  string        `json:"owner"`
+	Token  uint64        `json:"token"`
+	TTL    time.Duration `json:"ttl"`
+	// Deadline is the holder deadline, on CLOCK_BOOTTIME.
+	Deadline time.Duration `json:"deadline"`
+	// Polled is true if the inherited descriptor is the watched process's /proc stat file, and false if it
+	// is a pidfd. Start sets it.
+	Polled bool `json:"polled"`
+}
+
+// Start starts the background holder for a process. program is the command line that calls
+// RunBackgroundHolder; Start appends h to it as JSON.
+func (h BackgroundHolder) Start(program []string, of *Process) error {
+	h.Socket, h.Polled = absolute(h.Socket), of.polled
+	config, err := json.Marshal(h)
+	if err != nil {
+		return fmt.Errorf("start the background holder: %w", err)
+	}
+	// Use a new login session, so that signals from the script's terminal or shell do not reach it.
+	process, err := startHelper("raftlock", append(program, string(config)), of.file, &syscall.SysProcAttr{Setsid: true})
+	if err != nil {
+		return fmt.Errorf("start the background holder: %w", err)
+	}
+	return process.Release()
+}
+
+// RunBackgroundHolder is the main function of the background holder. It returns when the watched
+// process exits or the lock is lost. The parent has exited by then, so nobody reads its errors.
+func RunBackgroundHolder(ctx context.Context, config string) (int, error) {
+	// A supervisor may signal all processes of a service at once. The background holder must outlive the
+	// watched process, or nobody would release the lock.
+	for _, s := range forwarded {
+		signal.Ignore(s)
+	}
+	var h BackgroundHolder
+	err := errors.Join(json.Unmarshal([]byte(config), &h), closeInherited(), unix.SetNonblock(inheritedLine, true))
+	if err != nil {
+		return ExitUsage, fmt.Errorf("%w; only raftlock hold may start this command", err)
+	}
+	client, err := raftlock.NewClient(raftlock.WithSocket(h.Socket))
+	if err != nil {
+		return ExitUsage, err
+	}
+	defer client.Close()
+	living, done := (&Process{file: os.NewFile(inheritedLine, "process"), polled: h.Polled}).While(ctx)
+	defer done()
+	if h.renew(living, client) {
+		return ExitLost, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.TTL) // then the lock is free anyway
+	defer cancel()
+	return 0, h.release(ctx, client)
+}
+
+// releasePause is the time between two tries to release a lock.
+const releasePause = 500 * time.Millisecond
+
+// release releases the lock. It tries again until ctx ends, for example while the agent restarts.
+func (h BackgroundHolder) release(ctx context.Context, client *raftlock.Client) error {
+	for {
+		_, err := client.Release(ctx, raftlock.PlainRelease{Lock: h.Lock, Owner: h.Owner, Token: h.Token})
+		if err == nil || isLost(err) {
+			return nil
+		}
+		select {
+		case <-time.After(releasePause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// untilRenewal returns how long to wait before the next renewal. It counts from the deadline, because
+// a response can arrive when most of the TTL has passed.
+func (h BackgroundHolder) untilRenewal(deadline, now time.Duration) time.Duration {
+	return min(max(deadline-now-h.TTL/3*2, 0), h.TTL/3)
+}
+
+// isLost reports whether the answer to a renewal or a release says that the lock is not held.
+func isLost(err error) bool {
+	return errors.Is(err, raftlock.ErrNotHeld) || errors.Is(err, raftlock.ErrNotOwner) || errors.Is(err, raftlock.ErrStaleToken)
+}
+
+// renew renews the lock until ctx ends. It returns true if the lock was lost before that.
+// Other errors do not mean that: the next renewal may succeed.
+func (h BackgroundHolder) renew(ctx context.Context, client *raftlock.Client) (lost bool) {
+	pause := h.untilRenewal(h.Deadline, clock())
+	for {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return false
+		}
+		asking, cancel := context.WithTimeout(ctx, h.TTL/3)
+		l, err := client.Renew(asking, raftlock.PlainRenew{Lock: h.Lock, Owner: h.Owner, Token: h.Token})
+		cancel()
+		switch {
+		case err == nil:
+			pause = h.untilRenewal(l.Deadline, clock())
+		case isLost(err):
+			return true
+		default:
+			pause = h.TTL / 10
+		}
+	}
+}
