@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (
@@ -85,7 +87,7 @@ func warnDuplicate(name string, starts []sighting, log *slog.Logger) {
 	if one.card.serverID == other.card.serverID && one.card.serverID != "" {
 		message = "two agents have one name and one server id: one data directory was copied or is used twice; stop one agent"
 	}
-	log.Warn(message, slog.String(keyAgent, name), slog.Int("living", len(starts)),
+	log.Warn(message, slog.String(key.Agent, name), slog.Int("living", len(starts)),
 		slog.String("one", describe(one)), slog.String("one_server_id", one.card.serverID),
 		slog.String("other", describe(other)), slog.String("other_server_id", other.card.serverID))
 }

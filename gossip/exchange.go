@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 // exchangePauses are the pauses before each exchange, after an agent has found others.
@@ -54,7 +56,7 @@ func (s *exchanger) exchange() {
 	}
 	with := others[s.rand.IntN(len(others))].String()
 	if err := s.dial(with); err != nil {
-		s.pool.log.Debug("exchange failed", slog.String(keyAddress, with), slog.Any(keyError, err))
+		s.pool.log.Debug("exchange failed", slog.String(key.Address, with), slog.Any(key.Error, err))
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (
@@ -136,7 +138,7 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 			failed = j.dial(netip.AddrPortFrom(at.Addr(), defaultPort).String())
 		}
 		if failed != nil {
-			j.pool.log.Debug("join target does not answer", slog.String(keyAddress, at.String()), slog.Any(keyError, failed))
+			j.pool.log.Debug("join target does not answer", slog.String(key.Address, at.String()), slog.Any(key.Error, failed))
 			err = failed
 		}
 	}
@@ -179,7 +181,7 @@ func (j *joiner) alone() bool { return j.pool.view.Load().others == 0 }
 func (j *joiner) warnUnreachable(err error) {
 	if now := time.Now(); now.Sub(j.lastWarning) >= unreachableWarningInterval {
 		j.lastWarning = now
-		attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(keyError, err)}
+		attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(key.Error, err)}
 		if port := j.pool.cfg.Port; port != 0 && port != defaultPort && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
 			attrs = append(attrs, slog.String("hint", fmt.Sprintf("a --join without a port means port %d, as this agent's --gossip-port; write host:port if the other has another one", port)))
 		}

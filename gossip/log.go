@@ -9,14 +9,6 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// Keys of the log.
-const (
-	keyAgent     = key.Agent
-	keyAddress   = key.Address
-	keyComponent = key.Component
-	keyError     = key.Error
-)
-
 // lineBytesMax limits a log line of Serf, because the line may quote what an unknown node
 // has sent.
 const lineBytesMax = 1024
@@ -27,7 +19,7 @@ const lineBytesMax = 1024
 type serfLog struct{ log *slog.Logger }
 
 func newSerfLogger(to *slog.Logger) *log.Logger {
-	return log.New(serfLog{to.With(slog.String(keyComponent, "serf"))}, "", 0)
+	return log.New(serfLog{to.With(slog.String(key.Component, "serf"))}, "", 0)
 }
 
 // Write never fails, and it does not keep line after it returns.
@@ -56,7 +48,7 @@ func (p *Pool) logChanges(old, next []Member) {
 		if known && was == m {
 			continue
 		}
-		attrs := []any{slog.String(keyAgent, m.Name), slog.String(keyAddress, m.Address), slog.String(key.Node, m.ServerID)}
+		attrs := []any{slog.String(key.Agent, m.Name), slog.String(key.Address, m.Address), slog.String(key.Node, m.ServerID)}
 		if what := describeChange(was, m, known); what != "" {
 			p.log.Log(ctx, level, what, attrs...)
 		} else {
@@ -64,7 +56,7 @@ func (p *Pool) logChanges(old, next []Member) {
 		}
 	}
 	for name := range before {
-		p.log.Log(ctx, level, "agent left", slog.String(keyAgent, name))
+		p.log.Log(ctx, level, "agent left", slog.String(key.Agent, name))
 	}
 }
 

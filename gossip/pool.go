@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 var (
@@ -96,7 +98,7 @@ func New(cfg Config) (*Pool, error) {
 	}
 	p := &Pool{
 		cfg:            cfg,
-		log:            cfg.Log.With(slog.String(keyComponent, "gossip")),
+		log:            cfg.Log.With(slog.String(key.Component, "gossip")),
 		guard:          cfg.Guard,
 		targetsTried:   len(cfg.Join) == 0,
 		ready:          make(chan struct{}),
@@ -287,7 +289,7 @@ func (p *Pool) Run(ctx context.Context) error {
 	err = errors.Join(s.Leave(), s.Shutdown())
 	drain.Wait()
 	if err != nil {
-		p.log.Warn("could not leave the gossip pool cleanly", slog.Any(keyError, err))
+		p.log.Warn("could not leave the gossip pool cleanly", slog.Any(key.Error, err))
 	}
 	return nil
 }
@@ -386,7 +388,7 @@ func (p *Pool) sendCard(ctx context.Context, s *serf.Serf) {
 		// An error only means that the wait was too long. Serf continues to send the
 		// card.
 		if err := s.SetTags(tags); err != nil {
-			p.log.Debug("broadcasting the tags timed out", slog.Any(keyError, err))
+			p.log.Debug("broadcasting the tags timed out", slog.Any(key.Error, err))
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (
@@ -44,7 +46,7 @@ func (s *strangers) note(at netip.AddrPort, isStranger bool, err error) {
 	known.why, known.answered = at.String()+": "+err.Error(), now
 	if now.Sub(known.warned) >= strangerWarningInterval {
 		known.warned = now
-		s.log.Warn("a join target does not belong to this cluster", slog.String(keyAddress, at.String()), slog.Any(keyError, err))
+		s.log.Warn("a join target does not belong to this cluster", slog.String(key.Address, at.String()), slog.Any(key.Error, err))
 	}
 	s.known[at] = known
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (
@@ -125,7 +126,7 @@ func (t *transport) receivePackets() {
 		case p := <-t.sockets.PacketCh():
 			content, err := t.guard.Unseal(p.Buf)
 			if err != nil {
-				t.log.Debug("a packet is refused", slog.String(keyAddress, p.From.String()), slog.Any(keyError, err))
+				t.log.Debug("a packet is refused", slog.String(key.Address, p.From.String()), slog.Any(key.Error, err))
 				continue
 			}
 			p.Buf = content
@@ -196,7 +197,7 @@ func (t *transport) accept(c net.Conn) {
 	accepted, err := t.guard.Accept(c)
 	t.undecided.Remove(c)
 	if err != nil {
-		t.log.Debug("a connection is refused", slog.String(keyAddress, c.RemoteAddr().String()), slog.Any(keyError, err))
+		t.log.Debug("a connection is refused", slog.String(key.Address, c.RemoteAddr().String()), slog.Any(key.Error, err))
 		return
 	}
 	_ = accepted.SetDeadline(time.Time{})

@@ -4,6 +4,8 @@ import (
 	"log/slog"
 
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 // unreadableMax is how many nodes are remembered whose card could not be read. When
@@ -30,5 +32,5 @@ func (s *unreadableCards) logOnce(m *serf.Member, why error) {
 	}
 	s.seen[name] = true
 	s.log.Warn("ignoring a gossip member with invalid tags", slog.String("node", name),
-		slog.String("gossip", addressText(addressOf(m))), slog.Any(keyError, why))
+		slog.String("gossip", addressText(addressOf(m))), slog.Any(key.Error, why))
 }

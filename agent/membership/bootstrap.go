@@ -379,8 +379,8 @@ func (b *Bootstrap) Founded() error {
 	return err
 }
 
-// FirstVoters returns with how many voters the cluster began. If this agent was not one of them,
-// it returns how many the cluster was to have when the leader made the agent a member, or 0.
+// FirstVoters returns the cluster's initial number of voters. If this agent was not one of them,
+// it returns the target number at the time when the leader made it a member, or 0.
 func (b *Bootstrap) FirstVoters() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -4,8 +4,8 @@ package membership
 // make any agent of the cluster a member of Raft, and remove it again.
 
 // JoinRaft records that this agent runs a Raft server from now on, because the leader has
-// made it a member. members are all members of Raft now, this agent included, and voters is how
-// many voters the cluster is to have. It also marks the data directory for a cluster version; see
+// made it a member. members are all members of Raft now, this agent included, and voters is the
+// target number of voters. It also marks the data directory for a cluster version; see
 // Mark.
 //
 // Call it before the server starts. The leader may make this agent a voter soon after that,

@@ -37,7 +37,7 @@ type record struct {
 	// Members are the members of Raft when the leader made this agent one of them. It is
 	// empty for an agent that has only been a member since the first start.
 	Members []peer `json:"members,omitempty"`
-	// Voters is how many voters the cluster was to have at that time. 0: the leader did not say.
+	// Voters is the target number of voters at that time. 0: the leader did not say.
 	Voters int `json:"voters,omitempty"`
 	// Own is the list that this agent has made as founder. If its id is the same as
 	// Cluster, the list is complete; otherwise the agent still asks for promises. Every

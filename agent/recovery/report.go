@@ -161,7 +161,7 @@ func (r *Report) votersAmong(names map[string]string) (voters []string) {
 	return voters
 }
 
-// voters returns how many voters the new cluster is to have: as many as the old one had, or
+// voters returns the new cluster's target number of voters: as many as the old one had, or
 // one more if that number is even.
 func (r *Report) voters(otherwise int) uint32 {
 	return uint32(min(cmp.Or(r.Voters, otherwise)|1, 7))

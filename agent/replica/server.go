@@ -45,7 +45,7 @@ type Config struct {
 	ReplaceAfter time.Duration
 	// ReplaceSooner is true if the operator has not set ReplaceAfter. See roles.Situation.
 	ReplaceSooner bool
-	// FirstVoters returns with how many voters the cluster began, as far as this agent knows, or 0.
+	// FirstVoters returns the cluster's initial number of voters, or 0 if unknown.
 	FirstVoters func() int
 	// Joins is true if the agent has join targets, so that gossip finds other agents soon after the start.
 	Joins bool

@@ -37,7 +37,7 @@ type SwitchConfig struct {
 	Server *Server
 	// ClusterID returns the id of this agent's cluster.
 	ClusterID func() string
-	// Members asks the leader for the members of Raft, and how many voters there are to be.
+	// Members asks the leader for the members of Raft, and the target number of voters.
 	Members func(ctx context.Context) (members []membership.Member, voters int, err error)
 	Twins   Twins
 	Record  Record

@@ -185,12 +185,12 @@ func (s Situation) changeStandbys() (Step, bool) {
 		return Step{}, false
 	}
 	if len(have) < standbysReady {
-		return Step{Add, candidate, candidate.Name + " gets ready to take a voter's place"}, true
+		return Step{Add, candidate, candidate.Name + " becomes a standby"}, true
 	}
 	// Add one more standby if its zone would spread the voters better.
 	_, score := s.bestVoters(have)
 	if _, better := s.bestVoters(append(have, candidate)); slices.Compare(better, score) > 0 {
-		return Step{Add, candidate, "a voter is to be in zone " + candidate.Zone}, true
+		return Step{Add, candidate, "zone " + candidate.Zone + " needs a voter"}, true
 	}
 	return Step{}, false
 }

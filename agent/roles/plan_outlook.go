@@ -97,19 +97,19 @@ func (s Situation) after(step Step) Situation {
 	return s
 }
 
-// wanted says how many voters there are to be.
+// wanted describes the target number of voters.
 func (s Situation) wanted() string {
 	if s.Voters == 1 {
-		return "the cluster is to have 1 voter"
+		return "the target is 1 voter"
 	}
-	return fmt.Sprintf("the cluster is to have %d voters", s.Voters)
+	return fmt.Sprintf("the target is %d voters", s.Voters)
 }
 
-// because says why the server is to be replaced or removed.
+// because says why the server will be replaced or removed.
 func (s Situation) because(v Server) string {
 	switch {
 	case v.Lost:
-		return v.Name + " never returns"
+		return v.Name + " is permanently lost"
 	case v.Leaving:
 		return v.Name + " is being drained"
 	case v.Forwarder:

@@ -17,7 +17,7 @@ import (
 type rule struct {
 	name    string
 	cluster string
-	voters  int    // how many the cluster is to have
+	voters  int    // how many the target is
 	steps   string // all that Next wants, one after another
 }
 
@@ -180,11 +180,11 @@ func TestOutlook(t *testing.T) {
 		{"n1 n2 n3(away 10s, awaited 5s) / n6(away 20s, running)", 3, []string{"n3 has been gone for 10s; n6 takes its place"}},
 		{"n1 n2 n3(away 40s)", 3, []string{"n3 has been gone for 40s, and no other agent could take its place"}},
 		{"n1 n2 n3(away 10m)", 3, []string{"n3 has been gone for 10m, and no other agent can take its place: start another one"}},
-		{"n1 n2 n3(lost, away 5s) / n4", 3, []string{"n3 never returns; n4 takes its place"}},
+		{"n1 n2 n3(lost, away 5s) / n4", 3, []string{"n3 is permanently lost; n4 takes its place"}},
 		{"n1 n2(leaving) n3 / n4", 3, []string{"n2 is being drained; n4 takes its place"}},
 		{"n1 n2(forwarder) n3 / n4", 3, []string{"n2 may not vote any more (--role forwarder); n4 takes its place"}},
 		{"n1 n2(leaving) n3", 3, []string{"n2 is being drained, and no other agent can take its place: start another one"}},
-		{"n1 n2 n3", 1, []string{"n2 loses its vote: the cluster is to have 1 voter", "n3 loses its vote: the cluster is to have 1 voter"}},
+		{"n1 n2 n3", 1, []string{"n2 loses its vote: the target is 1 voter", "n3 loses its vote: the target is 1 voter"}},
 		{"n1 / n2 / n3(behind)", 3, []string{"n2 becomes a voter", "n3 becomes a voter when it has caught up"}},
 		{"n1 / n2", 3, []string{"two hosts tolerate no failure: a small third one would help"}},
 		{"n1 n2", 3, []string{"two hosts tolerate no failure: a small third one would help"}},
