@@ -250,7 +250,7 @@ func (c *Cluster) logger(h *Host) *slog.Logger {
 }
 
 // watchful reads the agents' logs for the checkers. From three messages they learn which host
-// leads a term ("became leader"), that an agent has linked to its leader ("linked"), and that a
+// leads a term ("serving as leader"), that an agent has linked to its leader ("linked"), and that a
 // leader is about to change the members of Raft ("changing Raft membership").
 type watchful struct {
 	c    *Cluster
@@ -273,7 +273,7 @@ func (l watchful) WithAttrs(attrs []slog.Attr) slog.Handler {
 func (l watchful) Handle(ctx context.Context, r slog.Record) error {
 	l.c.logLines.Add(1)
 	switch r.Message {
-	case "became leader":
+	case "serving as leader":
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key == "term" {
 				l.c.W.Leader(a.Value.Uint64(), l.h)

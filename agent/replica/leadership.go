@@ -39,7 +39,7 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 	s.mu.Unlock()
 	s.deposed.Go(func() { work.manager.Run(ctx) })
 	s.deposed.Go(func() { s.leaveIfUnusable(ctx, l, started) })
-	log.Info("became leader", "term", l.Term())
+	log.Info("serving as leader", "term", l.Term())
 	return work
 }
 
@@ -51,7 +51,7 @@ func (l *leading) Deposed() {
 	l.stopManager()
 	l.Close()
 	s.deposed.Go(l.Wait)
-	s.cfg.Consensus.Log.Info("lost leadership", "term", l.Term())
+	s.cfg.Consensus.Log.Info("stopped serving as leader", "term", l.Term())
 }
 
 // Leader returns the part that does the leader's work. It is nil if this server does not
