@@ -252,7 +252,7 @@ func (c *Client) send(x *call) {
 	if x.cmd.GetPlainRelease() != nil {
 		p.Since, p.Again = proto.Uint64(x.since), x.sent > 1
 	}
-	c.link.SendProposal(p, x)
+	c.link.Propose(p, x)
 }
 
 // proposed takes the answer to a proposal.

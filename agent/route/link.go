@@ -43,10 +43,10 @@ func (s *search) serveLink(ctx context.Context, to leader) error {
 	both.Go(up.Run)
 	live, end := context.WithCancel(ctx)
 	defer end()
-	waits, later := newAwaited(up), leader{}
-	both.Go(func() { s.watchBeats(live, up, waits) })
+	out, later := newSender(up), leader{}
+	both.Go(func() { s.watchBeats(live, up, out) })
 	both.Go(func() {
-		if later = s.awaitSuccessor(live, waits); later.address != "" {
+		if later = s.awaitSuccessor(live, out); later.address != "" {
 			up.Close()
 		}
 	})
@@ -56,16 +56,16 @@ func (s *search) serveLink(ctx context.Context, to leader) error {
 	if welcome.ServerId == s.cfg.ServerID {
 		hops = 0
 	}
-	s.cfg.Parts.LinkUp(&uplink.Link{Sender: waits, LeaderID: welcome.ServerId, Hops: hops})
+	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops})
 	for {
 		frames, err := conn.Recv()
 		if err != nil {
 			break
 		}
-		beat := waits.received(frames)
+		beat := out.received(frames)
 		s.cfg.Parts.Receive(frames)
 		if beat {
-			waits.signalBeat()
+			out.signalBeat()
 		}
 	}
 	s.cfg.Parts.LinkDown()
@@ -96,7 +96,7 @@ func (s *search) dial(ctx context.Context, to leader) (link.UpConn, *linkpb.Welc
 // watchBeats closes the link when ctx ends. It also closes the link when heartbeats stay
 // unanswered and there is a leader to link to. As long as there is none, the link stays:
 // a leader that was cut off may come back before another one is elected.
-func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], waits *awaited) {
+func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out *sender) {
 	defer up.Close()
 	sessions := s.cfg.Sessions
 	for tries := 0; ctx.Err() == nil; {
@@ -108,11 +108,11 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], wait
 			tries = 0
 			// A session with a shorter TTL shortens this time. It also causes a heartbeat, which ends the wait.
 			var due <-chan time.Time
-			if waits.awaitsBeat() {
+			if out.awaitsBeat() {
 				due = time.After(sessions.UntilLeaderSilent())
 			}
 			select {
-			case <-waits.beats:
+			case <-out.beats:
 			case <-due:
 			case <-s.probes:
 			case <-ctx.Done():

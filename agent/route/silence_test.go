@@ -25,7 +25,7 @@ func beat(number uint64) *link.Up {
 // The leader is silent only while it owes an answer. A watcher's question may take long.
 func TestSilenceCountsWhileAnAnswerIsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAwaited(nowhere{})
+		a := newSender(nowhere{})
 		silent := func(what string, want time.Duration) {
 			t.Helper()
 			if got := a.silence(); got != want {
@@ -84,8 +84,8 @@ func TestASlowLeaderCausesFewQuestions(t *testing.T) {
 			net.answers[v] = voter("v0", 2, i == 0)
 		}
 		s.setLink(Link{ServerID: "v0", Address: "v0", Term: 2})
-		waits := newAwaited(nowhere{})
-		waits.Send(beat(1))
+		out := newSender(nowhere{})
+		out.Send(beat(1))
 		time.AfterFunc(time.Minute, func() {
 			net.mu.Lock()
 			defer net.mu.Unlock()
@@ -101,7 +101,7 @@ func TestASlowLeaderCausesFewQuestions(t *testing.T) {
 			}
 		})
 		began := time.Now()
-		next := s.awaitSuccessor(t.Context(), waits)
+		next := s.awaitSuccessor(t.Context(), out)
 		if took := time.Since(began) - time.Minute; next != (leader{"v3", 3}) || took > 2*time.Second {
 			t.Errorf("found %+v after %v", next, took)
 		}

@@ -19,7 +19,6 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/lease"
 	"github.com/raftlock/raftlock/telemetry/measure"
-	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
 // checkDeadlines compares the deadline V of each hold with the clock. If a hold was
@@ -122,42 +121,6 @@ func (s *session) lowerV(ttl, now time.Duration) {
 		e.frozenV = min(e.frozenV, v) // a new leader computes the end of a revoked hold from the new TTL
 	}
 	s.host.cfg.Wake() // beats are due sooner
-}
-
-// reportHold tells the application that it holds the lock, if V is far enough in the
-// future. If little time is left, the agent renews first, and extendV calls reportHold
-// again.
-func (s *session) reportHold(e *entry, now time.Duration) {
-	if !e.held || e.reported || e.lost {
-		return
-	}
-	s.unreported[e.seq] = e
-	if s.attaching != nil || s.unbound {
-		return
-	}
-	if s.v-now <= s.ttl/aheadFraction {
-		s.host.beatSoon = true
-		s.host.cfg.Wake()
-		e.spans.AddEvent(tracing.EventRenewing)
-		return
-	}
-	if e.revoked {
-		return // the leader takes it back, and the application was never told of it
-	}
-	e.reported = true
-	delete(s.unreported, e.seq)
-	s.soonest = min(s.soonest, s.v)
-	s.meter.granted(e)
-	s.logHold(e, e.spans, "granted")
-	e.spans.End(tracing.OutcomeHeld, "", e.token)
-	e.spans = nil
-	st := standingOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
-	if e.answered {
-		s.sendUpdate(st)
-		return
-	}
-	e.answered = true
-	s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: st})
 }
 
 // revoke freezes V of a hold. From now on, beats renew the session but not this hold.

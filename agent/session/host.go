@@ -284,11 +284,3 @@ func (h *Host) readClock() time.Duration {
 	h.now = h.cfg.Clock()
 	return h.now
 }
-
-// propose sends one command on the link, and keeps p until the answer comes.
-func (h *Host) propose(c *command.Command, p pending) {
-	if h.up == nil {
-		return
-	}
-	h.up.Propose(c, p.trace, p)
-}

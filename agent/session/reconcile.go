@@ -24,8 +24,7 @@ func (s *session) sync() {
 	s.retry = false
 	if a := s.attaching; a != nil {
 		s.noteFirstSending(a.Seq, s.host.cfg.Clock())
-		c := s.command(a)
-		s.host.propose(c, pending{session: s.id, what: proposeAttach, seq: c.Seq})
+		s.propose(a, pending{what: proposeAttach, seq: a.Seq})
 		return
 	}
 	if s.attachment == 0 || !s.linkHasRoom() {

@@ -7,6 +7,22 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
+// release handles the application's release of a hold.
+func (s *session) release(q *api.Release, t *api.Trace) {
+	c := &command.Command{Seq: q.Seq, Kind: &command.Command_Release{Release: &command.Release{
+		Hold: q.Hold, Token: q.Token, Lost: q.Lost,
+	}}}
+	if q.Seq == 0 {
+		s.releaseWithoutSequence(c, t)
+		return
+	}
+	e := &entry{seq: q.Seq, cmd: c}
+	if held := s.entries[q.Hold]; held != nil {
+		e.lock = held.lock // for traces
+	}
+	s.addRequest(e, t)
+}
+
 // releaseWithoutSequence repeats a release until it is applied. The SDKs give lost holds back
 // in this way, and package lines all holds.
 func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {

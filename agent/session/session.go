@@ -168,31 +168,20 @@ func newSession(h *Host, id ID, opener *process) *session {
 	return s
 }
 
+// remove forgets an entry that nobody needs any more, and ends its spans.
+func (s *session) remove(seq uint64, outcome string, why api.Reason) {
+	if e := s.entries[seq]; e != nil {
+		e.spans.End(outcome, reasons.Name(why), 0)
+		s.drop(e)
+	}
+}
+
 // drop forgets an entry.
 func (s *session) drop(e *entry) {
 	delete(s.entries, e.seq)
 	delete(s.unreported, e.seq)
 	delete(s.revoked, e.seq)
 	e.claim.End()
-}
-
-// command returns a copy of c with the session's common fields filled in. It has to be a
-// copy, because the link may still be reading a command that was sent before. Both have the
-// same Kind, which is never changed.
-func (s *session) command(c *command.Command) *command.Command {
-	out := &command.Command{Session: s.id[:], Attachment: s.attachment, Seq: c.Seq, AckMark: s.ackMark, AckAbove: s.ackAbove, Kind: c.Kind}
-	if c.GetOpen() != nil || c.GetResume() != nil {
-		out.Attachment = c.Attachment
-	}
-	s.ackTold, s.ackAboveTold = s.ackMark, len(s.ackAbove)
-	return out
-}
-
-// propose sends one of s's commands under its current attachment.
-func (s *session) propose(c *command.Command, p pending) {
-	c = s.command(c)
-	p.session, p.attachment = s.id, s.attachment
-	s.host.propose(c, p)
 }
 
 // acknowledge tells the cluster which answers the application has received. Other

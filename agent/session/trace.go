@@ -63,14 +63,6 @@ func (e *entry) ends(why api.Reason) {
 	}
 }
 
-// remove forgets an entry that nobody needs any more, and ends its spans.
-func (s *session) remove(seq uint64, outcome string, why api.Reason) {
-	if e := s.entries[seq]; e != nil {
-		e.spans.End(outcome, reasons.Name(why), 0)
-		s.drop(e)
-	}
-}
-
 // endSpans ends all spans of a session that is forgotten here.
 func (s *session) endSpans(outcome, why string) {
 	for _, e := range s.entries {

@@ -14,7 +14,6 @@ package uplink
 import (
 	"sync/atomic"
 
-	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -86,14 +85,8 @@ func RequestsOn[T any](l *Link) *Requests[T] {
 	return &Requests[T]{Link: l, unanswered: make(map[uint64]T)}
 }
 
-// Propose asks the leader to apply a command. trace is the request's trace for the leader;
-// nil: it is not recorded.
-func (r *Requests[T]) Propose(c *command.Command, trace *linkpb.Trace, note T) {
-	r.SendProposal(&linkpb.Propose{Command: c, Trace: trace}, note)
-}
-
-// SendProposal is Propose for a message that says more. It numbers the message.
-func (r *Requests[T]) SendProposal(p *linkpb.Propose, note T) {
+// Propose gives a proposal its request id, and sends it to the leader.
+func (r *Requests[T]) Propose(p *linkpb.Propose, note T) {
 	p.Id = r.add(note)
 	r.Send(&link.Up{Frame: &linkpb.Up_Propose{Propose: p}})
 }

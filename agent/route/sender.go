@@ -1,0 +1,102 @@
+package route
+
+import (
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/uplink"
+	"github.com/raftlock/raftlock/link"
+)
+
+// sender implements uplink.Sender for one link. It puts frames into the link's outbox, and tracks
+// which requests and heartbeats are unanswered, so that the router notices a silent leader.
+type sender struct {
+	outbox uplink.Sender
+	// silent fires when the silence has lasted for suspectAfter. It is stopped while nothing is awaited, so
+	// that it never wakes an idle agent.
+	silent *time.Timer
+	// beats signals that a heartbeat was sent or answered. Its capacity is 1.
+	beats chan struct{}
+
+	mu       sync.Mutex // guards the rest
+	requests map[uint64]struct{}
+	beat     uint64 // the number of the newest heartbeat; 0: it was answered
+	// since is when the first of them was sent, or when the leader was heard last, whichever is
+	// later.
+	since time.Time
+}
+
+func newSender(up uplink.Sender) *sender {
+	s := &sender{outbox: up, silent: time.NewTimer(suspectAfter), beats: make(chan struct{}, 1), requests: make(map[uint64]struct{})}
+	s.silent.Stop()
+	return s
+}
+
+// Send sends a frame. The answer to a watcher's question may take long, so it is not awaited.
+func (s *sender) Send(f *link.Up) {
+	request := f.GetPropose().GetId()
+	if q := f.GetQuery(); q != nil && q.GetWatch() == nil {
+		request = q.Id
+	}
+	s.mu.Lock()
+	if s.isEmpty() {
+		s.since = time.Now()
+		s.silent.Reset(suspectAfter)
+	}
+	if request != 0 {
+		s.requests[request] = struct{}{}
+	}
+	s.beat = max(s.beat, f.GetBeat().GetNumber())
+	s.mu.Unlock()
+	s.outbox.Send(f)
+	if f.GetBeat() != nil {
+		s.signalBeat()
+	}
+}
+
+func (s *sender) signalBeat() {
+	select {
+	case s.beats <- struct{}{}:
+	default:
+	}
+}
+
+// awaitsBeat reports whether a heartbeat is unanswered.
+func (s *sender) awaitsBeat() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.beat != 0
+}
+
+// received takes note of what the leader has sent, and reports whether that answers a heartbeat.
+func (s *sender) received(frames []*link.Down) (beat bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.since = time.Now()
+	for _, f := range frames {
+		delete(s.requests, f.GetProposed().GetId())
+		delete(s.requests, f.GetQuery().GetId())
+		if f.GetBeat().GetNumber() >= s.beat {
+			s.beat = 0
+		}
+		beat = beat || f.GetBeat() != nil
+	}
+	if s.isEmpty() {
+		s.silent.Stop()
+	} else {
+		s.silent.Reset(suspectAfter)
+	}
+	return beat
+}
+
+// silence returns for how long the leader has sent nothing although an answer is awaited.
+func (s *sender) silence() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isEmpty() {
+		return 0
+	}
+	return time.Since(s.since)
+}
+
+func (s *sender) isEmpty() bool { return len(s.requests) == 0 && s.beat == 0 }

@@ -1,0 +1,247 @@
+package session
+
+// This file follows an acquire, in order: acquire checks it and hands it to addRequest
+// (requests.go), updateAcquire takes the cluster's answer, and reportHold sends the grant to the
+// application.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/reason"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/telemetry/tracing"
+)
+
+// acquire asks for a lock. Without terms it is an ordinary exclusive one.
+func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
+	if q.GetSeq() == 0 {
+		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "an acquire needs a sequence from 1"})
+		return
+	}
+	if _, cancelled := s.repeated[repeatedKey{kind: repeatCancel, seq: q.Seq}]; cancelled {
+		return // its cancel is on the way, and the answer to that answers both
+	}
+	if s.entries[q.Seq] == nil { // otherwise it is a repetition, which is always allowed
+		if s.host.draining {
+			s.refuseAcquire(q, t, DrainReason, drainText)
+			return
+		}
+		if later, ok := s.host.admits(s.opener.peer.Identity()); !ok {
+			s.refuseAcquire(q, t, api.Reason_REASON_RATE_LIMITED, reason.TooMany("requests of this user", s.host.cfg.Limits, later))
+			return
+		}
+	}
+	a := &command.Acquire{Lock: q.Lock, Try: q.Try, Priority: q.Priority, Metadata: pairsOf(q.Metadata)}
+	c := &command.Command{Session: s.id[:], Seq: q.Seq, Kind: &command.Command_Acquire{Acquire: a}}
+	if terms != nil {
+		c.Kind = &command.Command_Take{Take: &command.Take{Acquire: a, Terms: TermsOf(terms)}}
+	}
+	if complaint := command.Valid(c); complaint != "" { // checked here, because the link cannot carry invalid UTF-8
+		s.refuseAcquire(q, t, api.Reason_REASON_INVALID, complaint)
+		return
+	}
+	claim, why, detail := s.claim(q)
+	e := &entry{seq: q.Seq, acquire: true, lock: q.Lock, cmd: c, claim: claim}
+	if why == api.Reason_REASON_LIMIT && s.recount(e, q, t) {
+		return
+	}
+	if why != api.Reason_REASON_OK {
+		s.refuseAcquire(q, t, why, detail)
+		return
+	}
+	s.addRequest(e, t)
+}
+
+// refuseAcquire refuses an acquire that the cluster never got.
+func (s *session) refuseAcquire(q *api.Acquire, t *api.Trace, why api.Reason, detail string) {
+	s.noteSequence(q.Seq)
+	s.sendAnswer(&api.Answer{Seq: q.Seq, Reason: why, Detail: detail})
+	s.host.cfg.Metrics.Acquired(measure.Refused)
+	s.host.recordRefusal(contextOf(t), s.opener.peer, q.Lock, why, detail)
+}
+
+// updateAcquire stores what the cluster says about an acquire.
+func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duration) {
+	e.acquire = true
+	if st.Lock != "" {
+		e.lock = st.Lock
+	}
+	switch st.State {
+	case command.Standing_STATE_WAITING:
+		e.position = st.Position
+		e.spans.Waiting(e.lock, st.Position)
+		s.meter.queued(e)
+		if !e.answered {
+			e.answered = true
+			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: standingOf(s, e, st)})
+		}
+	case command.Standing_STATE_HELD:
+		news := st.Asked && (!e.asked || e.why != st.Reason || e.by != st.By)
+		e.held = true
+		e.note(st)
+		e.claim.Held()
+		e.spans.Granted(st.Token)
+		if st.Revoked {
+			s.revoke(e, now)
+		}
+		if news && e.reported && !e.lost {
+			s.sendUpdate(standingOf(s, e, st))
+		}
+		s.reportHold(e, now)
+	case command.Standing_STATE_GONE:
+		s.endAcquire(e, st, "")
+	}
+}
+
+// reportHold tells the application that it holds the lock, if V is far enough in the
+// future. If little time is left, the agent renews first, and extendV calls reportHold
+// again.
+func (s *session) reportHold(e *entry, now time.Duration) {
+	if !e.held || e.reported || e.lost {
+		return
+	}
+	s.unreported[e.seq] = e
+	if s.attaching != nil || s.unbound {
+		return
+	}
+	if s.v-now <= s.ttl/aheadFraction {
+		s.host.beatSoon = true
+		s.host.cfg.Wake()
+		e.spans.AddEvent(tracing.EventRenewing)
+		return
+	}
+	if e.revoked {
+		return // the leader takes it back, and the application was never told of it
+	}
+	e.reported = true
+	delete(s.unreported, e.seq)
+	s.soonest = min(s.soonest, s.v)
+	s.meter.granted(e)
+	s.logHold(e, e.spans, "granted")
+	e.spans.End(tracing.OutcomeHeld, "", e.token)
+	e.spans = nil
+	st := standingOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
+	if e.answered {
+		s.sendUpdate(st)
+		return
+	}
+	e.answered = true
+	s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: st})
+}
+
+// endAcquire ends an entry: it neither waits nor holds any more. detail is for the answer.
+func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
+	s.drop(e)
+	as := standingOf(s, e, st)
+	e.ends(as.Reason)
+	s.meter.reportedEnd(e, as.Reason)
+	if e.lost {
+		return // the application was told already
+	}
+	if e.answered {
+		s.sendUpdate(as)
+		return
+	}
+	out := &api.Answer{Seq: e.seq, Reason: as.Reason, Detail: detail, Standing: as}
+	if as.Reason == api.Reason_REASON_LIMIT {
+		out.Detail = s.limitText()
+	}
+	s.sendAnswer(out)
+}
+
+// cancel undoes an acquire, whatever has become of it, and is repeated until it is
+// applied.
+func (s *session) cancel(target uint64) {
+	if target == 0 {
+		return
+	}
+	if len(s.repeated) >= s.entriesMax() {
+		s.sendAnswer(&api.Answer{Seq: target, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d unanswered cancels, which is the limit: wait for their answers", s.entriesMax())})
+		return
+	}
+	s.noteSequence(target)
+	s.undo(target)
+}
+
+// undo has the cluster undo an acquire.
+func (s *session) undo(target uint64) {
+	s.meter.ended(s.entries[target], measure.Released, measure.Cancelled)
+	s.forgetRequest(target)
+	s.repeatUntilApplied(repeatedKey{kind: repeatCancel, seq: target}, &command.Command{
+		Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: target}},
+	})
+}
+
+// standingOf describes the state of e to the application. If a hold was not reported to
+// the application yet, the answer is "waiting", because the application must not rely on
+// the hold yet.
+func standingOf(s *session, e *entry, st *command.Standing) *api.Standing {
+	out := &api.Standing{Seq: e.seq, Lock: e.lock, Position: e.position, Token: st.Token, Revoked: e.revoked}
+	switch {
+	case st.State == command.Standing_STATE_GONE:
+		out.State, out.Reason = api.Standing_STATE_GONE, reason.OfEnd(st.Gone)
+	case e.lost:
+		out.State, out.Reason = api.Standing_STATE_GONE, api.Reason_REASON_LOST
+	case e.held && e.reported:
+		out.State, out.DeadlineNanos = api.Standing_STATE_HELD, uint64(s.v)
+		out.Mode, out.Permit = api.Mode(e.mode), e.permit
+		out.Asked, out.By, out.Why = e.asked, e.by, e.why
+		if e.revoked {
+			out.DeadlineNanos = uint64(min(s.v, e.frozenV))
+		}
+		if e.revoked && e.listed {
+			// Only the application knows V of this hold. V of the session may have moved
+			// on after the hold was revoked.
+			out.DeadlineNanos = 0
+		}
+	default:
+		out.State, out.Token = api.Standing_STATE_WAITING, 0
+	}
+	return out
+}
+
+// pairsOf returns metadata in the form that commands have.
+func pairsOf(metadata map[string]string) (pairs []*command.Pair) {
+	for k, v := range metadata {
+		pairs = append(pairs, &command.Pair{Key: k, Value: v})
+	}
+	slices.SortFunc(pairs, func(x, y *command.Pair) int { return cmp.Compare(x.Key, y.Key) })
+	return pairs
+}
+
+// TermsOf returns terms in the form that commands have.
+func TermsOf(t *api.Terms) *command.Terms {
+	return &command.Terms{Mode: command.Mode(t.GetMode()), Permits: t.GetPermits(), LeastNanos: t.GetLeastNanos()}
+}
+
+// heldText is the text for a try that was refused because the lock is taken.
+func heldText(r *command.Result) string {
+	if h := r.Holder; len(h.GetSession()) > 0 { // a lock that is only kept has no session
+		text := fmt.Sprintf("lock is held by %q", h.Owner)
+		if h.Agent != "" {
+			text += fmt.Sprintf(" on %q", h.Agent)
+		}
+		return text
+	}
+	return r.Detail
+}
+
+// limitText is the text for an acquire that was refused because of a limit: that
+// of the session, or that of the lock's queue.
+func (s *session) limitText() string {
+	claims := 0
+	for _, e := range s.entries {
+		if e.acquire && (e.held || e.answered) {
+			claims++
+		}
+	}
+	if claims != command.WaitsAndHoldsMaxFirst && claims < command.WaitsAndHoldsMax {
+		return reason.QueueFull
+	}
+	return fmt.Sprintf("this session holds or waits for %d locks, which is the limit for one session: release some, or open another session", claims)
+}
