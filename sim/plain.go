@@ -98,7 +98,7 @@ func (s *Schedule) plainTurn(m *Member, ask *command.PlainAcquire, terms *comman
 	defer cancel()
 	clock, ttl := m.Host.Clock(), time.Duration(ask.TtlNanos)
 	s.c.Checks.calling(ask, 1)
-	reply, err := a.Plain().Take(ctx, ask, terms, 0)
+	reply, err := a.Plain().Acquire(ctx, ask, terms, 0)
 	s.c.Checks.calling(ask, -1)
 	r := reply.Result
 	unknown := terms != nil && r.GetCode() == command.Code_CODE_UNKNOWN_KIND // until all members know it

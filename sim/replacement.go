@@ -259,13 +259,14 @@ func (x *strike) move(ms []*Member) {
 // stopped, and sometimes not.
 func (x *strike) drain(m *Member) {
 	a := m.Agent()
-	a.Sessions().Drain(true)
+	a.Sessions().Leave()
+	a.Sessions().SetTurn(true)
 	stops := x.rng.IntN(2) == 0
 	x.s.later(x.upTo(awayMax), func() {
 		if stops && x.s.peace.Err() == nil && m.Host.Up() {
 			m.Host.Restart()
 		}
-		a.Sessions().Drain(false)
+		a.Sessions().CancelDrain()
 	})
 }
 

@@ -31,7 +31,8 @@ func TestStoryMembersCrashWhileTheyChange(t *testing.T) {
 					comes = m
 				}
 			}
-			leaves.Agent().Sessions().Drain(true)
+			leaves.Agent().Sessions().Leave()
+			leaves.Agent().Sessions().SetTurn(true)
 			time.Sleep(after)
 			comes.Host.Restart()
 			time.Sleep(after / 10)
@@ -49,7 +50,8 @@ func TestStoryNewVotersComeBackTogether(t *testing.T) {
 		held := c.lock(c.open(c.Forwarders[0], "app", time.Minute), "x")
 		gone := c.Voters[:2]
 		for _, m := range gone {
-			m.Agent().Sessions().Drain(true)
+			m.Agent().Sessions().Leave()
+			m.Agent().Sessions().SetTurn(true)
 		}
 		c.Wait(2*time.Minute, "two new voters", func() bool {
 			voters, _ := c.roles()
@@ -76,7 +78,8 @@ func TestStoryOldFilesAreNotRead(t *testing.T) {
 	story(t, func(c *Cluster) {
 		m := c.Candidates[0]
 		c.Wait(time.Minute, "new member", func() bool { return m.Agent().HasReplica() })
-		m.Agent().Sessions().Drain(true)
+		m.Agent().Sessions().Leave()
+		m.Agent().Sessions().SetTurn(true)
 		c.Wait(2*time.Minute, "Raft server that stops", func() bool { return m.node() == nil })
 		held := c.lock(c.open(c.Voters[0], "app", time.Minute), "x")
 		c.W.OnFrame(func(f *Frame) Action {
@@ -85,7 +88,7 @@ func TestStoryOldFilesAreNotRead(t *testing.T) {
 			}
 			return Deliver
 		})
-		m.Agent().Sessions().Drain(false)
+		m.Agent().Sessions().CancelDrain()
 		c.Wait(time.Minute, "Raft server that runs", func() bool { return m.node() != nil })
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()

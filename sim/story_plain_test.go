@@ -25,7 +25,7 @@ func (c *Cluster) plain(m *Member, x *command.Command) *command.Result {
 func (c *Cluster) plainTake(ctx context.Context, m *Member, owner, request string, ttl time.Duration) (*command.Result, error) {
 	r, err := m.Agent().Plain().Acquire(ctx, &command.PlainAcquire{
 		Owner: owner, Lock: "x", TtlNanos: uint64(ttl), RequestId: request, Identity: "uid:1000",
-	})
+	}, nil, 0)
 	return r.Result, err
 }
 

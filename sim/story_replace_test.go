@@ -316,12 +316,13 @@ func TestStoryDrainedVoterComesBack(t *testing.T) {
 	story(t, func(c *Cluster) {
 		m := c.Leader()
 		lock := c.contend(m, m)
-		m.Agent().Sessions().Drain(true)
+		m.Agent().Sessions().Leave()
+		m.Agent().Sessions().SetTurn(true)
 		c.Wait(2*time.Minute, "Raft server that stops", func() bool { return m.node() == nil })
 		if c.isVoter(m) {
 			c.Fatal("%s still votes", m.Host.Name)
 		}
-		m.Agent().Sessions().Drain(false)
+		m.Agent().Sessions().CancelDrain()
 		for _, other := range c.Candidates[1:] { // so that there is no other agent
 			other.Host.PowerOff()
 		}

@@ -31,7 +31,7 @@ const (
 	waitAhead = time.Second
 	// A caller is told that it holds the lock only if at least this part of the TTL, one
 	// sixth, is left before V.
-	aheadFraction = 6
+	AheadFraction = 6
 )
 
 // requestKey names one request of a plain session, as its callers do.
@@ -74,15 +74,10 @@ type wait struct {
 // when the log has it. When the Client closes, it cancels nothing: if the caller sends the
 // same request to another agent before the wait's lease ends, the request keeps its place
 // in the queue.
-func (c *Client) Acquire(ctx context.Context, want *command.PlainAcquire) (Reply, error) {
-	return c.Take(ctx, want, nil, 0)
-}
-
-// Take is Acquire with terms. If terms is nil, the lock is an ordinary exclusive one.
 //
-// If limit is not 0, the request leaves the queue when that time has passed since the call. Only ctx
+// If terms is nil, the lock is exclusive. If limit is not 0, the request leaves the queue when that time has passed since the call. Only ctx
 // limits the first try and the completion of a grant, so a free lock is granted however short limit is.
-func (c *Client) Take(ctx context.Context, want *command.PlainAcquire, terms *command.Terms, limit time.Duration) (Reply, error) {
+func (c *Client) Acquire(ctx context.Context, want *command.PlainAcquire, terms *command.Terms, limit time.Duration) (Reply, error) {
 	inQueue := ctx
 	if limit > 0 {
 		var stop context.CancelFunc
@@ -293,7 +288,7 @@ func (c *Client) endsSoon(r Reply) bool {
 		return false
 	}
 	ttl := time.Duration(r.TtlNanos)
-	return lease.HolderDeadline(r.Sent, ttl)-c.cfg.Clock() < ttl/aheadFraction
+	return lease.HolderDeadline(r.Sent, ttl)-c.cfg.Clock() < ttl/AheadFraction
 }
 
 // pause waits until it is time to ask again: something has changed in the plain session,

@@ -33,7 +33,7 @@ func (s *cluster) plainlyFor(ctx context.Context, ttl time.Duration, request str
 		defer close(a.done)
 		a.reply, a.err = s.c.Acquire(ctx, &command.PlainAcquire{
 			Owner: "o", Lock: "x", TtlNanos: uint64(ttl), RequestId: request, Identity: "uid:1",
-		})
+		}, nil, 0)
 	}()
 	return a
 }
@@ -122,7 +122,7 @@ func TestPlainShortWaitForASlowCluster(t *testing.T) {
 		const ttl = uint64(time.Minute)
 		told := make(chan Reply, 1)
 		go func() {
-			r, _ := s.c.Take(context.Background(), &command.PlainAcquire{
+			r, _ := s.c.Acquire(context.Background(), &command.PlainAcquire{
 				Owner: "o", Lock: "x", TtlNanos: ttl, RequestId: "r", Identity: "uid:1",
 			}, nil, time.Millisecond)
 			told <- r
@@ -146,7 +146,7 @@ func TestPlainWaitNamesItsLeastTimeLast(t *testing.T) {
 		const least = uint64(time.Minute)
 		told := make(chan error, 1)
 		go func() {
-			_, err := s.c.Take(context.Background(), &command.PlainAcquire{
+			_, err := s.c.Acquire(context.Background(), &command.PlainAcquire{
 				Owner: "o", Lock: "x", TtlNanos: uint64(9 * time.Second), RequestId: "r", Identity: "uid:1",
 			}, &command.Terms{LeastNanos: least}, 0)
 			told <- err
@@ -449,7 +449,7 @@ func TestReleasesHaveTheirOwnBound(t *testing.T) {
 			all = append(all, s.plainly("r"))
 		}
 		synctest.Wait()
-		if _, err := s.c.Acquire(ctx, &command.PlainAcquire{Owner: "p", Lock: "x", TtlNanos: 1e9, Identity: "i"}); !errors.Is(err, ErrTooMany) {
+		if _, err := s.c.Acquire(ctx, &command.PlainAcquire{Owner: "p", Lock: "x", TtlNanos: 1e9, Identity: "i"}, nil, 0); !errors.Is(err, ErrTooMany) {
 			t.Fatalf("one too many: %v", err)
 		}
 		s.proposals()

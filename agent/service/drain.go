@@ -33,7 +33,7 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 		if sessions.Leaving() {
 			d.s.log.Info("drain", "draining", false)
 		}
-		sessions.Drain(false)
+		sessions.CancelDrain()
 		return out, nil
 	}
 	begun := sessions.Leave()

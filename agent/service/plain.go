@@ -39,9 +39,6 @@ const (
 	// is how long it waits until the cancel is applied, so that it can tell the
 	// caller whether the request had any effect.
 	plainCancelTimeout = 5 * time.Second
-	// A caller is told about a hold only if at least one sixth of its TTL is left. If
-	// less is left, the agent renews the hold first.
-	plainAheadFraction = 6
 	requestIDBytes     = 16
 )
 
@@ -151,7 +148,7 @@ func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAc
 // or a refusal. One error is not a refusal yet: a *plain.WaitOver, which waitOver
 // handles.
 func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.Terms, wait time.Duration) (*api.PlainLock, error) {
-	r, err := s.a.Plain().Take(ctx, a, terms, wait)
+	r, err := s.a.Plain().Acquire(ctx, a, terms, wait)
 	var over *plain.WaitOver
 	switch {
 	case errors.As(err, &over):
@@ -331,7 +328,7 @@ func (s *API) plainLock(lock, owner string, r plain.Reply) *api.PlainLock {
 
 // ahead reports whether V is far enough away for the caller to make use of the hold.
 func (s *API) ahead(l *api.PlainLock) bool {
-	return time.Duration(l.DeadlineNanos)-s.cfg.Clock() >= time.Duration(l.TtlNanos)/plainAheadFraction
+	return time.Duration(l.DeadlineNanos)-s.cfg.Clock() >= time.Duration(l.TtlNanos)/plain.AheadFraction
 }
 
 // answered returns the refusal for a plain request that was answered with no, and nil

@@ -23,15 +23,12 @@ const (
 
 var drainText = ErrDrained.Error() + "; " + DrainAdvice
 
-// Drain says whether this agent is to stop soon. While it is, it refuses new sessions and
-// new acquires, and its heartbeats say that another agent should vote instead. Sessions that
-// exist go on: they are renewed and resumed, more processes join them, and what they hold or
-// wait for stays.
-func (h *Host) Drain(on bool) {
+// CancelDrain ends a drain: this agent accepts new sessions and acquires again.
+func (h *Host) CancelDrain() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.setLeaving(on)
-	h.draining = on
+	h.setLeaving(false)
+	h.draining = false
 }
 
 // Leave begins a drain without refusing anything yet: only the heartbeats say that this agent is

@@ -21,7 +21,8 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 		a.acquire(4, "w") // nobody answers it
 		s.frames()
 		a.heard()
-		s.h.Drain(true)
+		s.h.Leave()
+		s.h.SetTurn(true)
 		if !s.beat().Leaving {
 			t.Error("the leader is not told")
 		}
@@ -56,7 +57,7 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 			t.Errorf("a resume is proposed as %v", p.Command)
 		}
 
-		s.h.Drain(false)
+		s.h.CancelDrain()
 		stranger = s.connect(&app{id: ID{9}, exited: make(chan struct{})})
 		stranger.open(1, usualTTL)
 		if p := s.proposal(); p.Command.GetOpen() == nil {
@@ -69,7 +70,8 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 // be stopped, its heartbeats put it first under every leader.
 func TestAgentThatMayStopStaysFirst(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
-		s.h.Drain(true)
+		s.h.Leave()
+		s.h.SetTurn(true)
 		if b := s.beat(); b.LeavingNanos >= uint64(toldFirst) {
 			t.Errorf("leaving for %v before anybody was told", time.Duration(b.LeavingNanos))
 		}
@@ -77,8 +79,9 @@ func TestAgentThatMayStopStaysFirst(t *testing.T) {
 		if b := s.beat(); b.LeavingNanos < uint64(toldFirst) {
 			t.Errorf("leaving for %v only", time.Duration(b.LeavingNanos))
 		}
-		s.h.Drain(false)
-		s.h.Drain(true)
+		s.h.CancelDrain()
+		s.h.Leave()
+		s.h.SetTurn(true)
 		if b := s.beat(); b.LeavingNanos >= uint64(toldFirst) {
 			t.Error("a new drain counts as the earlier one")
 		}
