@@ -152,8 +152,8 @@ func (a *Agent) report(b *linkpb.Beat) {
 
 // answered takes the answer to a heartbeat.
 func (a *Agent) answered(b *linkpb.BeatAnswer) {
-	a.startup.heard(cmp.Or(b.Awaits, a.doubts(b)))
-	a.member.Heard(a.router.Link().Term, b)
+	a.startup.heard(cmp.Or(b.Awaits, a.awaitsVerification(b)))
+	a.member.Heard(a.router.Leader().Term, b)
 }
 
 // nameOf returns the name of the agent that has a Raft server, or "" if it is not known. Gossip
@@ -260,8 +260,8 @@ func (a *Agent) Behind() uint64 { return a.raft.Behind() }
 // linked is false and the other results are zero. The answer is a hint: the leader
 // may have been deposed since.
 func (a *Agent) LeaderLink() (serverID, address string, term uint64, linked bool) {
-	l := a.router.Link()
-	return l.ServerID, l.Address, l.Term, l != route.Link{}
+	l := a.router.Leader()
+	return l.ServerID, l.Address, l.Term, l != route.Leader{}
 }
 
 // Name returns this agent's name, which is unique among agents.

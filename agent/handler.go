@@ -101,7 +101,7 @@ func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswe
 // says why. Order is safe to repeat.
 func (a *Agent) Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer, error) {
 	q := &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Order{Order: o}}
-	at, ask := a.router.Link().Address, a.cfg.Network.Ask
+	at, ask := a.router.Leader().Address, a.cfg.Network.Ask
 	if at == "" {
 		return nil, errors.Join(plain.ErrNotSent, plain.Unreached(a.Reach()))
 	}
@@ -136,7 +136,7 @@ func (a *Agent) askMembers(ctx context.Context, at string) (*linkpb.MembersAnswe
 // membersNow asks the leader, to which this agent has a link, for the members of Raft, and how many
 // voters there are to be.
 func (a *Agent) membersNow(ctx context.Context) ([]membership.Member, int, error) {
-	members, err := a.askMembers(ctx, a.router.Link().Address)
+	members, err := a.askMembers(ctx, a.router.Leader().Address)
 	var out []membership.Member
 	for _, s := range members.GetServers() {
 		out = append(out, membership.Member{Name: s.Name, ServerID: s.ServerId, Address: s.Address, ClusterID: a.ClusterID()})

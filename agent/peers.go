@@ -29,14 +29,14 @@ func (a *Agent) leaderReached() string {
 	if a.Reach() != api.Reason_REASON_OK {
 		return ""
 	}
-	return a.router.Link().ServerID
+	return a.router.Leader().ServerID
 }
 
 // voters returns the server ids of the voters, and of the standbys, which may be voters at any moment.
 // It returns none if this agent is a forwarder and no member answers. The leader is asked last: all
 // agents ask when the members change, and its answer lists all agents.
 func (a *Agent) voters(ctx context.Context) (ids []string) {
-	for _, at := range append(a.router.SomeVoters(), a.router.Link().Address) {
+	for _, at := range append(a.router.SomeVoters(), a.router.Leader().Address) {
 		for _, s := range a.Members(ctx, at).GetServers() {
 			ids = append(ids, s.ServerId)
 		}

@@ -35,9 +35,9 @@ func (s *startup) waitsFor() string {
 	return s.awaits
 }
 
-// doubts says what a starting voter waits for while it has not verified its log. An election that
+// awaitsVerification says what a starting voter waits for while it has not verified its log. An election that
 // needs the vote of such a voter takes seconds longer.
-func (a *Agent) doubts(b *linkpb.BeatAnswer) string {
+func (a *Agent) awaitsVerification(b *linkpb.BeatAnswer) string {
 	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE {
 		return "" // a voter that was replaced while it was away does not learn that from Raft
 	}

@@ -27,7 +27,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	if a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK {
 		causes, obstacle = a.askVoters(ctx, members)
 	} else {
-		causes, obstacle = a.blockedPorts(members), a.diskObstacle(members, a.router.Link().ServerID)
+		causes, obstacle = a.blockedPorts(members), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
 	for _, m := range members.Servers {
 		m.Name = a.nameOfMember(m)
@@ -48,7 +48,7 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 		switch name := a.nameOfMember(m); {
 		case !a.aliveInGossip(m.ServerId):
 			// Software is set only if the list came from the leader. gossipProblem covers the leader itself.
-			if m.Software != "" && m.ServerId != a.router.Link().ServerID && !m.Silent && !m.Unlinked {
+			if m.Software != "" && m.ServerId != a.router.Leader().ServerID && !m.Silent && !m.Unlinked {
 				causes = append(causes, name+" answers the leader, but gossip does not hear it"+checkGossipPort)
 			}
 		case m.Silent:
@@ -72,8 +72,8 @@ const (
 func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (causes []string, obstacle string) {
 	asking, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
-	places := a.router.Voters()
-	answers := membership.Each(places, func(at string) *linkpb.Answer {
+	addresses := a.router.Voters()
+	answers := membership.Each(addresses, func(at string) *linkpb.Answer {
 		r, _ := a.cfg.Network.Ask(asking, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}})
 		return r // nil after an error
 	})
@@ -84,7 +84,7 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 		}
 		answered[r.ServerId] = true
 		if t := r.GetTerm(); t.GetMember() && (t.Term > newest.Term || t.Term == newest.Term && t.LeaderId != "") {
-			newest, informed = t, places[i]
+			newest, informed = t, addresses[i]
 		}
 	}
 	if len(members.Servers) == 0 && informed != "" {
@@ -96,7 +96,7 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 	}
 	var blocked []string
 	for _, m := range a.cfg.Gossip.Members() {
-		if !m.Dead && m.ClusterID == a.ClusterID() && !answered[m.ServerID] && slices.Contains(places, m.Address) {
+		if !m.Dead && m.ClusterID == a.ClusterID() && !answered[m.ServerID] && slices.Contains(addresses, m.Address) {
 			blocked = append(blocked, m.Name+" at "+m.Address)
 		}
 	}
@@ -144,7 +144,7 @@ func (a *Agent) gossipProblem() string {
 			return problem
 		}
 	}
-	if id := a.router.Link().ServerID; id != "" && id != a.ServerID() && a.Reach() == api.Reason_REASON_OK && !a.aliveInGossip(id) {
+	if id := a.router.Leader().ServerID; id != "" && id != a.ServerID() && a.Reach() == api.Reason_REASON_OK && !a.aliveInGossip(id) {
 		return "the leader " + cmp.Or(a.nameOf(id), id) + " answers, but gossip does not hear it" + checkGossipPort
 	}
 	return ""

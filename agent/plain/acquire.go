@@ -130,7 +130,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 			c.prepareRepeat(w)
 			w.granted, w.missed = w.want.RequestId != "", true
 			continue // renew it at once with the lease that the caller wants, and tell nobody until that is done
-		case err == nil && !w.granted && holds(r.Result) && (r.TtlNanos < w.want.TtlNanos || w.leastLater()):
+		case err == nil && !w.granted && holds(r.Result) && (r.TtlNanos < w.want.TtlNanos || w.defersMinimumTime()):
 			w.granted = true
 			c.prepareRepeat(w)
 			continue // ask for the lease that the caller wants, and for the minimum time
@@ -152,15 +152,15 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	}
 }
 
-// leastLater reports whether the agent asks for a minimum time only when the lock was granted. If
+// defersMinimumTime reports whether the agent asks for a minimum time only when the lock was granted. If
 // a wait had it from the beginning, and this agent died, the lock would stay taken for that time
 // although nobody had heard of the grant.
-func (w *wait) leastLater() bool { return w.want.RequestId != "" && w.terms.GetLeastNanos() > 0 }
+func (w *wait) defersMinimumTime() bool { return w.want.RequestId != "" && w.terms.GetLeastNanos() > 0 }
 
 // command returns the command that asks for the lock now.
 func (w *wait) command(ask *command.PlainAcquire) *command.Command {
 	terms := w.terms
-	if w.leastLater() && !w.granted {
+	if w.defersMinimumTime() && !w.granted {
 		terms = proto.CloneOf(terms)
 		terms.LeastNanos = 0
 	}

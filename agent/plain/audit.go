@@ -42,7 +42,7 @@ func (c *Client) recordLost(x hold, now time.Duration) {
 	switch {
 	case x.revoked:
 		why = audit.Revoked
-	case now >= x.v:
+	case now >= x.deadline:
 		why = audit.Expired
 	}
 	c.cfg.Audit(audit.Event{What: audit.Lost, Lock: x.lock, Owner: x.owner, Token: x.token, Caller: x.caller, Reason: why})

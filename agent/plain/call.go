@@ -232,7 +232,7 @@ func Unreached(reach api.Reason) error {
 
 // send sends a call over the current link, if there is one. The caller holds mu.
 func (c *Client) send(x *call) {
-	if c.link == nil {
+	if c.up == nil {
 		return
 	}
 	if x.sent > 0 && len(x.cmd.GetReclaim().GetHolder()) > 0 {
@@ -242,17 +242,17 @@ func (c *Client) send(x *call) {
 	}
 	x.sent, x.retry = x.sent+1, false
 	if x.query != nil {
-		c.link.Query(x.query, x)
+		c.up.Query(x.query, x)
 		return
 	}
 	if x.sent == 1 {
 		x.first, x.since = c.cfg.Clock(), c.applied
 	}
-	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.link.Link)}
+	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.up.Link)}
 	if x.cmd.GetPlainRelease() != nil {
 		p.Since, p.Again = proto.Uint64(x.since), x.sent > 1
 	}
-	c.link.Propose(p, x)
+	c.up.Propose(p, x)
 }
 
 // proposed takes the answer to a proposal.

@@ -43,7 +43,7 @@ type Client struct {
 	cfg Config
 
 	mu    sync.Mutex               // guards all below
-	link  *uplink.Requests[*call]  // nil: there is no link
+	up    *uplink.Requests[*call]  // nil: there is no link
 	calls map[*call]struct{}       // not answered yet
 	waits map[*wait]struct{}       // acquires whose caller waits for the lock
 	names map[requestKey]*waitName // see waitName; until a caller is told that it holds
@@ -90,7 +90,7 @@ func (c *Client) Close() {
 func (c *Client) LinkUp(l *uplink.Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.link = uplink.RequestsOn[*call](l)
+	c.up = uplink.RequestsOn[*call](l)
 	for w := range c.waits {
 		w.askSoon() // a leader sends notices only for waits that have asked it
 	}
@@ -103,14 +103,14 @@ func (c *Client) LinkUp(l *uplink.Link) {
 func (c *Client) LinkDown() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.link = nil
+	c.up = nil
 }
 
 // Receive implements uplink.Part.
 func (c *Client) Receive(frames []*link.Down) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.link == nil {
+	if c.up == nil {
 		return
 	}
 	for _, f := range frames {
@@ -119,11 +119,11 @@ func (c *Client) Receive(frames []*link.Down) {
 			c.applied = max(c.applied, f.Beat.Applied)
 		case *linkpb.Down_Proposed:
 			c.applied = max(c.applied, f.Proposed.Applied)
-			if x, ok := c.link.Answered(f.Proposed.Id); ok {
+			if x, ok := c.up.Answered(f.Proposed.Id); ok {
 				c.proposed(x, f.Proposed)
 			}
 		case *linkpb.Down_Query:
-			if x, ok := c.link.Answered(f.Query.Id); ok {
+			if x, ok := c.up.Answered(f.Query.Id); ok {
 				c.queried(x, f.Query)
 			}
 		case *linkpb.Down_Notice:
@@ -153,7 +153,7 @@ func (c *Client) Retry() {
 			c.send(x)
 		}
 	}
-	if now := c.cfg.Clock(); c.cfg.Audit != nil && now >= c.holds.looked+time.Second {
+	if now := c.cfg.Clock(); c.cfg.Audit != nil && now >= c.holds.sweptAt+time.Second {
 		c.holds.count(now)
 	}
 }

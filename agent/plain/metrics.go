@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/audit"
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/lease"
@@ -23,19 +23,19 @@ import (
 type holdTable struct {
 	held    map[fsm.ID]hold
 	sweepAt int
-	looked  time.Duration // when expired holds were last looked for
+	sweptAt time.Duration // when expired holds were last looked for
 	// lost is called for each hold that has ended without a release; nil: nobody has to know.
 	lost func(x hold, now time.Duration)
 }
 
 type hold struct {
-	lock    string
-	owner   string
-	token   uint64
-	v       time.Duration
-	granted time.Duration // 0: granted elsewhere, or before this agent's start
-	revoked bool
-	caller  audit.Caller // who acquired or renewed it last
+	lock     string
+	owner    string
+	token    uint64
+	deadline time.Duration
+	granted  time.Duration // 0: granted elsewhere, or before this agent's start
+	revoked  bool
+	caller   audit.Caller // who acquired or renewed it last
 }
 
 // sweepMin is the number of holds at which the table first looks for expired ones. After
@@ -64,9 +64,9 @@ func (t *holdTable) end(x hold, now time.Duration) {
 
 // count deletes the holds whose V has passed, and returns how many are left.
 func (t *holdTable) count(now time.Duration) int {
-	t.looked = now
+	t.sweptAt = now
 	for id, x := range t.held {
-		if now >= x.v {
+		if now >= x.deadline {
 			delete(t.held, id)
 			t.end(x, now)
 		}
@@ -93,7 +93,7 @@ func (c *Client) LeaseLeft() (longest time.Duration) {
 	defer c.mu.Unlock()
 	now := c.cfg.Clock()
 	for _, x := range c.holds.held {
-		longest = max(longest, x.v-now)
+		longest = max(longest, x.deadline-now)
 	}
 	return longest
 }
@@ -133,7 +133,7 @@ func (c *Client) measureQueued(w *wait) {
 func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error) {
 	outcome := outcomeOf(ctx, r, err)
 	if outcome == measure.Cancelled {
-		outcome = reason.OutcomeAt(outcome, c.cfg.Reach())
+		outcome = translate.OutcomeAt(outcome, c.cfg.Reach())
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,7 +144,7 @@ func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error
 	}
 	c.cfg.Metrics.Acquired(outcome)
 	if w.queued != 0 {
-		c.cfg.Metrics.Waited(reason.OutcomeOfWait(outcome), now-w.queued)
+		c.cfg.Metrics.Waited(translate.OutcomeOfWait(outcome), now-w.queued)
 		return
 	}
 	c.cfg.Metrics.AcquireAnswered(outcome, now-w.asked)
@@ -160,7 +160,7 @@ func outcomeOf(ctx context.Context, r Reply, err error) string {
 	case err != nil:
 		return measure.Failed
 	case r.Code != command.Code_CODE_OK:
-		return reason.Outcome(reason.Of(r.Code))
+		return translate.Outcome(translate.Reason(r.Code))
 	case len(r.Standings) == 1 && r.Standings[0].Revoked:
 		return measure.Refused // nothing was renewed
 	}
@@ -175,7 +175,7 @@ func (c *Client) noteHold(ctx context.Context, want *command.PlainAcquire, r Rep
 	known, have := c.holds.held[id]
 	have = have && known.token == token
 	x := hold{
-		lock: want.Lock, owner: want.Owner, token: token, v: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
+		lock: want.Lock, owner: want.Owner, token: token, deadline: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
 	}
 	isNew = !have && (!r.Renewed || r.Repeated)
 	switch {
@@ -214,7 +214,7 @@ func (c *Client) measureRenewed(ctx context.Context, renewed *command.PlainRenew
 	defer c.mu.Unlock()
 	id := fsm.PlainID(renewed.Owner, renewed.Lock)
 	x := hold{
-		lock: renewed.Lock, owner: renewed.Owner, token: r.Standings[0].Token, v: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
+		lock: renewed.Lock, owner: renewed.Owner, token: r.Standings[0].Token, deadline: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
 	}
 	if known, ok := c.holds.held[id]; ok && known.token == x.token {
 		x.granted = known.granted

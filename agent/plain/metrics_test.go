@@ -25,7 +25,7 @@ func TestPlainHoldsAreBounded(t *testing.T) {
 	var p holdTable
 	for n := range 10 * sweepMin {
 		now := time.Duration(n) * time.Second
-		p.put(fsm.ID{byte(n), byte(n >> 8)}, hold{token: uint64(n), v: now + 10*time.Second}, now)
+		p.put(fsm.ID{byte(n), byte(n >> 8)}, hold{token: uint64(n), deadline: now + 10*time.Second}, now)
 		if len(p.held) > sweepMin {
 			t.Fatalf("%d are kept", len(p.held))
 		}

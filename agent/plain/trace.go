@@ -6,7 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	"github.com/raftlock/raftlock/agent/uplink"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -42,7 +42,7 @@ func endSpans(x *uplink.Spans, r *command.Result, err error) {
 	case err != nil:
 		x.End(tracing.OutcomeRefused, "", 0)
 	case r.Code != command.Code_CODE_OK:
-		x.End(tracing.OutcomeRefused, reasons.Name(reason.Of(r.Code)), 0)
+		x.End(tracing.OutcomeRefused, reasons.Name(translate.Reason(r.Code)), 0)
 	case len(r.Standings) != 1:
 		x.End(tracing.OutcomeApplied, "", 0)
 	case r.Standings[0].State == command.Standing_STATE_WAITING:
@@ -50,6 +50,6 @@ func endSpans(x *uplink.Spans, r *command.Result, err error) {
 	case r.Standings[0].State == command.Standing_STATE_HELD:
 		x.Granted(r.Standings[0].Token)
 	default:
-		x.End(tracing.OutcomeGone, reasons.Name(reason.OfEnd(r.Standings[0].Gone)), 0)
+		x.End(tracing.OutcomeGone, reasons.Name(translate.EndReason(r.Standings[0].Gone)), 0)
 	}
 }

@@ -47,8 +47,8 @@ func (s *Stale) Snapshot(ctx context.Context, index uint64, send func(*linkpb.Sn
 		}
 		errs[0] = err
 	}
-	for _, place := range s.cfg.Places() {
-		began, err := s.snapshotFrom(ctx, place, index, send)
+	for _, address := range s.cfg.Places() {
+		began, err := s.snapshotFrom(ctx, address, index, send)
 		if err == nil || began || ctx.Err() != nil {
 			return err
 		}
@@ -59,19 +59,19 @@ func (s *Stale) Snapshot(ctx context.Context, index uint64, send func(*linkpb.Sn
 
 // snapshotFrom passes on the parts of a snapshot that another agent sends. began says
 // whether there was any.
-func (s *Stale) snapshotFrom(ctx context.Context, place string, index uint64, send func(*linkpb.SnapshotPart) error) (began bool, err error) {
+func (s *Stale) snapshotFrom(ctx context.Context, address string, index uint64, send func(*linkpb.SnapshotPart) error) (began bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	late := time.AfterFunc(searchTimeout, func() { cancel(errSlow) })
 	defer late.Stop()
 	q := &linkpb.SnapshotRequest{ClusterId: s.cfg.ClusterID(), Index: index}
-	err = s.cfg.Network.Snapshot(ctx, place, q, func(p *linkpb.SnapshotPart) error {
+	err = s.cfg.Network.Snapshot(ctx, address, q, func(p *linkpb.SnapshotPart) error {
 		began = true
 		late.Reset(partTimeout)
 		return send(p)
 	})
 	if err != nil && context.Cause(ctx) == errSlow {
-		err = fmt.Errorf("%s: %w", place, errSlow)
+		err = fmt.Errorf("%s: %w", address, errSlow)
 	}
 	return began, err
 }

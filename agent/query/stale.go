@@ -62,18 +62,18 @@ func (s *Stale) Read(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer,
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
-	places, asked := s.cfg.Places(), 0
-	answers := make(chan *linkpb.QueryAnswer, len(places)) // one for each agent: no sender blocks
+	addresses, asked := s.cfg.Places(), 0
+	answers := make(chan *linkpb.QueryAnswer, len(addresses)) // one for each agent: no sender blocks
 	next := time.NewTimer(0)
 	defer next.Stop()
-	for len(places) > 0 || asked > 0 {
+	for len(addresses) > 0 || asked > 0 {
 		select {
 		case <-next.C:
-			if len(places) > 0 {
+			if len(addresses) > 0 {
 				asked++
-				place := places[0]
-				places = places[1:]
-				all.Go(func() { answers <- s.readAt(ctx, place, q) })
+				address := addresses[0]
+				addresses = addresses[1:]
+				all.Go(func() { answers <- s.readAt(ctx, address, q) })
 				next.Reset(nextPause)
 			}
 		case r := <-answers:
@@ -91,8 +91,8 @@ func (s *Stale) Read(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer,
 
 // readAt asks one agent. It returns nil if the agent does not answer or belongs to another
 // cluster.
-func (s *Stale) readAt(ctx context.Context, place string, q *linkpb.Query) *linkpb.QueryAnswer {
-	r, err := s.cfg.Network.Ask(ctx, place, &linkpb.Question{
+func (s *Stale) readAt(ctx context.Context, address string, q *linkpb.Query) *linkpb.QueryAnswer {
+	r, err := s.cfg.Network.Ask(ctx, address, &linkpb.Question{
 		From: s.cfg.Name, Question: &linkpb.Question_Read{Read: q},
 	})
 	if err != nil || r.ClusterId != s.cfg.ClusterID() {

@@ -26,16 +26,16 @@ const (
 	roundsWithoutQuorum = 2
 )
 
-// leader is an agent that may lead: its address, and the term in which it leads. The zero
+// target is an agent that may lead: its address, and the term in which it leads. The zero
 // value means that none was found.
-type leader struct {
+type target struct {
 	address string
 	term    uint64
 }
 
 // poll is the result of asking other agents who leads.
 type poll struct {
-	leader leader
+	leader target
 	// answered is how many voters of this cluster have answered, each counted once.
 	// voters is the highest number of voters that any of them reported, 0 if none did.
 	// asked is how many agents were asked.
@@ -53,7 +53,7 @@ type search struct {
 	links uint64 // how many links were tried; the newest has this number
 	// next is the leader to try next. It was found while the last link still existed, or
 	// named by the agent that refused a link.
-	next leader
+	next target
 	// term is the term of the last link's leader. relinks counts how often a link in that
 	// term was replaced because the leader answered no heartbeats.
 	term    uint64
@@ -76,7 +76,7 @@ func (s *search) ask(ctx context.Context) *poll {
 	if s.silent >= roundsWithoutQuorum {
 		others = othersAsked
 	}
-	p := s.findLeader(ctx, s.places(others), s.voters, 0)
+	p := s.findLeader(ctx, s.addresses(others), s.voters, 0)
 	if p.voters != 0 {
 		s.voters = p.voters
 	}
@@ -113,7 +113,7 @@ func (s *search) reportNoLeader(p *poll) {
 // If an agent names another server as the leader of a term above the given one, findLeader asks
 // that one too, but does not trust the hint: a server accepts links only once it says itself that
 // it leads.
-func (r *Router) findLeader(ctx context.Context, places []string, voters int, above uint64) *poll {
+func (r *Router) findLeader(ctx context.Context, addresses []string, voters int, above uint64) *poll {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	type answer struct {
@@ -136,14 +136,14 @@ func (r *Router) findLeader(ctx context.Context, places []string, voters int, ab
 		}
 		all.Go(func() { answers <- answer{to, r.askWhoLeads(ctx, to)} })
 	}
-	for _, to := range places {
+	for _, to := range addresses {
 		ask(to)
 	}
 	p := &poll{asked: len(asked)}
 	if voters == 0 {
 		voters = p.asked
 	}
-	named := leader{term: above}      // the leader that others name, with the highest term
+	named := target{term: above}      // the leader that others name, with the highest term
 	answered := make(map[string]bool) // by server id: one server may answer at two addresses
 	for received := 0; received < len(asked); received++ {
 		x := <-answers
@@ -162,9 +162,9 @@ func (r *Router) findLeader(ctx context.Context, places []string, voters int, ab
 		p.voters = max(p.voters, int(term.Voters))
 		switch {
 		case term.Leading && term.Term > above && term.Term >= p.leader.term:
-			p.leader = leader{x.at, term.Term}
+			p.leader = target{x.at, term.Term}
 		case term.Term > named.term || term.Term == named.term && term.Term > above && named.address == "":
-			named = leader{term.LeaderAddress, term.Term}
+			named = target{term.LeaderAddress, term.Term}
 			p.named = named.address
 			ask(named.address)
 		}
@@ -191,11 +191,11 @@ func (r *Router) askWhoLeads(ctx context.Context, to string) *linkpb.Answer {
 // own address comes first. Then come the other members, both where gossip says they are
 // now and where Raft's configuration has them. Last come the agents that may be voters as
 // far as gossip knows.
-func (r *Router) Voters() []string { return r.places(askedMax) }
+func (r *Router) Voters() []string { return r.addresses(askedMax) }
 
-// places is like Voters, but has at most so many of the agents that say that they run no Raft server.
+// addresses is like Voters, but has at most so many of the agents that say that they run no Raft server.
 // Each question to another agent costs a TLS handshake, and after an election all agents ask at once.
-func (r *Router) places(others int) []string {
+func (r *Router) addresses(others int) []string {
 	seen := make(map[string]bool)
 	var out []string
 	add := func(address string) {

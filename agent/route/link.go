@@ -18,17 +18,17 @@ const (
 	// So after two thirds of a TTL the agent makes a new link to the same leader. But the
 	// leader may also be slow, and then a new link only throws away the answers that are
 	// on their way. So each further time the agent waits one third of a TTL longer, up to
-	// relinksMost thirds more.
-	relinksMost = 10
+	// relinksMax thirds more.
+	relinksMax = 10
 )
 
 // serveLink makes one link and serves it until it ends. It returns an error if the link
 // could not be made.
-func (s *search) serveLink(ctx context.Context, to leader) error {
+func (s *search) serveLink(ctx context.Context, to target) error {
 	conn, welcome, err := s.dial(ctx, to)
 	if err != nil {
 		if hint := welcome.GetLeaderAddress(); errors.Is(err, link.ErrRefused) && hint != to.address {
-			s.next = leader{address: hint}
+			s.next = target{address: hint}
 		}
 		s.cfg.Log.Debug("link", "to", to.address, "error", err)
 		return err
@@ -43,15 +43,15 @@ func (s *search) serveLink(ctx context.Context, to leader) error {
 	both.Go(up.Run)
 	live, end := context.WithCancel(ctx)
 	defer end()
-	out, later := newSender(up), leader{}
+	out, later := newSender(up), target{}
 	both.Go(func() { s.watchBeats(live, up, out) })
 	both.Go(func() {
 		if later = s.awaitSuccessor(live, out); later.address != "" {
 			up.Close()
 		}
 	})
-	s.setLink(Link{ServerID: welcome.ServerId, Address: to.address, Term: welcome.Term})
-	defer s.setLink(Link{})
+	s.setLeader(Leader{ServerID: welcome.ServerId, Address: to.address, Term: welcome.Term})
+	defer s.setLeader(Leader{})
 	hops := 1
 	if welcome.ServerId == s.cfg.ServerID {
 		hops = 0
@@ -82,7 +82,7 @@ func (s *search) serveLink(ctx context.Context, to leader) error {
 }
 
 // dial asks the agent at an address for a link.
-func (s *search) dial(ctx context.Context, to leader) (link.UpConn, *linkpb.Welcome, error) {
+func (s *search) dial(ctx context.Context, to target) (link.UpConn, *linkpb.Welcome, error) {
 	s.links++
 	hello := &linkpb.Hello{
 		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: s.cfg.ClusterID(),
@@ -128,7 +128,7 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 		}
 		if p.leader.term > s.term || p.leader.term == s.term && sessions.SilentThirds() >= 2+s.relinks {
 			if p.leader.term == s.term {
-				s.relinks = min(s.relinks+1, relinksMost)
+				s.relinks = min(s.relinks+1, relinksMax)
 			}
 			s.cfg.Log.Info("heartbeats unanswered", "term", s.term, "next", p.leader.term)
 			s.next = p.leader

@@ -16,14 +16,14 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// After each failed try the pause doubles, from pauseLeast up to pauseMost, and is then
+// After each failed try the pause doubles, from backoffMin up to backoffMax, and is then
 // multiplied by a random factor between 0.5 and 1.5. With each agent that gossip knows,
-// pauseMost grows by pauseShare, and pauseLeast by a tenth of it. So the voters are asked at
+// backoffMax grows by backoffPerAgent, and backoffMin by a tenth of it. So the voters are asked at
 // a bounded rate, however many agents look for a leader.
 const (
-	pauseLeast = 10 * time.Millisecond
-	pauseMost  = 100 * time.Millisecond
-	pauseShare = time.Millisecond
+	backoffMin      = 10 * time.Millisecond
+	backoffMax      = 100 * time.Millisecond
+	backoffPerAgent = time.Millisecond
 )
 
 // ErrEnded means that the Router does not run any more.
@@ -79,8 +79,8 @@ type Router struct {
 	probes chan struct{} // see Probe
 	ended  chan struct{} // closed when Run has returned
 
-	mu   sync.Mutex // guards the rest
-	link Link       // zero: there is no link
+	mu     sync.Mutex // guards the rest
+	leader Leader     // zero: there is no link
 	// members has the ids of servers that have said they are Raft members. If there are
 	// too many agents to ask all, these are asked first. They are hints, at most askedMax.
 	members map[string]bool
@@ -91,25 +91,24 @@ func New(cfg Config) *Router {
 	return &Router{cfg: cfg, probes: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// Link says to which leader a link leads: its server id, its address, and the term in
-// which it led when the link was made.
-type Link struct {
+// Leader identifies the leader at the other end of the link. Term is its term when the link was made.
+type Leader struct {
 	ServerID, Address string
 	Term              uint64
 }
 
-// Link returns the present link. If there is none, it is the zero value. The answer is a
+// Leader returns the leader that this agent is connected to, or the zero value. It is only a
 // hint: the leader may have been deposed since.
-func (r *Router) Link() Link {
+func (r *Router) Leader() Leader {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.link
+	return r.leader
 }
 
-func (r *Router) setLink(l Link) {
+func (r *Router) setLeader(l Leader) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.link = l
+	r.leader = l
 }
 
 // Probe returns when the router pauses between two tries, or checks the link that it has.
@@ -130,7 +129,7 @@ func (r *Router) Run(ctx context.Context) error {
 	s := search{Router: r}
 	for tries := 0; ctx.Err() == nil; tries++ {
 		to := s.next
-		s.next = leader{}
+		s.next = target{}
 		var p *poll
 		if to.address == "" && r.cfg.ClusterID() != "" {
 			p = s.ask(ctx)
@@ -156,10 +155,10 @@ func (r *Router) Run(ctx context.Context) error {
 	return nil
 }
 
-// retryDelay returns a random pause after this many failed tries (see pauseLeast).
+// retryDelay returns a random pause after this many failed tries (see backoffMin).
 func (r *Router) retryDelay(tries int) time.Duration {
-	share := time.Duration(len(r.cfg.Gossip.Members())) * pauseShare
-	d := min((pauseLeast+share/10)<<min(tries, 10), pauseMost+share)
+	share := time.Duration(len(r.cfg.Gossip.Members())) * backoffPerAgent
+	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share)
 	return d/2 + rand.N(d)
 }
 

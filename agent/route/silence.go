@@ -22,12 +22,12 @@ const (
 //
 // A server says that it leads only when a majority has stored an entry of its term. Meanwhile the
 // link stays, because the old leader may answer again.
-func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next leader) {
+func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) {
 	for due := out.silent.C; next.address == ""; {
 		select {
 		case <-due:
 		case <-ctx.Done():
-			return leader{}
+			return target{}
 		}
 		if out.silence() < suspectAfter {
 			due = out.silent.C
@@ -46,7 +46,7 @@ func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next leader) 
 // without that of the present leader.
 func (r *Router) SomeVoters() []string {
 	r.mu.Lock()
-	members, linked := slices.Collect(maps.Keys(r.members)), r.link.ServerID
+	members, linked := slices.Collect(maps.Keys(r.members)), r.leader.ServerID
 	r.mu.Unlock()
 	rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	var out []string

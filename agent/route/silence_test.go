@@ -83,7 +83,7 @@ func TestASlowLeaderCausesFewQuestions(t *testing.T) {
 			s.noteMember(v)
 			net.answers[v] = voter("v0", 2, i == 0)
 		}
-		s.setLink(Link{ServerID: "v0", Address: "v0", Term: 2})
+		s.setLeader(Leader{ServerID: "v0", Address: "v0", Term: 2})
 		out := newSender(nowhere{})
 		out.Send(beat(1))
 		time.AfterFunc(time.Minute, func() {
@@ -102,7 +102,7 @@ func TestASlowLeaderCausesFewQuestions(t *testing.T) {
 		})
 		began := time.Now()
 		next := s.awaitSuccessor(t.Context(), out)
-		if took := time.Since(began) - time.Minute; next != (leader{"v3", 3}) || took > 2*time.Second {
+		if took := time.Since(began) - time.Minute; next != (target{"v3", 3}) || took > 2*time.Second {
 			t.Errorf("found %+v after %v", next, took)
 		}
 	})

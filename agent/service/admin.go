@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// After a change, the leader is asked what it is going to do now, every orderPause and
-	// for orderPatience at most. It looks at the members once a second.
-	orderPatience = 5 * time.Second
-	orderPause    = 250 * time.Millisecond
+	// After a change, the leader is asked what it is going to do now, every orderPoll and
+	// for orderTimeout at most. It looks at the members once a second.
+	orderTimeout = 5 * time.Second
+	orderPoll    = 250 * time.Millisecond
 )
 
 // Admin serves the administrator's socket: the gRPC service raftlock.v1.Admin.
@@ -187,10 +187,10 @@ func (d *Admin) members(ctx context.Context) (*linkpb.MembersAnswer, error) {
 	return m, nil
 }
 
-// follow asks the leader for the members until done is true, or for orderPatience. It
+// follow asks the leader for the members until done is true, or for orderTimeout. It
 // returns the last answer.
 func (d *Admin) follow(ctx context.Context, done func(*linkpb.MembersAnswer) bool) *linkpb.MembersAnswer {
-	ctx, cancel := context.WithTimeout(ctx, orderPatience)
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	for {
 		_, leader, _, _ := d.s.a.LeaderLink()
@@ -199,7 +199,7 @@ func (d *Admin) follow(ctx context.Context, done func(*linkpb.MembersAnswer) boo
 			return m
 		}
 		select {
-		case <-time.After(orderPause):
+		case <-time.After(orderPoll):
 		case <-ctx.Done():
 			return m
 		}

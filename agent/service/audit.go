@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/raftlock/raftlock/agent/audit"
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
@@ -60,7 +60,7 @@ func (a audited) note(ctx context.Context, lock, owner string, err error) error 
 	st := status.Convert(err)
 	for _, d := range st.Details() {
 		info, ok := d.(*errdetails.ErrorInfo)
-		if ok && reason.Outcome(api.Reason(api.Reason_value["REASON_"+info.Reason])) == measure.Refused {
+		if ok && translate.Outcome(api.Reason(api.Reason_value["REASON_"+info.Reason])) == measure.Refused {
 			a.record(ctx, audit.Event{What: audit.Refused, Lock: lock, Owner: owner, Reason: info.Reason, Detail: st.Message()})
 		}
 	}

@@ -150,7 +150,7 @@ const (
 // awaitLeaderKnows waits until the leader says that this voter is leaving. Before that, hosts that
 // are drained at the same time cannot know which of them is first.
 func (d *Admin) awaitLeaderKnows(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, noticePatience)
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
 	d.follow(ctx, func(m *linkpb.MembersAnswer) bool {
 		return !slices.ContainsFunc(m.GetServers(), func(s *linkpb.RaftServer) bool {
@@ -218,14 +218,14 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		out.Outlook = []string{fmt.Sprintf("no other agent can take over its vote; while it is stopped, %d of %d voters are left, and %d more may fail",
 			others, voters, others-majority)}
 		since, _ := d.s.a.Sessions().Draining()
-		return !out.Leads || since > handOverPatience, turn
+		return !out.Leads || since > handOverTimeout, turn
 	}
 }
 
-// noticePatience is how long a new drain waits until the leader knows of it. The leader looks at
+// noticeTimeout is how long a new drain waits until the leader knows of it. The leader looks at
 // the members once a second.
-const noticePatience = 2 * time.Second
+const noticeTimeout = 2 * time.Second
 
-// handOverPatience is how long a leader that is being drained has to hand over. If that
+// handOverTimeout is how long a leader that is being drained has to hand over. If that
 // fails, it hands over when it is stopped.
-const handOverPatience = 10 * time.Second
+const handOverTimeout = 10 * time.Second

@@ -17,8 +17,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/membership"
 	"github.com/raftlock/raftlock/agent/plain"
-	"github.com/raftlock/raftlock/agent/reason"
 	"github.com/raftlock/raftlock/agent/session"
+	"github.com/raftlock/raftlock/agent/translate"
 	"github.com/raftlock/raftlock/agent/watch"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
@@ -142,7 +142,7 @@ func (s *API) limited(what string, later time.Duration) error {
 	if s.cfg.Limiter != nil {
 		limits = s.cfg.Limiter.Limits()
 	}
-	return withDetails(codes.ResourceExhausted, reason.TooMany(what, limits, later), infoFor(api.Reason_REASON_RATE_LIMITED, false),
+	return withDetails(codes.ResourceExhausted, translate.TooMany(what, limits, later), infoFor(api.Reason_REASON_RATE_LIMITED, false),
 		&errdetails.RetryInfo{RetryDelay: durationpb.New(later)})
 }
 

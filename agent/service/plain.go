@@ -13,8 +13,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/plain"
 	"github.com/raftlock/raftlock/agent/policy"
-	"github.com/raftlock/raftlock/agent/reason"
 	"github.com/raftlock/raftlock/agent/session"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -338,7 +338,7 @@ func (s *API) ahead(l *api.PlainLock) bool {
 func answered(lock string, r *command.Result) error {
 	switch {
 	case r.Code != command.Code_CODE_OK:
-		return refusedFor(reason.Of(r.Code), reason.Explain(r), apiHolder(lock, r.Holder))
+		return refusedFor(translate.Reason(r.Code), translate.Detail(r), apiHolder(lock, r.Holder))
 	case len(r.Standings) == 1 && r.Standings[0].Revoked:
 		return refusedFor(api.Reason_REASON_REVOKED, fmt.Sprintf(
 			"the lock is held with token %d, and is wanted back, so it is not renewed any more", r.Standings[0].Token), nil)

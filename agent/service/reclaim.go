@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -34,7 +34,7 @@ func (s *API) reclaim(ctx context.Context, r *command.Reclaim) (*api.Holder, err
 	case answer.Code == command.Code_CODE_STALE_TOKEN, answer.Code == command.Code_CODE_NOT_FOUND:
 		return nil, nil // the holder released it in the meantime
 	}
-	return nil, refused(reason.Of(answer.Code), reason.Explain(answer.Result))
+	return nil, refused(translate.Reason(answer.Code), translate.Detail(answer.Result))
 }
 
 // nameHolders makes r concern only the present holders of a lock, and returns the first of those

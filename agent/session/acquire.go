@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/telemetry/measure"
@@ -32,7 +32,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 			return
 		}
 		if later, ok := s.host.admits(s.opener.peer.Identity()); !ok {
-			s.refuseAcquire(q, t, api.Reason_REASON_RATE_LIMITED, reason.TooMany("requests of this user", s.host.cfg.Limits, later))
+			s.refuseAcquire(q, t, api.Reason_REASON_RATE_LIMITED, translate.TooMany("requests of this user", s.host.cfg.Limits, later))
 			return
 		}
 	}
@@ -78,7 +78,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 		s.meter.queued(e)
 		if !e.answered {
 			e.answered = true
-			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: standingOf(s, e, st)})
+			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: statusOf(s, e, st)})
 		}
 	case command.Standing_STATE_HELD:
 		news := st.Asked && (!e.asked || e.why != st.Reason || e.by != st.By)
@@ -90,7 +90,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 			s.revoke(e, now)
 		}
 		if news && e.reported && !e.lost {
-			s.sendUpdate(standingOf(s, e, st))
+			s.sendUpdate(statusOf(s, e, st))
 		}
 		s.reportHold(e, now)
 	case command.Standing_STATE_GONE:
@@ -99,7 +99,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 }
 
 // reportHold tells the application that it holds the lock, if V is far enough in the
-// future. If little time is left, the agent renews first, and extendV calls reportHold
+// future. If little time is left, the agent renews first, and extendDeadline calls reportHold
 // again.
 func (s *session) reportHold(e *entry, now time.Duration) {
 	if !e.held || e.reported || e.lost {
@@ -109,7 +109,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 	if s.attaching != nil || s.unbound {
 		return
 	}
-	if s.v-now <= s.ttl/aheadFraction {
+	if s.deadline-now <= s.ttl/aheadFraction {
 		s.host.beatSoon = true
 		s.host.cfg.Wake()
 		e.spans.AddEvent(tracing.EventRenewing)
@@ -120,12 +120,12 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 	}
 	e.reported = true
 	delete(s.unreported, e.seq)
-	s.soonest = min(s.soonest, s.v)
+	s.soonest = min(s.soonest, s.deadline)
 	s.meter.granted(e)
 	s.logHold(e, e.spans, "granted")
 	e.spans.End(tracing.OutcomeHeld, "", e.token)
 	e.spans = nil
-	st := standingOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
+	st := statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
 	if e.answered {
 		s.sendUpdate(st)
 		return
@@ -137,7 +137,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 // endAcquire ends an entry: it neither waits nor holds any more. detail is for the answer.
 func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
 	s.drop(e)
-	as := standingOf(s, e, st)
+	as := statusOf(s, e, st)
 	e.ends(as.Reason)
 	s.meter.reportedEnd(e, as.Reason)
 	if e.lost {
@@ -177,22 +177,22 @@ func (s *session) undo(target uint64) {
 	})
 }
 
-// standingOf describes the state of e to the application. If a hold was not reported to
+// statusOf describes the state of e to the application. If a hold was not reported to
 // the application yet, the answer is "waiting", because the application must not rely on
 // the hold yet.
-func standingOf(s *session, e *entry, st *command.Standing) *api.Standing {
+func statusOf(s *session, e *entry, st *command.Standing) *api.Standing {
 	out := &api.Standing{Seq: e.seq, Lock: e.lock, Position: e.position, Token: st.Token, Revoked: e.revoked}
 	switch {
 	case st.State == command.Standing_STATE_GONE:
-		out.State, out.Reason = api.Standing_STATE_GONE, reason.OfEnd(st.Gone)
+		out.State, out.Reason = api.Standing_STATE_GONE, translate.EndReason(st.Gone)
 	case e.lost:
 		out.State, out.Reason = api.Standing_STATE_GONE, api.Reason_REASON_LOST
 	case e.held && e.reported:
-		out.State, out.DeadlineNanos = api.Standing_STATE_HELD, uint64(s.v)
+		out.State, out.DeadlineNanos = api.Standing_STATE_HELD, uint64(s.deadline)
 		out.Mode, out.Permit = api.Mode(e.mode), e.permit
 		out.Asked, out.By, out.Why = e.asked, e.by, e.why
 		if e.revoked {
-			out.DeadlineNanos = uint64(min(s.v, e.frozenV))
+			out.DeadlineNanos = uint64(min(s.deadline, e.frozenDeadline))
 		}
 		if e.revoked && e.listed {
 			// Only the application knows V of this hold. V of the session may have moved
@@ -241,7 +241,7 @@ func (s *session) limitText() string {
 		}
 	}
 	if claims != command.WaitsAndHoldsMaxFirst && claims < command.WaitsAndHoldsMax {
-		return reason.QueueFull
+		return translate.QueueFull
 	}
 	return fmt.Sprintf("this session holds or waits for %d locks, which is the limit for one session: release some, or open another session", claims)
 }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/lease"
@@ -40,7 +40,7 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 			return nil, str.refuse(q.Seq, DrainReason, drainText)
 		}
 		if later, ok := h.admits(peer.Identity()); !ok {
-			return nil, str.refuse(q.Seq, api.Reason_REASON_RATE_LIMITED, reason.TooMany("requests of this user", h.cfg.Limits, later))
+			return nil, str.refuse(q.Seq, api.Reason_REASON_RATE_LIMITED, translate.TooMany("requests of this user", h.cfg.Limits, later))
 		}
 		if why, detail := h.mayNotOpen(peer); why != api.Reason_REASON_OK {
 			return nil, str.refuse(q.Seq, why, detail)
@@ -68,8 +68,8 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
 	// Twice the limits: a session that an older start of this agent admitted must find
 	// room, however many were opened since.
-	room := 2
-	s, err := h.admit(q, str, peer, room)
+	limitFactor := 2
+	s, err := h.admit(q, str, peer, limitFactor)
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +79,8 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 	s.opener.beat(q.ClockNanos, now)
 	if s.ttl == 0 { // not known here: an older start of this agent had it
 		s.ttl = min(bounded(q.TtlNanos), idleTTL)
-		s.earlierV = min(time.Duration(min(q.DeadlineNanos, 1<<62)), now+ttlMax)
-		s.v = min(s.earlierV, now+s.ttl)
+		s.earlierDeadline = min(time.Duration(min(q.DeadlineNanos, 1<<62)), now+ttlMax)
+		s.deadline = min(s.earlierDeadline, now+s.ttl)
 	}
 	// Until the resume is answered, no beat may move V of this session: the leader may
 	// have moved the session to the new attachment already.
@@ -104,7 +104,7 @@ type attachRequest interface {
 // the new stream. If this agent knows the session, it keeps what it believes about it. If
 // not, it refuses the session when there are room times as many sessions as the limits
 // allow.
-func (h *Host) admit(q attachRequest, str *stream, peer Peer, room int) (*session, error) {
+func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (*session, error) {
 	id, secret, key, seq := q.GetSession(), q.GetSecret(), q.GetProcessKey(), q.GetSeq()
 	if len(id) != 16 || len(secret) < 16 || seq == 0 {
 		return nil, str.refuse(seq, api.Reason_REASON_INVALID, "a session needs 16 random bytes as id, 16 or more as secret, and a sequence from 1")
@@ -112,11 +112,11 @@ func (h *Host) admit(q attachRequest, str *stream, peer Peer, room int) (*sessio
 	hash := hashOf(secret)
 	s := h.sessions[ID(id)]
 	if s == nil {
-		if len(h.sessions) >= room*sessionsMax {
-			return nil, str.refuse(seq, api.Reason_REASON_LIMIT, fmt.Sprintf("this agent has %d sessions, which is the limit: close some", room*sessionsMax))
+		if len(h.sessions) >= limitFactor*sessionsMax {
+			return nil, str.refuse(seq, api.Reason_REASON_LIMIT, fmt.Sprintf("this agent has %d sessions, which is the limit: close some", limitFactor*sessionsMax))
 		}
-		if h.identities[peer.Identity()] >= room*sessionsOfOneMax {
-			return nil, str.refuse(seq, api.Reason_REASON_LIMIT, fmt.Sprintf("this user has %d sessions at this agent, which is the limit for one user: close some", room*sessionsOfOneMax))
+		if h.identities[peer.Identity()] >= limitFactor*sessionsOfOneMax {
+			return nil, str.refuse(seq, api.Reason_REASON_LIMIT, fmt.Sprintf("this user has %d sessions at this agent, which is the limit for one user: close some", limitFactor*sessionsOfOneMax))
 		}
 		s = newSession(h, ID(id), h.newProcess(peer, key))
 		s.secretHash = hash
@@ -164,7 +164,7 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 		}
 		return
 	}
-	out := &api.Attached{Seq: p.seq, Reason: reason.Of(r.Code), Detail: reason.Explain(r), ClockNanos: uint64(now)}
+	out := &api.Attached{Seq: p.seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r), ClockNanos: uint64(now)}
 	if r.Code == command.Code_CODE_OK && (r.Incarnation != s.host.cfg.Incarnation || r.Attachment < s.attachment) {
 		// The cluster repeated an old answer. It was made for another start of this agent
 		// or for another host, or it is older than the current attachment. The client has
@@ -186,13 +186,13 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	if s.nextTTL != 0 {
 		// No earlier beat can move V any more, so a larger TTL counts at once. The answer has to
 		// name it: the SDK must know the largest TTL from which a V that it gets was computed.
-		s.computeVFrom(s.nextTTL)
+		s.useTTL(s.nextTTL)
 		s.nextTTL = 0
 	}
-	s.attachV = lease.HolderDeadline(s.attachFirst, s.ttl)
+	s.attachDeadline = lease.HolderDeadline(s.attachFirst, s.ttl)
 	s.logAttached(a.GetOpen() != nil)
 	if a.GetOpen() != nil {
-		s.extendV(s.attachV, now)
+		s.extendDeadline(s.attachDeadline, now)
 		if f.Confirmed {
 			s.confirm()
 		}
@@ -201,7 +201,7 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	// holds are revoked, and no heartbeat may move V before that is known.
 	s.retry = !s.confirmed
 	s.host.cfg.Wake() // its beats may be due sooner than those of others
-	out.DeadlineNanos, out.TtlNanos = uint64(s.v), uint64(s.ttl)
+	out.DeadlineNanos, out.TtlNanos = uint64(s.deadline), uint64(s.ttl)
 	out.StreamBound, out.LongLists = s.opener.bound(), true
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: out}})

@@ -8,7 +8,7 @@ import (
 	"context"
 
 	"github.com/raftlock/raftlock/agent/audit"
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/telemetry/measure"
@@ -66,7 +66,7 @@ func (h *Host) Refused(p Peer, acquire bool, why api.Reason, detail string) {
 // for example, somebody else holds the lock. lock is empty if the request was to open a
 // session.
 func (h *Host) recordRefusal(ctx context.Context, p Peer, lock string, why api.Reason, detail string) {
-	if h.cfg.Audit != nil && reason.Outcome(why) == measure.Refused {
+	if h.cfg.Audit != nil && translate.Outcome(why) == measure.Refused {
 		h.cfg.Audit(audit.Event{
 			What: audit.Refused, Lock: lock, Caller: callerOf(p), Reason: reasons.Name(why), Detail: detail, TraceID: audit.TraceOf(ctx),
 		})

@@ -235,7 +235,7 @@ func linkIsNotFlooded(t *testing.T, sessions, holds int) {
 		s.relink()
 		for left := sessions * holds; left > 0; s.h.Tick() {
 			asked := s.proposals()
-			if len(asked) == 0 || len(asked) > saidMax+1+command.WaitsAndHoldsMaxFirst {
+			if len(asked) == 0 || len(asked) > inFlightMax+1+command.WaitsAndHoldsMaxFirst {
 				t.Fatalf("%d proposals at once, with %d holds to give back", len(asked), left)
 			}
 			var answers []*link.Down

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -58,7 +58,7 @@ func sameChange(a, b *command.Command) bool {
 
 // converted handles the answer to a convert.
 func (s *session) converted(seq uint64, r *command.Result) {
-	out := &api.Converted{Hold: seq, Reason: reason.Of(r.Code), Detail: reason.Explain(r)}
+	out := &api.Converted{Hold: seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r)}
 	e := s.entries[seq]
 	if e == nil {
 		s.sendConverted(out)
@@ -74,7 +74,7 @@ func (s *session) converted(seq uint64, r *command.Result) {
 // sendOutcome sends the answer to the last convert of a hold, and how the lock is held now.
 func (s *session) sendOutcome(e *entry) {
 	out := proto.CloneOf(e.outcome)
-	out.Standing = standingOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
+	out.Standing = statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
 	s.sendConverted(out)
 }
 

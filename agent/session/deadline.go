@@ -3,9 +3,9 @@ package session
 // This file has everything that moves V, the deadline until which an application may rely
 // on the holds of its session (design section 5):
 //
-//   - extendV moves V forward: after an answer to a heartbeat (renew), to an open, or to the
+//   - extendDeadline moves V forward: after an answer to a heartbeat (renew), to an open, or to the
 //     reconcile that follows a resume.
-//   - lowerV moves V back, before a smaller TTL is requested.
+//   - lowerDeadline moves V back, before a smaller TTL is requested.
 //   - revoke stops V of a single hold.
 //   - checkDeadlines finds the holds whose V has passed. They are lost for good.
 
@@ -29,8 +29,8 @@ func (s *session) checkDeadlines(now time.Duration) {
 	if now < s.soonest {
 		return
 	}
-	if now < s.v && len(s.revoked) == 0 {
-		s.soonest = s.v
+	if now < s.deadline && len(s.revoked) == 0 {
+		s.soonest = s.deadline
 		return
 	}
 	s.soonest = math.MaxInt64
@@ -54,12 +54,12 @@ func (s *session) checkDeadlines(now time.Duration) {
 
 // holdDeadline returns V of one of the session's holds.
 func (s *session) holdDeadline(e *entry) time.Duration {
-	v := s.v
+	v := s.deadline
 	if e.revoked {
-		v = min(v, e.frozenV)
+		v = min(v, e.frozenDeadline)
 	}
 	if e.listed {
-		v = max(v, s.earlierV) // the application may still rely on the V from before the restart
+		v = max(v, s.earlierDeadline) // the application may still rely on the V from before the restart
 	}
 	return v
 }
@@ -78,22 +78,22 @@ func (s *session) loseHold(e *entry) {
 // renew moves V after an answer to a beat that spoke for s, and reports whether this
 // renewed a hold.
 func (s *session) renew(b beat, now time.Duration) bool {
-	was := s.v
+	was := s.deadline
 	if s.nextTTL != 0 && b.number > s.nextTTLAfter {
-		s.computeVFrom(s.nextTTL)
+		s.useTTL(s.nextTTL)
 		s.nextTTL = 0
 	}
-	s.extendV(lease.HolderDeadline(b.sent, s.ttl), now)
-	return s.v > was && s.holds()
+	s.extendDeadline(lease.HolderDeadline(b.sent, s.ttl), now)
+	return s.deadline > was && s.holds()
 }
 
-// extendV is the only function that moves V forward.
-func (s *session) extendV(v, now time.Duration) {
+// extendDeadline is the only function that moves V forward.
+func (s *session) extendDeadline(v, now time.Duration) {
 	s.checkDeadlines(now)
-	if v <= s.v {
+	if v <= s.deadline {
 		return
 	}
-	s.v = v
+	s.deadline = v
 	if s.stream != nil && s.attaching == nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Lease{Lease: &api.Lease{
 			DeadlineNanos: uint64(v), ClockNanos: uint64(now),
@@ -104,8 +104,8 @@ func (s *session) extendV(v, now time.Duration) {
 	}
 }
 
-// lowerV lowers V. It is called before a smaller TTL is requested from the cluster.
-func (s *session) lowerV(ttl, now time.Duration) {
+// lowerDeadline lowers V. It is called before a smaller TTL is requested from the cluster.
+func (s *session) lowerDeadline(ttl, now time.Duration) {
 	s.checkDeadlines(now)
 	if s.nextTTL > ttl {
 		s.nextTTL = 0 // the answer to this request says to which TTL it may grow
@@ -114,11 +114,11 @@ func (s *session) lowerV(ttl, now time.Duration) {
 		return
 	}
 	v := lease.HolderDeadline(now, ttl)
-	s.v, s.attachV = min(s.v, v), min(s.attachV, v)
+	s.deadline, s.attachDeadline = min(s.deadline, v), min(s.attachDeadline, v)
 	s.soonest = min(s.soonest, v)
-	s.computeVFrom(ttl)
+	s.useTTL(ttl)
 	for _, e := range s.entries {
-		e.frozenV = min(e.frozenV, v) // a new leader computes the end of a revoked hold from the new TTL
+		e.frozenDeadline = min(e.frozenDeadline, v) // a new leader computes the end of a revoked hold from the new TTL
 	}
 	s.host.cfg.Wake() // beats are due sooner
 }
@@ -129,11 +129,11 @@ func (s *session) revoke(e *entry, now time.Duration) {
 		return
 	}
 	s.checkDeadlines(now)
-	e.revoked, e.frozenV = true, s.v
+	e.revoked, e.frozenDeadline = true, s.deadline
 	s.revoked[e.seq] = struct{}{}
 	s.logRevoked(e)
 	if e.reported && !e.lost {
-		s.sendUpdate(standingOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token}))
+		s.sendUpdate(statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token}))
 	}
 }
 
@@ -148,15 +148,15 @@ func (s *session) noteTTLInForce(ttl time.Duration) {
 	case ttl == 0 || s.ttlChanging():
 	case ttl <= s.ttl || s.ttl == 0:
 		s.nextTTL = 0
-		s.computeVFrom(ttl)
+		s.useTTL(ttl)
 	default:
 		s.nextTTL, s.nextTTLAfter = ttl, s.host.beatNo
 	}
 }
 
-// computeVFrom sets the TTL from which V is computed. It tells the joined processes,
+// useTTL sets the TTL from which V is computed. It tells the joined processes,
 // because the interval of their heartbeats depends on the TTL.
-func (s *session) computeVFrom(ttl time.Duration) {
+func (s *session) useTTL(ttl time.Duration) {
 	if s.ttl == ttl {
 		return
 	}

@@ -65,10 +65,10 @@ func (h *Host) setLeaving(on bool) {
 	}
 }
 
-// toldFirst is added to the time for which an agent has been drained, once its administrator was
+// stopPriority is added to the time for which an agent has been drained, once its administrator was
 // told that it can be stopped. If two agents are drained at almost the same time, a new leader
 // could otherwise take the other one for the first, and both would be stopped.
-const toldFirst = 24 * time.Hour
+const stopPriority = 24 * time.Hour
 
 // MayStop notes that the administrator was told that this agent can be stopped.
 func (h *Host) MayStop() {

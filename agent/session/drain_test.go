@@ -72,17 +72,17 @@ func TestAgentThatMayStopStaysFirst(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		s.h.Leave()
 		s.h.SetTurn(true)
-		if b := s.beat(); b.LeavingNanos >= uint64(toldFirst) {
+		if b := s.beat(); b.LeavingNanos >= uint64(stopPriority) {
 			t.Errorf("leaving for %v before anybody was told", time.Duration(b.LeavingNanos))
 		}
 		s.h.MayStop()
-		if b := s.beat(); b.LeavingNanos < uint64(toldFirst) {
+		if b := s.beat(); b.LeavingNanos < uint64(stopPriority) {
 			t.Errorf("leaving for %v only", time.Duration(b.LeavingNanos))
 		}
 		s.h.CancelDrain()
 		s.h.Leave()
 		s.h.SetTurn(true)
-		if b := s.beat(); b.LeavingNanos >= uint64(toldFirst) {
+		if b := s.beat(); b.LeavingNanos >= uint64(stopPriority) {
 			t.Error("a new drain counts as the earlier one")
 		}
 	})

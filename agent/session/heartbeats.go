@@ -52,7 +52,7 @@ func (h *Host) sendBeat(now time.Duration) {
 	if h.leaving {
 		f.LeavingNanos = uint64(max(now-h.drainedAt, 0))
 		if h.mayStop {
-			f.LeavingNanos += uint64(toldFirst)
+			f.LeavingNanos += uint64(stopPriority)
 		}
 	}
 	h.cfg.Report(f)
@@ -114,10 +114,10 @@ func (s *session) vouched(now time.Duration) bool {
 // because the link hangs, so this is shorter than idleTTL.
 const idleSilenceTTL = 3 * time.Second
 
-// silentAfterMost is the longest time without an answer after which the agent asks others
+// silentAfterMax is the longest time without an answer after which the agent asks others
 // for a leader, however long the TTLs are. Asking costs little, and a leader that was cut
 // off does not say so.
-const silentAfterMost = time.Second
+const silentAfterMax = time.Second
 
 // silenceTTL returns the TTL from which LeaderSilent, SilentThirds and
 // UntilLeaderSilent compute their times. The caller holds mu.
@@ -131,7 +131,7 @@ func (h *Host) silenceTTL() time.Duration {
 // silentAfter returns how long the leader may leave heartbeats unanswered before
 // LeaderSilent reports true. The caller holds mu.
 func (h *Host) silentAfter() time.Duration {
-	return min(h.silenceTTL()/silenceFraction, silentAfterMost)
+	return min(h.silenceTTL()/silenceFraction, silentAfterMax)
 }
 
 // LeaderSilent reports whether the leader has left heartbeats unanswered for so long that the

@@ -49,11 +49,11 @@ const (
 	// that the cluster allows it.
 	unansweredMax = 4096
 
-	// saidMax is how many requests may be unanswered on a link before sessions wait with
+	// inFlightMax is how many requests may be unanswered on a link before sessions wait with
 	// what they have to send. It is far less than the link's queue takes. After an
 	// outage, the sessions together can fill that queue faster than a slow link empties
 	// it.
-	saidMax = 1 << 14
+	inFlightMax = 1 << 14
 )
 
 // Config is what a Host is made of. All fields are required unless it says
@@ -102,7 +102,7 @@ type Host struct {
 	sessions map[ID]*session
 	// identities counts the sessions of each identity.
 	identities map[string]int
-	up         *leaderLink // nil: there is no link
+	up         *linkState // nil: there is no link
 	beatNo     uint64
 	beats      []beat        // sent and not yet answered, oldest first
 	beatSent   time.Duration // when the last one was sent, on any link
@@ -126,8 +126,8 @@ type Host struct {
 	waiting sync.WaitGroup // exit watchers and recounts
 }
 
-// leaderLink is one link to the leader, with the requests that were sent on it.
-type leaderLink struct {
+// linkState is one link to the leader, with the requests that were sent on it.
+type linkState struct {
 	*uplink.Requests[pending]
 	// unknownHere are sessions that this agent does not know, but that the leader may have
 	// confirmed on this link. No beat may speak for them.
@@ -200,7 +200,7 @@ func (h *Host) Close() {
 func (h *Host) LinkUp(l *uplink.Link) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.up = &leaderLink{Requests: uplink.RequestsOn[pending](l), unknownHere: make(map[ID]struct{})}
+	h.up = &linkState{Requests: uplink.RequestsOn[pending](l), unknownHere: make(map[ID]struct{})}
 	h.beats, h.heard = nil, 0
 	h.beatSoon = true
 	for _, s := range h.sessions {
@@ -243,7 +243,7 @@ func (h *Host) Receive(frames []*link.Down) {
 			h.noticeReceived(f.Notice, now)
 		}
 	}
-	if h.up.full && h.up.Unanswered() < saidMax/2 {
+	if h.up.full && h.up.Unanswered() < inFlightMax/2 {
 		h.up.full = false
 		h.cfg.Wake()
 	}

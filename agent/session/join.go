@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -73,7 +73,7 @@ func (s *session) tellJoined(p *process) {
 	}
 	p.answered = true
 	p.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: &api.Attached{
-		Reason: api.Reason_REASON_OK, DeadlineNanos: uint64(s.v), TtlNanos: uint64(s.ttl), ClockNanos: uint64(s.host.cfg.Clock()),
+		Reason: api.Reason_REASON_OK, DeadlineNanos: uint64(s.deadline), TtlNanos: uint64(s.ttl), ClockNanos: uint64(s.host.cfg.Clock()),
 	}}})
 }
 
@@ -96,7 +96,7 @@ func (s *session) joinAnswered(id uint64, r *command.Result) {
 		s.joined = slices.Delete(s.joined, i, i+1)
 		close(p.over)
 		if p.stream != nil {
-			_ = p.stream.refuse(0, reason.Of(r.Code), r.Detail)
+			_ = p.stream.refuse(0, translate.Reason(r.Code), r.Detail)
 			p.stream.finish()
 			p.stream = nil
 		}

@@ -57,9 +57,9 @@ func TestLongList(t *testing.T) {
 		if next != n+2 || named != n {
 			t.Fatalf("the pages name %d sequences below %d", named, next)
 		}
-		was := s.h.sessions[a.id].v
+		was := s.h.sessions[a.id].deadline
 		for i, p := range pages {
-			if x := s.h.sessions[a.id]; x.confirmed || x.v != was {
+			if x := s.h.sessions[a.id]; x.confirmed || x.deadline != was {
 				t.Fatalf("confirmed after %d pages", i)
 			}
 			for _, r := range a.heard() {

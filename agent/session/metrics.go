@@ -3,7 +3,7 @@ package session
 import (
 	"time"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/telemetry/measure"
@@ -65,11 +65,11 @@ func (t meter) finished(e *entry, outcome string) {
 		return
 	}
 	m.out = true
-	outcome = reason.OutcomeAt(outcome, t.s.host.reach)
+	outcome = translate.OutcomeAt(outcome, t.s.host.reach)
 	t.cfg.Metrics.Acquired(outcome)
 	switch {
 	case m.queued != 0:
-		t.cfg.Metrics.Waited(reason.OutcomeOfWait(outcome), t.s.host.now-m.queued)
+		t.cfg.Metrics.Waited(translate.OutcomeOfWait(outcome), t.s.host.now-m.queued)
 	case m.asked != 0:
 		t.cfg.Metrics.AcquireAnswered(outcome, t.s.host.now-m.asked)
 	}
@@ -131,7 +131,7 @@ func (t meter) reportedEnd(e *entry, why api.Reason) {
 	case why == api.Reason_REASON_SESSION_ENDED, why == api.Reason_REASON_EXPIRED:
 		how = measure.SessionEnded
 	}
-	t.ended(e, how, reason.Outcome(why))
+	t.ended(e, how, translate.Outcome(why))
 }
 
 // measureDropped calls meter.ended for everything that a session has when the Host forgets

@@ -55,7 +55,7 @@ func (s *session) recount(e *entry, q *api.Acquire, t *api.Trace) bool {
 	if take == nil {
 		return false
 	}
-	e.recounts = true
+	e.awaitsRecount = true
 	s.addRequest(e, t)
 	s.host.waiting.Go(func() {
 		ctx, cancel := context.WithCancel(context.Background()) // ends with the session here
@@ -76,7 +76,7 @@ func (s *session) recount(e *entry, q *api.Acquire, t *api.Trace) bool {
 			claim.End()
 			return
 		}
-		e.claim, e.recounts = claim, false
+		e.claim, e.awaitsRecount = claim, false
 		if why, detail := refusalOf(over); why != api.Reason_REASON_OK {
 			s.host.recordRefusal(e.spans.Context(), peer, e.lock, why, detail)
 			s.meter.answered(e, why)

@@ -31,7 +31,7 @@ func (h *Host) LeaseLeft() (longest time.Duration) {
 	defer h.mu.Unlock()
 	now := h.cfg.Clock()
 	for _, s := range h.sessions {
-		longest = max(longest, max(s.v, s.earlierV)-now)
+		longest = max(longest, max(s.deadline, s.earlierDeadline)-now)
 	}
 	return longest
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -95,7 +95,7 @@ func pages(next uint64, named []*command.Belief) (out []*command.Command) {
 // linkHasRoom reports whether the link can take more now. If not, s is synced as soon as
 // it can.
 func (s *session) linkHasRoom() bool {
-	if s.host.up.Unanswered() < saidMax {
+	if s.host.up.Unanswered() < inFlightMax {
 		return true
 	}
 	s.retry, s.host.up.full = true, true
@@ -123,7 +123,7 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 	}
 	if r.Code != command.Code_CODE_OK {
 		s.host.up.unknownHere[s.id] = struct{}{}
-		s.forgetSession(reason.Of(r.Code))
+		s.forgetSession(translate.Reason(r.Code))
 		return
 	}
 	for _, st := range r.Standings {
@@ -144,14 +144,14 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 	} else {
 		s.retry = true
 	}
-	s.extendV(s.attachV, now) // every revocation is known by now
-	s.attachV = 0             // use it only once: the TTL from which it was computed may change
+	s.extendDeadline(s.attachDeadline, now) // every revocation is known by now
+	s.attachDeadline = 0                    // use it only once: the TTL from which it was computed may change
 	if x.list != s.lists || s.reconcile == nil {
 		return // the reconcile had no list of the application, or an older one
 	}
 	for seq := range s.reconcile {
 		if e := s.entries[seq]; e != nil && e.lost { // lost by its V, so the reconcile did not name it
-			x.out.Standings = append(x.out.Standings, standingOf(s, e, &command.Standing{Seq: seq}))
+			x.out.Standings = append(x.out.Standings, statusOf(s, e, &command.Standing{Seq: seq}))
 		}
 	}
 	s.sendReconciled(x.out)
@@ -198,7 +198,7 @@ func (s *session) updateNamed(st *command.Standing, out *api.Reconciled, now tim
 	_, listed := s.reconcile[st.Seq]
 	s.updateAcquire(e, st, now)
 	if listed {
-		if as := standingOf(s, e, st); as != nil {
+		if as := statusOf(s, e, st); as != nil {
 			out.Standings = append(out.Standings, as)
 		}
 	}

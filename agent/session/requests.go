@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/reason"
+	"github.com/raftlock/raftlock/agent/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -32,7 +32,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 		}
 		old.answered = old.reported
 		if old.reported {
-			st := standingOf(s, old, &command.Standing{State: command.Standing_STATE_HELD, Token: old.token})
+			st := statusOf(s, old, &command.Standing{State: command.Standing_STATE_HELD, Token: old.token})
 			s.sendAnswer(&api.Answer{Seq: old.seq, Reason: api.Reason_REASON_OK, Standing: st})
 			return
 		}
@@ -55,7 +55,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 
 // sendRequest sends an entry's command, if it has one and the session is attached.
 func (s *session) sendRequest(e *entry) {
-	if e.cmd == nil || e.recounts || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
+	if e.cmd == nil || e.awaitsRecount || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
 		return
 	}
 	e.sent++
@@ -92,7 +92,7 @@ func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 		s.sendAnswer(&api.Answer{Seq: c.Seq, Reason: api.Reason_REASON_INVALID, Detail: complaint})
 		return
 	}
-	s.lowerV(bounded(q.TtlNanos), now)
+	s.lowerDeadline(bounded(q.TtlNanos), now)
 	s.addRequest(&entry{seq: q.Seq, cmd: c}, t)
 }
 
@@ -115,7 +115,7 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 		s.updateAcquire(e, r.Standings[0], now)
 		return
 	}
-	out := &api.Answer{Seq: e.seq, Reason: reason.Of(r.Code), Detail: reason.Explain(r)}
+	out := &api.Answer{Seq: e.seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r)}
 	s.drop(e)
 	e.ends(out.Reason)
 	s.meter.reportedEnd(e, out.Reason)

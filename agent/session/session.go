@@ -46,15 +46,15 @@ type session struct {
 	ttl          time.Duration
 	nextTTL      time.Duration
 	nextTTLAfter uint64
-	v            time.Duration
-	// earlierV is the latest V that an older start of this agent may have told the
+	deadline     time.Duration
+	// earlierDeadline is the latest V that an older start of this agent may have told the
 	// application. A hold that the application lists is not given back before that time.
-	earlierV time.Duration
-	// attachV is the V that follows from the time at which the resume was sent. It counts
+	earlierDeadline time.Duration
+	// attachDeadline is the V that follows from the time at which the resume was sent. It counts
 	// only after a reconcile has told which holds are revoked. V of a revoked hold must
 	// stay where it was at the revocation, and the agent that was told of the revocation
 	// may not exist any more.
-	attachV time.Duration
+	attachDeadline time.Duration
 	// soonest is a time before which no hold of the session passes its V. So most calls of
 	// checkDeadlines need not look at the holds, of which there can be many.
 	soonest time.Duration
@@ -109,7 +109,7 @@ type entry struct {
 	seq     uint64
 	cmd     *command.Command // nil: known only from the application's list
 	sent    int              // how often, under any attachment, on any link
-	sentOn  *leaderLink      // the link it was sent on; nil: answered, or not sent
+	sentOn  *linkState       // the link it was sent on; nil: answered, or not sent
 	listed  bool             // a hold that an older start of this agent reported
 	acquire bool
 	lock    string
@@ -124,19 +124,19 @@ type entry struct {
 	permit  uint32
 	// asked: somebody wants the lock. by and why say who and why; a revocation can have them
 	// too.
-	asked    bool
-	by, why  string
-	position uint64
-	answered bool // the application was sent an Answer
-	reported bool // the application was told that it holds the lock
-	revoked  bool
-	frozenV  time.Duration // V of a revoked hold: beats do not move it
-	lost     bool
-	measured measured
-	claim    *policy.Claim // its place in the quotas; nil: it has none
+	asked          bool
+	by, why        string
+	position       uint64
+	answered       bool // the application was sent an Answer
+	reported       bool // the application was told that it holds the lock
+	revoked        bool
+	frozenDeadline time.Duration // V of a revoked hold: beats do not move it
+	lost           bool
+	measured       measured
+	claim          *policy.Claim // its place in the quotas; nil: it has none
 	// recounts: a quota refuses it, unless a lock that counts has ended. It is not sent before that is known.
-	recounts bool
-	spans    *uplink.Spans // nil: the request is not recorded, or its hold was reported
+	awaitsRecount bool
+	spans         *uplink.Spans // nil: the request is not recorded, or its hold was reported
 	// releasing has the spans of the request that released the hold.
 	releasing *uplink.Spans
 }

@@ -110,10 +110,10 @@ func newStream(s Stream, p Peer) *stream {
 func (s *stream) send(r *api.SessionResponse) { s.sendWithin(streamQueueMax, r) }
 
 // sendWithin is send for a queue of another length.
-func (s *stream) sendWithin(most int, r *api.SessionResponse) {
+func (s *stream) sendWithin(limit int, r *api.SessionResponse) {
 	size := responseBytes + proto.Size(r) + standingBytes*len(r.GetReconciled().GetStandings())
 	s.mu.Lock()
-	over := len(s.queue) >= most
+	over := len(s.queue) >= limit
 	if !s.finished && !s.dead && !over {
 		s.queue = append(s.queue, r)
 		s.queueBytes += size

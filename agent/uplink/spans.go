@@ -95,8 +95,8 @@ func (x *Spans) SetHolder(f *linkpb.Proposed) {
 	}
 }
 
-// links returns the link to the holder's span, if it is known.
-func (x *Spans) links() []trace.Link {
+// holderLinks returns the span link to the holder's span, if it is known.
+func (x *Spans) holderLinks() []trace.Link {
 	if !x.holder.IsValid() {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (x *Spans) Waiting(lock string, position uint64) {
 	if x.wait != nil {
 		return
 	}
-	_, x.wait = x.tracer.Start(x.ctx, tracing.Wait, trace.WithLinks(x.links()...))
+	_, x.wait = x.tracer.Start(x.ctx, tracing.Wait, trace.WithLinks(x.holderLinks()...))
 	x.wait.SetAttributes(tracing.Lock.String(lock), tracing.Position.Int64(int64(position)))
 	x.wait.SetAttributes(x.heldBy...)
 }
@@ -156,7 +156,7 @@ func (x *Spans) End(outcome, why string, token uint64) {
 	}
 	if outcome == tracing.OutcomeRefused { // perhaps because the lock is held: say by whom
 		x.serve.SetAttributes(x.heldBy...)
-		for _, l := range x.links() {
+		for _, l := range x.holderLinks() {
 			x.serve.AddLink(l)
 		}
 	}

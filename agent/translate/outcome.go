@@ -1,4 +1,4 @@
-package reason
+package translate
 
 import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"

@@ -1,7 +1,7 @@
 // Package reason tells applications why they got their answer. The state machine answers
 // with codes and short texts, which the log keeps for ever. This package translates them
 // into the reasons of the API, and into texts that say what to do next.
-package reason
+package translate
 
 import (
 	"fmt"
@@ -35,8 +35,8 @@ var ofCodes = map[command.Code]api.Reason{
 	command.Code_CODE_UNKNOWN_KIND:   api.Reason_REASON_UNSUPPORTED,
 }
 
-// Of returns the reason that an application gets for a code.
-func Of(c command.Code) api.Reason {
+// Reason returns the reason that an application gets for a code.
+func Reason(c command.Code) api.Reason {
 	if r, ok := ofCodes[c]; ok {
 		return r
 	}
@@ -55,8 +55,8 @@ var ofEnds = map[command.Gone]api.Reason{
 	command.Gone_GONE_INVALID:   api.Reason_REASON_INVALID,
 }
 
-// OfEnd returns the reason for which a hold or a wait has ended.
-func OfEnd(g command.Gone) api.Reason {
+// EndReason returns the reason for which a hold or a wait has ended.
+func EndReason(g command.Gone) api.Reason {
 	if r, ok := ofEnds[g]; ok {
 		return r
 	}

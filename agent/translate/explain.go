@@ -1,4 +1,4 @@
-package reason
+package translate
 
 import (
 	"fmt"
@@ -28,10 +28,10 @@ var limitTexts = map[command.Limit]string{
 // waiters.
 var QueueFull = fmt.Sprintf("%d requests wait for the lock already, which is the limit: try again later", command.WaitersMax)
 
-// Explain returns the text for people of an answer that the state machine gave. A leader of
+// Detail returns the text for people of an answer that the state machine gave. A leader of
 // an older release does not say which limit it means. Then the state machine's own text has
 // to do.
-func Explain(r *command.Result) string {
+func Detail(r *command.Result) string {
 	if text, ok := limitTexts[r.Limit]; ok {
 		return text
 	}
