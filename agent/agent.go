@@ -67,10 +67,10 @@ func New(cfg Config) (*Agent, error) {
 		cfg: cfg, progress: newProgress(),
 		wakeTicker: make(chan struct{}, 1), askTicker: make(chan chan struct{}), ended: make(chan struct{}),
 	}
-	a.startup.over = cfg.Bootstrap.Forwarder // it cannot take a vote, so it waits for none
+	a.startup.over = cfg.Bootstrap.Forwarder // a forwarder never votes, so it is ready at once
 	id, err := membership.LoadServerID(cfg.Store, cfg.Rand)
 	if err != nil {
-		return nil, fmt.Errorf("server id: %w", err)
+		return nil, fmt.Errorf("load the server id: %w", err)
 	}
 	a.cfg.Consensus.ServerID = raft.ServerID(id)
 	boot := cfg.Bootstrap
@@ -121,7 +121,7 @@ func New(cfg Config) (*Agent, error) {
 		Network:   cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Disk: cfg.Store,
 		Clock: cfg.Clock, Wall: cfg.Wall, Rand: cfg.Rand, Stop: func(err error) { a.stop(err) }, Log: cfg.Log,
 	}); err != nil {
-		return nil, fmt.Errorf("recoveries: %w", err)
+		return nil, fmt.Errorf("load the record of recoveries: %w", err)
 	}
 	a.router = route.New(route.Config{
 		Self: self, ClusterID: a.ClusterID, Server: a.server, Network: cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Parts: uplink.Parts{a.sessions, a.plain},
@@ -150,15 +150,15 @@ func (a *Agent) report(b *linkpb.Beat) {
 	b.Starting = a.startup.waitsFor() != ""
 }
 
-// answered takes the answer to a heartbeat.
+// answered handles the answer to a heartbeat.
 func (a *Agent) answered(b *linkpb.BeatAnswer) {
 	a.startup.heard(cmp.Or(b.Awaits, a.awaitsVerification(b)))
 	a.member.Heard(a.router.Leader().Term, b)
 }
 
-// nameOf returns the name of the agent that has a Raft server, or "" if it is not known. Gossip
-// forgets a server when another agent has its name. Then the members help of which this agent knew
-// when it became one of them.
+// nameOf returns the name of the agent that runs a Raft server, or "". Gossip forgets a server when
+// another agent takes its name, so nameOf also searches the member list that this agent stored when
+// it joined Raft.
 func (a *Agent) nameOf(serverID string) string {
 	for _, m := range append(a.cfg.Gossip.Members(), a.bootstrap.Members()...) {
 		if m.ServerID == serverID {
@@ -183,8 +183,7 @@ func (a *Agent) consensus() consensus.Config {
 	return cfg
 }
 
-// Sessions returns the holder's side: the sessions of this host's processes. Their
-// streams arrive on the application socket.
+// Sessions returns the sessions of this host's processes.
 func (a *Agent) Sessions() *session.Host { return a.sessions }
 
 // Plain returns the part that sends requests without a session to the leader.
@@ -197,16 +196,16 @@ func (a *Agent) Watching() *watch.Hub { return a.watching }
 // lost.
 func (a *Agent) Recovery() *recovery.Recovery { return a.recovery }
 
-// Bootstrap returns the part that finds or founds the cluster. It has the status of
-// the first start, and takes the administrator's decision to forget a founder.
+// Bootstrap returns the part that finds or founds the cluster. It reports the progress of the first
+// start.
 func (a *Agent) Bootstrap() *membership.Bootstrap { return a.bootstrap }
 
 // ReportProblem sets a text that says what is wrong with this agent. The status shows it
 // until the agent is restarted.
 func (a *Agent) ReportProblem(text string) { a.problem.Store(&text) }
 
-// Doing says what this agent waits for, or what is wrong with it. It is empty if all is
-// well.
+// Doing describes what this agent is waiting for, or what is wrong with it. It is empty if the
+// agent is healthy.
 func (a *Agent) Doing() string {
 	if problem := a.problem.Load(); problem != nil {
 		return *problem
@@ -240,8 +239,8 @@ func (a *Agent) Doing() string {
 	return ""
 }
 
-// ForgetFounder gives up a first start whose founder will not return: this agent takes back
-// the promise that it gave to that founder.
+// ForgetFounder abandons a bootstrap whose founder will not return, so that this agent is free to
+// join another cluster.
 func (a *Agent) ForgetFounder(clusterID string) error { return a.bootstrap.Forget(clusterID) }
 
 // Reach tells whether this agent reaches a leader: OK, NO_LEADER or NO_QUORUM.
@@ -255,10 +254,9 @@ func (a *Agent) Reach() api.Reason { return a.sessions.Reach() }
 // voter now: this one cannot replace it yet.
 func (a *Agent) Behind() uint64 { return a.raft.Behind() }
 
-// LeaderLink returns the leader to which this agent's link leads: its server id, its
-// address, and the term in which it led when the link was made. Without a link,
-// linked is false and the other results are zero. The answer is a hint: the leader
-// may have been deposed since.
+// LeaderLink returns the leader that this agent is connected to: its server id, its address, and
+// its term when the link was made. Without a link, all results are zero. The leader may have been
+// deposed since.
 func (a *Agent) LeaderLink() (serverID, address string, term uint64, linked bool) {
 	l := a.router.Leader()
 	return l.ServerID, l.Address, l.Term, l != route.Leader{}
@@ -285,8 +283,7 @@ func (a *Agent) Raft() *replica.Server { return a.raft }
 // Node returns this agent's Raft server, or nil if it does not run.
 func (a *Agent) Node() *consensus.Node { return a.raft.Node() }
 
-// HasReplica reports whether this agent has the state of the locks itself. See
-// replica.Server.Replica.
+// HasReplica reports whether this agent has its own copy of the lock state.
 func (a *Agent) HasReplica() bool { return a.raft.Replica() != nil }
 
 // Leading reports whether this agent leads and its Establish command has been
@@ -385,7 +382,7 @@ func (a *Agent) belong(ctx context.Context) error {
 		}
 		err := start(d.ClusterID)
 		if errors.Is(err, consensus.ErrOutgrown) && d.Kind == membership.Start {
-			a.cfg.Log.Warn("this agent's Raft server starts only if the leader says that it is a member", key.Error, err)
+			a.cfg.Log.Warn("not starting the Raft server until the leader confirms that this agent is still a member", key.Error, err)
 		} else if err != nil {
 			return err
 		}
@@ -413,7 +410,7 @@ func (a *Agent) belong(ctx context.Context) error {
 	return a.bootstrap.Watch(ctx)
 }
 
-// publish tells the other agents what this one is, once it belongs to a cluster.
+// publish gossips this agent's server id, its cluster id and whether it runs Raft.
 func (a *Agent) publish() {
 	a.publishing.Lock()
 	defer a.publishing.Unlock()

@@ -47,18 +47,18 @@ type Config struct {
 	Incarnation uint64
 	// Zone says where the host is. Voters are spread over the zones. Empty: unknown.
 	Zone string
-	// Software is the version of this program, for people. Empty: unknown.
+	// Software is the version of this program, as shown in the status. It may be empty.
 	Software string
-	// Joins: this agent knows others from its configuration, and soon finds them at its start.
+	// Joins is true if the agent has join addresses, so it can expect to find others soon after it
+	// starts.
 	Joins bool
-	// ReplaceAfter is how long a voter must be away before another agent takes its place. Only
-	// the leader's value counts. 0: no voter is replaced because it is away.
+	// ReplaceAfter is how long a voter must be unreachable before another agent replaces it; 0
+	// means never. Only the leader's value counts.
 	ReplaceAfter time.Duration
-	// ReplaceSooner: ReplaceAfter is only the default. While a starting agent waits for a silent
-	// voter, that voter is replaced after ten seconds.
+	// ReplaceSooner is true if the operator did not set ReplaceAfter. An unreachable voter is then
+	// replaced after ten seconds if a starting agent is waiting for it.
 	ReplaceSooner bool
-	// Clock reads the host's CLOCK_BOOTTIME. Wall is the wall clock, for times that
-	// people read.
+	// Clock reads the host's CLOCK_BOOTTIME. Wall is the wall clock, for display only.
 	Clock func() time.Duration
 	Wall  func() time.Time
 	// Rand is the source of ids. In production it must be cryptographically secure.
@@ -80,8 +80,7 @@ type Config struct {
 	// and fills in the rest.
 	Bootstrap membership.Config
 
-	// Consensus is a template: the agent uses its timings and bounds, and fills in
-	// the rest.
+	// Consensus is a template: the agent uses its timeouts and limits, and fills in the rest.
 	Consensus consensus.Config
 	Log       *slog.Logger
 
@@ -112,9 +111,8 @@ type Config struct {
 	// Metrics records the measurements. If it is nil, nothing is measured.
 	Metrics *telemetry.Instruments
 
-	// Audit receives what happens to the locks of this host's applications. If it is nil,
-	// nobody wants to know. It must never block. Caller returns the process that made a
-	// request without a session.
+	// Audit receives the lock events of this host's applications. It may be nil, and must never
+	// block. Caller identifies the process behind a request without a session.
 	Audit  func(audit.Event)
 	Caller func(context.Context) audit.Caller
 }

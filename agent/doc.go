@@ -1,27 +1,27 @@
-// Package agent builds RaftLock on one host. It makes the parts, starts and stops them,
-// and answers the peer port by handing each question to its part. An [Agent] has these
-// parts:
+// Package agent builds RaftLock on one host. It creates, starts and stops the parts, and dispatches
+// requests on the peer port to them. An [Agent] has these parts:
 //   - agent/membership finds the agent's cluster, or founds it, remembers the addresses of other
 //     agents, and looks for agents that run on a copy of this agent's data.
-//   - agent/replica runs the Raft server, if the agent is a member of the cluster's Raft
-//     group. While that server leads, agent/leader does the leader's work.
+//   - agent/replica runs the Raft server, if the agent is a member of the cluster's Raft group.
+//     While that server leads, agent/leader does the leader's work.
 //   - agent/route finds the leader and keeps one link to it.
 //   - agent/session has the sessions of the processes on this host.
-//   - agent/plain sends requests that belong to no session, and reads. It shares the link
-//     with agent/session by means of agent/uplink.
+//   - agent/plain sends requests that belong to no session, and reads. It shares the link with
+//     agent/session by means of agent/uplink.
 //   - agent/orphans ends the sessions of processes that ended while no agent watched them.
-//   - agent/query answers reads from a replica.
+//   - agent/query answers reads from a replica, and agent/watch streams lock changes.
+//   - agent/recovery makes a new cluster when most voters are lost.
 //
-// Two packages stand above this one: agent/service serves the sockets, and agent/daemon
-// runs one agent on a real host.
+// Two packages build on this one: agent/service serves the sockets, and agent/daemon runs one agent
+// on a real host.
 //
-// The package uses nothing of the outside world except what it is given: network, disk,
-// clocks and randomness. So the same agent runs on real sockets and in a test bubble.
+// Network, disk, clocks and randomness are all injected, so the same agent runs on a real host and
+// under testing/synctest.
 //
 // Stopping an agent releases no lock of a living process.
 //
-// ARCHITECTURE.md, "Threads", lists the goroutines. Run returns after the goroutines that
-// it started have ended. The exception is a question of [Agent.Progress], because a disk
-// that hangs would keep the agent from stopping. Goroutines that serve links belong to the
-// server of the peer port, which waits for them.
+// ARCHITECTURE.md, "Goroutines", lists the goroutines. Run returns after the goroutines that it
+// started have ended. The exception is the probe of [Agent.Progress], because a disk that hangs
+// would keep the agent from stopping. Goroutines that serve links belong to the server of the peer
+// port, which waits for them.
 package agent

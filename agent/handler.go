@@ -12,17 +12,16 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// ErrQuestion: this agent does not know this kind of question, or it cannot answer
-// because its disk failed.
-var ErrQuestion = errors.New("question cannot be answered")
+// ErrQuestion means that this agent does not know the request type, or that its disk has failed.
+var ErrQuestion = errors.New("unknown peer request, or this agent's disk has failed")
 
-// membersTimeout bounds the question to the leader for the Raft configuration.
+// membersTimeout limits a request for the Raft configuration.
 const membersTimeout = 500 * time.Millisecond
 
 var _ link.Handler = (*Agent)(nil)
 
-// Admit decides whether an agent that says hello may link to this one. Only a leader
-// whose Establish command has been applied accepts links.
+// Admit decides whether to accept a link from another agent. Only a leader whose Establish command
+// has been applied accepts links.
 func (a *Agent) Admit(h *linkpb.Hello) *linkpb.Welcome {
 	version, common := link.Version(h)
 	w := &linkpb.Welcome{Version: version, ServerId: a.ServerID()}
@@ -53,7 +52,7 @@ func (a *Agent) Link(h *linkpb.Hello, w *linkpb.Welcome, conn link.DownConn) {
 	leader.Serve(h, conn)
 }
 
-// Answer answers the questions that other agents ask about this one.
+// Answer serves a unary request from another agent.
 func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer, error) {
 	out := &linkpb.Answer{ClusterId: a.ClusterID(), ServerId: a.ServerID(), Agent: a.cfg.Name, Incarnation: a.cfg.Incarnation}
 	switch q := q.Question.(type) {
@@ -97,8 +96,8 @@ func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswe
 	return a.raft.Members()
 }
 
-// Order gives the leader an order of an administrator. If the leader refuses it, the answer
-// says why. Order is safe to repeat.
+// Order forwards an administrator's request to the leader. If the leader refuses it, the answer
+// says why. Order is idempotent.
 func (a *Agent) Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer, error) {
 	q := &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Order{Order: o}}
 	at, ask := a.router.Leader().Address, a.cfg.Network.Ask
@@ -133,8 +132,7 @@ func (a *Agent) askMembers(ctx context.Context, at string) (*linkpb.MembersAnswe
 	return r.GetMembers(), nil
 }
 
-// membersNow asks the leader, to which this agent has a link, for the members of Raft, and how many
-// voters there are to be.
+// membersNow asks the leader for the Raft members and the target number of voters.
 func (a *Agent) membersNow(ctx context.Context) ([]membership.Member, int, error) {
 	members, err := a.askMembers(ctx, a.router.Leader().Address)
 	var out []membership.Member

@@ -13,7 +13,7 @@ import (
 // Counting blocks the sessions, so it must not be done for every scrape.
 const censusAge = 100 * time.Millisecond
 
-// census keeps the last count.
+// census caches the last count of sessions, waits and holds.
 type census struct {
 	mu   sync.Mutex // guards the rest
 	at   time.Time  // zero: nothing has been counted yet
@@ -30,8 +30,8 @@ func (c *census) of(count func() session.Census) session.Census {
 	return c.last
 }
 
-// observed returns this agent's current state for a scrape. The numbers that need a
-// look at every session may be up to 100 ms old.
+// observed returns this agent's current state for a scrape. The numbers that require a scan of all
+// sessions may be up to 100 ms old.
 func (a *Agent) observed() telemetry.State {
 	c := a.census.of(a.count)
 	_, draining := a.sessions.Draining()

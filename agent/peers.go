@@ -7,13 +7,13 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// seesNobody is the status of an agent that is cut off, or is the last one. It cannot tell which,
-// so it advises no recovery.
+// seesNobody is the status of an agent that is either partitioned or the last one alive. It cannot
+// tell which, so it does not suggest a recovery.
 const seesNobody = "sees no other agent, and the cluster may work without this host: " +
 	"check the network, and that --join names a host that runs"
 
-// findsNobody ends the status of a new agent whose join hosts do not answer. Without it, the
-// operator would start more new agents or change --initial, and get a second cluster.
+// findsNobody is appended to the status of a new agent whose join hosts do not answer. Without it,
+// the operator would start more new agents or change --initial, and get a second cluster.
 const findsNobody = "; sees no other agent: if the cluster exists already, check that --join names a host of it that runs"
 
 // newPeers makes the part that remembers the addresses of other agents.
@@ -32,9 +32,9 @@ func (a *Agent) leaderReached() string {
 	return a.router.Leader().ServerID
 }
 
-// voters returns the server ids of the voters, and of the standbys, which may be voters at any moment.
-// It returns none if this agent is a forwarder and no member answers. The leader is asked last: all
-// agents ask when the members change, and its answer lists all agents.
+// voters returns the server ids of all voters and standbys, or nil if this agent is a forwarder and
+// no member answers. It asks the leader last, because the leader's answer is large and all agents
+// ask at the same time when membership changes.
 func (a *Agent) voters(ctx context.Context) (ids []string) {
 	for _, at := range append(a.router.SomeVoters(), a.router.Leader().Address) {
 		for _, s := range a.Members(ctx, at).GetServers() {
@@ -47,7 +47,8 @@ func (a *Agent) voters(ctx context.Context) (ids []string) {
 	return ids
 }
 
-// isolated reports whether this agent needs others, and neither sees one nor reaches a leader.
+// isolated reports whether this agent sees no other agent and reaches no leader, unless it is a
+// single-node cluster.
 func (a *Agent) isolated() bool {
 	return a.leaderReached() == "" && a.peers.Alone() && len(a.raft.Servers()) != 1
 }

@@ -16,48 +16,44 @@ var ErrNoProgress = errors.New("no progress")
 // works.
 const progressKey = "progress"
 
-// progress asks all parts of an agent whether they still work. Only one such question
-// is under way at a time, and later callers wait for it too. So if a part hangs,
-// goroutines do not pile up.
+// progress is the state of the liveness probe. Only one probe runs at a time and later callers
+// share its result, so goroutines do not pile up if a part hangs.
 type progress struct {
-	// writing holds at most one element: a write on an agent that is not a Raft
-	// member, and so does not wait for its disk. If the disk hangs, no second write
-	// is started.
+	// writing has one element while a forwarder's background test write is running, so that a hung
+	// disk blocks only one goroutine.
 	writing chan struct{}
 
 	mu    sync.Mutex // guards the rest
-	asked *asked     // nil: no question is under way
+	asked *asked     // nil if no probe is running
 	count uint64
 }
 
 func newProgress() progress { return progress{writing: make(chan struct{}, 1)} }
 
-// asked is a question that is under way.
+// asked is a running probe.
 type asked struct {
 	done chan struct{}
 	err  error // readable once done is closed
 
 	mu sync.Mutex // guards at
-	at string     // the part that is being asked now
+	at string     // the part that is being probed
 }
 
-// Progress asks every part of this agent that can hang, and returns nil when all have
-// answered. If a question is under way already, Progress waits for that one. The
-// parts are:
-//   - the ticker, which drives beats and deadlines
+// Progress probes every part of this agent that can hang, and returns nil when all have answered.
+// If a probe is already running, Progress waits for that one. The parts are:
+//   - the ticker, which drives heartbeats and deadlines
 //   - the router, which finds the leader and keeps the link to it
-//   - on a Raft member: Raft's main loop, the state machine, the proposer, and the
-//     disk, which has to write a small file or return an error
+//   - on a Raft member: Raft's main loop, the state machine, the proposer, and the disk, which has
+//     to write a small file or return an error
 //   - on the leader: its leases
 //
 // No other agent is needed: an agent that is alone makes progress.
 //
-// ErrNoProgress names the part that had not answered when ctx ended, or gives the
-// error with which a part answered. The caller may ask again. Each question costs two
-// syncs of the disk.
+// ErrNoProgress names the part that had not answered when ctx ended, or gives the error with which
+// a part answered. The caller may ask again. Each probe costs two fsyncs.
 //
-// An agent that is not a Raft member can serve without its disk. If the disk hangs
-// there, the agent only logs it. Progress works only while Run runs.
+// An agent that is not a Raft member can serve without its disk. If the disk hangs there, the agent
+// only logs it. Progress works only while Run runs.
 func (a *Agent) Progress(ctx context.Context) error {
 	q := a.ask()
 	select {
@@ -74,7 +70,7 @@ func (q *asked) where() string {
 	return q.at
 }
 
-// ask starts a question, or returns the one that is under way.
+// ask starts a probe, or returns the running one.
 func (a *Agent) ask() *asked {
 	p := &a.progress
 	p.mu.Lock()
@@ -119,10 +115,10 @@ func (a *Agent) askParts(q *asked, value []byte) error {
 	return nil
 }
 
-var errAgentEnded = errors.New("the agent has ended")
+var errAgentEnded = errors.New("the agent has stopped")
 
-// probeTicker returns when the ticker has received the question and has then checked
-// the deadlines once.
+// probeTicker returns when the ticker has received the probe and has then checked the deadlines
+// once.
 func (a *Agent) probeTicker() error {
 	checked := make(chan struct{})
 	select {
@@ -162,16 +158,15 @@ func (a *Agent) probeLeases() error {
 	return nil
 }
 
-// probeDisk writes a small file to the directory that holds the agent's state. Without
-// this test a disk that hangs could stay unnoticed: a leader with nothing to write
-// goes on leading, and its followers still receive its heartbeats.
+// probeDisk writes a small file to the directory that holds the agent's state. Without this test a
+// disk that hangs could stay unnoticed: a leader with nothing to write goes on leading, and its
+// followers still receive its heartbeats.
 //
-// An error, such as a full disk, counts as an answer. It is the task of the parts
-// that must write to stop because of it, and a forwarder can work with a full disk.
+// An error, such as a full disk, counts as an answer. The parts that need to write stop by
+// themselves, and a forwarder can work with a full disk.
 //
-// An agent that is not a Raft member does not wait for its disk at all. If the disk
-// hangs, the agent logs this when the next question finds the last write still
-// unfinished.
+// An agent that is not a Raft member does not wait for its disk at all. If the disk hangs, the
+// agent logs this when the next probe finds the last write still unfinished.
 func (a *Agent) probeDisk(value []byte) error {
 	if a.Node() != nil {
 		a.write(value)
@@ -184,13 +179,13 @@ func (a *Agent) probeDisk(value []byte) error {
 			<-a.progress.writing
 		}()
 	default:
-		a.cfg.Log.Warn("the data directory does not answer; it is not needed to serve here, but is for a restart")
+		a.cfg.Log.Warn("the data directory does not answer: this forwarder keeps serving, but could not restart")
 	}
 	return nil
 }
 
-// roomMin is how much a new member of Raft must be able to write. An empty file, and even a short
-// one, can often be written to a disk that is full for Raft.
+// roomMin is how many bytes a new Raft member must be able to write. A tiny file often fits on a
+// disk that is too full for Raft.
 const roomMin = 1 << 20
 
 // tryDisk reports whether the disk has room for a Raft server.

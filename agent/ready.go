@@ -14,8 +14,8 @@ type startup struct {
 	awaits string // what the leader said last
 }
 
-// heard takes what the leader says that this agent waits for; "": nothing. Leaders of older
-// releases never say anything else.
+// heard records what the leader says this agent is waiting for; "" means that it is ready. Leaders
+// of older releases always send "".
 func (s *startup) heard(awaits string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,8 +35,8 @@ func (s *startup) waitsFor() string {
 	return s.awaits
 }
 
-// awaitsVerification says what a starting voter waits for while it has not verified its log. An election that
-// needs the vote of such a voter takes seconds longer.
+// awaitsVerification returns a message while this agent is a starting voter that has not verified
+// its log, and "" otherwise. An election that needs such a voter takes seconds longer.
 func (a *Agent) awaitsVerification(b *linkpb.BeatAnswer) string {
 	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE {
 		return "" // a voter that was replaced while it was away does not learn that from Raft
@@ -48,9 +48,9 @@ func (a *Agent) awaitsVerification(b *linkpb.BeatAnswer) string {
 	return "waiting until this voter has verified its log"
 }
 
-// Starting says why this agent has not been ready yet since its start. It is empty from the moment
-// at which the leader has found that the cluster can bear the stop of another host. The agent serves
-// its applications before that too.
+// Starting says why this agent is not ready yet. It becomes empty, and stays so, once the leader
+// has found that the cluster can tolerate stopping another host. The agent serves applications
+// before that too.
 func (a *Agent) Starting() string {
 	if a.startup.waitsFor() != "" && a.Leading() && len(a.raft.Servers()) == 1 {
 		a.startup.heard("") // there is nobody to wait for

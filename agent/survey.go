@@ -12,12 +12,13 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// namedMax is how many agents one sentence names.
+// namedMax is how many agents one message lists.
 const namedMax = 7
 
-// Survey returns the members for raftlock status: with their names, and with blocked ports and
-// hanging disks in the outlook. If no leader is reached, it asks the voters itself, and marks those that
-// do not answer as silent. obstacle says why this host's programs get no lock, if Reach does not explain it.
+// Survey returns the members for raftlock status, with their names, and adds blocked ports and hung
+// disks to the outlook. If no leader is reachable, it asks the voters directly and marks those that
+// do not answer as silent. obstacle says why this host cannot get locks, if Reach does not explain
+// it.
 func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string) {
 	members = a.Members(ctx, leader)
 	if members == nil {
@@ -63,12 +64,12 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 // This advice is for a host that answers at only one of its ports. A host that has just stopped
 // or started looks the same for some seconds.
 const (
-	checkPeerPort   = "; if that stays, check the firewall (TCP, the peer port)"
-	checkGossipPort = "; if that stays, check the firewall (UDP and TCP, the gossip port)"
+	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port)"
+	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)"
 )
 
 // askVoters asks all agents that may vote who leads. It marks the members that do not answer. If
-// this agent has no list of the members, it takes that of another one.
+// this agent has no list of the members, it fetches one from another agent.
 func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (causes []string, obstacle string) {
 	asking, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
@@ -113,8 +114,8 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 	return causes, obstacle
 }
 
-// diskObstacle says whose disks keep the leader from granting locks. It is empty if the leader's
-// own disk and those of a majority work.
+// diskObstacle names the agents whose hung disks keep the leader from granting locks. It is empty
+// if the leader and a majority of voters can write.
 func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) string {
 	var stalled []string
 	voters, working := 0, 0

@@ -250,7 +250,7 @@ func (c *Cluster) logger(h *Host) *slog.Logger {
 }
 
 // watchful reads the agents' logs for the checkers. From three messages they learn which host
-// leads a term ("serving as leader"), that an agent has linked to its leader ("linked"), and that a
+// leads a term ("serving as leader"), that an agent has a link ("connected to leader"), and that a
 // leader is about to change the members of Raft ("changing Raft membership").
 type watchful struct {
 	c    *Cluster
@@ -280,7 +280,7 @@ func (l watchful) Handle(ctx context.Context, r slog.Record) error {
 			}
 			return true
 		})
-	case "linked":
+	case "connected to leader":
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key == "term" {
 				l.c.Checks.linked(l.h, a.Value.Uint64())

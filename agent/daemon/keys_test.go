@@ -51,7 +51,7 @@ func (l *linked) Handle(_ context.Context, r slog.Record) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch r.Message {
-	case "linked":
+	case "connected to leader":
 		l.count++
 	case "started":
 		r.Attrs(func(a slog.Attr) bool {

@@ -72,7 +72,7 @@ func TestWhatTheLogTells(t *testing.T) {
 	if got := ask(t, ctx, app, http.MethodPost, "http://localhost/locks/acquire", `{"key":"l","owner":"o","ttl":"1s"}`); got != http.StatusOK {
 		t.Fatalf("status %d to an acquire", got)
 	}
-	log.until(t, ctx, "level=DEBUG", "plain hold ran out", "lock=l", "owner=o")
+	log.until(t, ctx, "level=DEBUG", "plain hold expired", "lock=l", "owner=o")
 }
 
 func ask(t *testing.T, ctx context.Context, c *http.Client, method, url, body string) int {

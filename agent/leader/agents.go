@@ -20,8 +20,8 @@ type Agent struct {
 	LastBeat time.Duration
 	// Applied is how far the agent's Raft server has applied the log; 0: it runs none.
 	Applied uint64
-	// Leaving: the agent is to stop soon, so another one should vote instead. LeavingSince is
-	// when that began, on this leader's clock.
+	// Leaving is true if the agent is being drained, so that another one should take its vote.
+	// LeavingSince is when the drain began, on this leader's clock.
 	Leaving      bool
 	LeavingSince time.Duration
 	// Starting: the agent has not been ready since its start, and waits for AnnounceReady.
@@ -61,7 +61,8 @@ func (l *Leader) Announce(members map[string]bool, mark uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if mark > l.mark {
-		// The cluster's version waits for the marks, so repeat the last answers with the new one.
+		// Raising the cluster version waits for all marks, so send the new one now instead of at
+		// the next heartbeat.
 		for _, d := range l.links {
 			if d.heard != nil {
 				d.answerLastBeat()
@@ -71,8 +72,8 @@ func (l *Leader) Announce(members map[string]bool, mark uint32) {
 	l.members, l.mark = members, mark
 }
 
-// AnnounceReady tells starting agents, by their incarnations, what they wait for; "": they are
-// ready. An agent is not ready before it has been told so.
+// AnnounceReady tells each starting agent, by incarnation, what it is waiting for, or "" if it is
+// ready. An agent is not ready until it has been told so.
 func (l *Leader) AnnounceReady(awaits map[uint64]string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

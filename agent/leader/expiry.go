@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// sweepInterval is the longest time between two looks for expired sessions.
+	// sweepInterval is the longest time between two sweeps for expired sessions.
 	sweepInterval = 100 * time.Millisecond
-	// sweepMax is how many sessions, and how many revoked holds, one look ends.
+	// sweepMax is how many sessions, and how many revoked holds, one sweep ends.
 	sweepMax = 256
-	// Even if much has expired, the sweeper waits this long between two looks, so that
-	// others can work.
+	// Even if much has expired, the sweeper waits this long between two sweeps, so that other work
+	// gets its turn.
 	sweepPause = 2 * time.Millisecond
 	// If the leader has not read the clock for longer than pauseMin, it was paused (see
 	// readClock).
@@ -58,7 +58,7 @@ func (l *Leader) readClock() time.Duration {
 	now := l.clock()
 	if gap := now - l.lastLook; gap > pauseMin {
 		l.leases.Shift(gap)
-		l.log.Warn("paused; every deadline moved", "gap", gap)
+		l.log.Warn("the leader was paused; extended all leases by the gap", "gap", gap)
 	}
 	l.lastLook = now
 	return now
@@ -81,9 +81,9 @@ func (l *Leader) confirm() bool {
 	}
 }
 
-// endExpired proposes the end of every session that is past its deadline D, and the
-// release of every revoked hold that is past its own. Before that it waits for a confirm
-// and then looks again: a heartbeat that arrived in the meantime saves its sessions.
+// endExpired proposes the end of every session that is past its leader deadline, and the release of
+// every revoked hold that is past its own. Before that it confirms the leadership and then checks
+// again: a heartbeat that arrived in the meantime saves its sessions.
 func (l *Leader) endExpired() {
 	l.mu.Lock()
 	now := l.readClock()
@@ -136,7 +136,7 @@ func (l *Leader) end(x lease.Expired) {
 	}
 	done := func(r *command.Result, err error) {
 		if err == nil && r.Limit == command.Limit_LIMIT_ENDED {
-			l.end(x) // this was only a part of its locks
+			l.end(x) // one command frees only a limited number of locks
 			return
 		}
 		l.logEnd(x, plain, r, err)
@@ -149,27 +149,26 @@ func (l *Leader) end(x lease.Expired) {
 	}
 }
 
-// logEnd logs the end of an expired session. It runs on the proposer's goroutine. Only
-// the end of an agent's session is logged at level Info. A plain hold that runs out is
-// normal: many owners never release, they just stop renewing.
+// logEnd logs the end of an expired session. It runs on the proposer's goroutine. Only the end of
+// an agent's session is logged at level Info. A plain hold that expires is normal: many owners
+// never release, they just stop renewing.
 func (l *Leader) logEnd(x lease.Expired, plain fsm.SessionInfo, r *command.Result, err error) {
 	switch {
 	case err != nil || r.Code != command.Code_CODE_OK:
 	case x.Incarnation == 0 && plain.Holds == 0:
-		l.log.Debug("plain wait ran out", key.Lock, plain.Lock, key.Owner, plain.Owner)
+		l.log.Debug("plain wait expired", key.Lock, plain.Lock, key.Owner, plain.Owner)
 	case x.Incarnation == 0:
-		l.log.Debug("plain hold ran out", key.Lock, plain.Lock, key.Owner, plain.Owner)
+		l.log.Debug("plain hold expired", key.Lock, plain.Lock, key.Owner, plain.Owner)
 	default:
 		l.log.Info("session expired", key.Session, hex.EncodeToString(x.ID[:]), key.Attachment, x.Attachment)
 	}
 }
 
-// withdrawEnd cancels the end of an expired session if the session was renewed after the
-// end had been proposed. Example: the leader proposes the end, then a plain renewal or a
-// change of TTL is applied. The answer to it has moved the holder's deadline V, so the
-// holder counts on the lock again. withdrawEnd also cancels the end if an earlier command
-// of the same round concerns the session (touched). It returns nil if the session may
-// end.
+// withdrawEnd cancels the end of an expired session if the session was renewed after the end had
+// been proposed. Example: the leader proposes the end, then a plain renewal or a change of TTL is
+// applied. The answer to it has moved the holder deadline, so the holder counts on the lock again.
+// withdrawEnd also cancels the end if an earlier command of the same round concerns the session
+// (touched). It returns nil if the session may end.
 func (l *Leader) withdrawEnd(id fsm.ID, touched bool) *command.Result {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,8 +179,8 @@ func (l *Leader) withdrawEnd(id fsm.ID, touched bool) *command.Result {
 	return &command.Result{Code: command.Code_CODE_SUPERSEDED, Detail: "renewed meanwhile"}
 }
 
-// releaseRevoked releases a revoked hold. By now the holder's own deadline V has passed,
-// whatever it was.
+// releaseRevoked releases a revoked hold whose leader deadline, and therefore its holder deadline,
+// has passed.
 func (l *Leader) releaseRevoked(x lease.Hold) {
 	var attachment uint64
 	l.replica.Inspect(func(s *fsm.State) {
@@ -204,8 +203,8 @@ func (l *Leader) releaseRevoked(x lease.Hold) {
 	}
 	err := l.leadership.Propose(consensus.Proposal{Command: c, Vital: true, Done: func(r *command.Result, err error) {
 		if err == nil {
-			// SUPERSEDED: the session has moved to another attachment. The hold's
-			// deadline D has passed all the same, so try again.
+			// SUPERSEDED: the session has moved to another attachment. The hold's leader deadline
+			// has passed all the same, so try again.
 			answered(r.Code == command.Code_CODE_SUPERSEDED)
 		}
 	}})

@@ -43,8 +43,8 @@ func TestPlainHoldsRunOutInSilence(t *testing.T) {
 		want  said
 	}{
 		{"a session", lease.Expired{Attachment: 1, Incarnation: 7}, fsm.SessionInfo{}, ok, nil, said{slog.LevelInfo, "session expired"}},
-		{"a plain hold", lease.Expired{}, plain, ok, nil, said{slog.LevelDebug, "plain hold ran out"}},
-		{"a plain wait", lease.Expired{}, fsm.SessionInfo{Plain: true, Waits: 1}, ok, nil, said{slog.LevelDebug, "plain wait ran out"}},
+		{"a plain hold", lease.Expired{}, plain, ok, nil, said{slog.LevelDebug, "plain hold expired"}},
+		{"a plain wait", lease.Expired{}, fsm.SessionInfo{Plain: true, Waits: 1}, ok, nil, said{slog.LevelDebug, "plain wait expired"}},
 		{"renewed meanwhile", lease.Expired{}, plain, &command.Result{Code: command.Code_CODE_SUPERSEDED}, nil, said{}},
 		{"not committed", lease.Expired{}, plain, nil, context.Canceled, said{}},
 	} {

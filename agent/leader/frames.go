@@ -40,8 +40,8 @@ func (d *downlink) handle(f *link.Up) bool {
 	return false
 }
 
-// beatArrived records when a beat arrived, and so moves the base of the agent's
-// sessions. This must happen before anything answers the beat.
+// beatArrived renews the leases of the agent's sessions from the heartbeat's arrival time. This
+// must happen before the heartbeat is answered.
 func (d *downlink) beatArrived(b *linkpb.Beat) bool {
 	l := d.leader
 	l.mu.Lock()
@@ -57,7 +57,7 @@ func (d *downlink) beatArrived(b *linkpb.Beat) bool {
 	}
 	wasLeaving := d.heard.GetLeaving()
 	d.heard, d.heardAt = b, l.clock()
-	if b.Leaving && !wasLeaving { // it stays the same, whatever the clocks of the hosts do
+	if b.Leaving && !wasLeaving { // computed once, so that clock drift cannot reorder drains
 		d.leavingSince = d.heardAt - time.Duration(b.LeavingNanos)
 	}
 	l.leases.Beat(d.hello.Incarnation, d.heardAt, except)
@@ -74,8 +74,8 @@ func (d *downlink) answerLastBeat() {
 	}
 }
 
-// answerBeats answers the beats. Before each answer it gets a proof that this leadership
-// still led after the beat had arrived.
+// answerBeats answers heartbeats. Before each answer it confirms that this agent was still the
+// leader after the heartbeat arrived.
 func (d *downlink) answerBeats() {
 	for {
 		select {
@@ -103,7 +103,7 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 	}
 	complaint := command.Valid(c)
 	if onlyByLeaders(c) {
-		complaint = "only a leader makes this command, and never takes it from a link"
+		complaint = "only the leader itself may propose this command"
 	}
 	if complaint != "" {
 		// Refuse it here, before it reaches the log: a string that is not UTF-8 would
@@ -132,7 +132,7 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_QUEUE_FULL}))
 	case errors.Is(err, consensus.ErrTooLarge):
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: &command.Result{
-			Code: command.Code_CODE_INVALID, Detail: "the request is larger than a log entry may be",
+			Code: command.Code_CODE_INVALID, Detail: "the request exceeds the maximum size of a log entry",
 		}}))
 	default:
 		return false
@@ -144,10 +144,10 @@ func proposedFrame(f *linkpb.Proposed) *link.Down {
 	return &link.Down{Frame: &linkpb.Down_Proposed{Proposed: f}}
 }
 
-// propose queues a command, unless the agent has already replaced this link. After a
-// new link is made, the agent sends a list of all it knows about its sessions. A
-// command that is still on its way on the old link may be missing from that list, so
-// it is refused: list and command could contradict each other.
+// propose queues a command, unless the agent has already replaced this link. After a new link is
+// made, the agent sends a list of all it knows about its sessions. A command that is still in
+// flight on the old link may be missing from that list, so it is refused: list and command could
+// contradict each other.
 func (d *downlink) propose(p consensus.Proposal) error {
 	d.leader.mu.Lock()
 	defer d.leader.mu.Unlock()
@@ -158,11 +158,11 @@ func (d *downlink) propose(p consensus.Proposal) error {
 }
 
 // errReplaced: a newer link of the same agent incarnation has replaced this one.
-var errReplaced = errors.New("link replaced")
+var errReplaced = errors.New("the agent has replaced this link with a newer one")
 
-// answer sends the result of a proposal. For an open, a resume or a reconcile, the
-// answer also says whether the beats on this link renew the session from now on
-// (Confirmed). answer runs on the proposer's goroutine.
+// answer sends the result of a proposal. For an open, a resume or a reconcile, the answer also says
+// whether the heartbeats on this link renew the session from now on (Confirmed). answer runs on the
+// proposer's goroutine.
 func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err error, t *traced) {
 	l := d.leader
 	var holder *command.Holder
@@ -215,9 +215,9 @@ func agentOf(c *command.Command) *command.Agent {
 	return c.GetResume().GetAgent()
 }
 
-// onlyByLeaders reports whether only a leader itself may propose a command. A single false
-// one would do harm that cannot be undone: it could use up the tokens, shut out the
-// older programs, or end a lock early.
+// onlyByLeaders reports whether only a leader itself may propose a command. A single false one
+// would do harm that cannot be undone: it could use up the tokens, lock out agents of older
+// releases, or end a lock early.
 func onlyByLeaders(c *command.Command) bool {
 	switch c.Kind.(type) {
 	case *command.Command_Establish, *command.Command_JumpTokens, *command.Command_SetVersion, *command.Command_Elapse, *command.Command_Tick:

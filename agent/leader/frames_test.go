@@ -44,7 +44,7 @@ func TestLeadersCommandsAreRefusedFromLinks(t *testing.T) {
 			}
 			d.Run()
 			answer := conn.frames[0].GetProposed()
-			if answer.GetId() != 3 || answer.GetResult().GetCode() != command.Code_CODE_INVALID || !strings.Contains(answer.Result.Detail, "only a leader") {
+			if answer.GetId() != 3 || answer.GetResult().GetCode() != command.Code_CODE_INVALID || !strings.Contains(answer.Result.Detail, "only the leader") {
 				t.Errorf("answered %v", answer)
 			}
 		})

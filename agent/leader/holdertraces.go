@@ -6,8 +6,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// tracesMax bounds how many locks have the trace of their holder remembered. The same
-// bound applies to the traces of waits.
+// tracesMax limits how many locks have the trace of their holder remembered. The same limit applies
+// to the traces of waits.
 const tracesMax = 1 << 14
 
 // holderTraces remembers the traces of the requests that hold or wait for locks. With
@@ -137,9 +137,9 @@ func lockOf(c *command.Command) string {
 	return lock
 }
 
-// remember notes the trace of an acquire that was applied. It must be called for
-// untraced acquires too. Otherwise the trace of the lock's last holder would be taken
-// for the trace of the new one.
+// remember notes the trace of an acquire that was applied. It must be called for untraced acquires
+// too. Otherwise the trace of the lock's last holder would be mistaken for the trace of the new
+// one.
 func (h *holderTraces) remember(c *command.Command, r *command.Result, t *traced) {
 	var request *linkpb.Trace
 	if t != nil {

@@ -9,26 +9,25 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// holdTimes knows how long locks were held lately, and estimates from that how long somebody
-// has to wait. It reads the changes of locks every sweepInterval, beside the work of the log.
-// It knows only the holds that it has seen from their beginning to their end, since this agent
-// leads. If there are very many, it forgets some.
+// holdTimes tracks how long locks were held recently, to estimate waiting times. It reads the
+// change log every sweepInterval, off the commit path. It knows only holds that began and ended
+// during this leadership, and at most holdTimesMax of them.
 type holdTimes struct {
 	at    *linkpb.Position // the changes up to here were read; nil: none yet
 	began map[timedHold]time.Duration
 	usual map[string]usualTime // by lock
 }
 
-// usualTime is how long the last holds of a lock took.
+// usualTime is the moving average of a lock's hold time.
 type usualTime struct {
 	mean  time.Duration
 	holds int // how many holds mean is made of: usualHolds at most
 }
 
 const (
-	// holdTimesMax bounds each of the two maps. They take some megabytes then.
+	// holdTimesMax limits each of the two maps. They take some megabytes then.
 	holdTimesMax = 1 << 14
-	// usualHolds is how many holds count. With each further one, the older ones count less.
+	// usualHolds is the window of the moving average.
 	usualHolds = 8
 )
 
@@ -81,7 +80,7 @@ func (h *holdTimes) heldFor(hold timedHold, now time.Duration) time.Duration {
 	return 0
 }
 
-// set sets a value in a map of at most holdTimesMax. If the map is full, it forgets any other one.
+// set stores a value in a map, and evicts an arbitrary entry if the map has holdTimesMax.
 func set[K comparable, V any](m map[K]V, key K, value V) {
 	if _, have := m[key]; !have && len(m) == holdTimesMax {
 		for other := range m {
@@ -92,10 +91,9 @@ func set[K comparable, V any](m map[K]V, key K, value V) {
 	m[key] = value
 }
 
-// estimate adds to each waiter of a lock how long it may have to wait. It supposes that
-// everybody holds the lock for as long as usual. A holder that already has it for longer does
-// not count, because nothing says when it will be done. Shared locks have no estimate: how many
-// of their waiters get the lock at once depends on who else comes.
+// estimate adds to each waiter of a lock how long it may have to wait. It assumes that every hold
+// takes the average time, and ignores holders that are already overdue. Shared locks have no
+// estimate: how many of their waiters get the lock at once depends on who else comes.
 func (h *holdTimes) estimate(l *linkpb.LockInfo, now time.Duration) {
 	usual := h.usual[l.Lock]
 	if len(l.Queue) == 0 || usual.holds == 0 {

@@ -81,9 +81,9 @@ func newLeader(cfg Config) *Leader {
 	}
 }
 
-// adopt enters every session of the state, as if the leader had heard from each of them
-// just now. Plain sessions are as old as the ticks say. It also starts the deadlines of the
-// holds that are marked as revoked.
+// adopt starts a lease for every session in the state, as if the leader had just heard from it.
+// Plain sessions keep the age that the ticks in the log prove. It also starts the deadlines of
+// revoked holds, and the minimum times.
 func (l *Leader) adopt(s *fsm.State) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,7 +120,7 @@ func (l *Leader) Wait() { l.running.Wait() }
 // Term returns the term of the leadership.
 func (l *Leader) Term() uint64 { return l.leadership.Term() }
 
-// Probe returns when the leases can be used. If it does not return, the leader hangs.
+// Probe returns once it gets the leader's mutex. If it does not return, the leader hangs.
 func (l *Leader) Probe() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// watchesMax bounds the questions of one link that wait for changes. An agent has one, and for
-// a short time one more for each watcher that goes on after a pause.
+// watchesMax limits the long polls for changes on one link. An agent normally has one, plus one for
+// each watcher that is catching up.
 const watchesMax = 16
 
 // downlink is the leader's end of the link from one agent. Everything that the leader
@@ -24,11 +24,11 @@ type downlink struct {
 
 	ctx context.Context // ends with the link
 
-	lastBeat atomic.Uint64      // number of the newest beat that waits for its answer
+	lastBeat atomic.Uint64      // number of the newest heartbeat that waits for its answer
 	newBeat  chan struct{}      // capacity 1: signals that lastBeat was set
-	reads    chan struct{}      // one element for each read under way
+	reads    chan struct{}      // one element for each read in flight
 	upkeep   chan struct{}      // the same, for reads that serve a release or renewal
-	watches  chan struct{}      // the same, for questions that wait for changes
+	watches  chan struct{}      // the same, for long polls for changes
 	gets     chan *linkpb.Query // reads of single locks that answerGets has not taken yet
 
 	// The leader's mutex guards these. See Agents.

@@ -53,7 +53,7 @@ func (l *Leader) Event(e fsm.Event) {
 	}
 }
 
-// notifyStanding notifies an agent of what has become of a hold or a wait.
+// notifyStanding sends the new status of a hold or a wait to its agent.
 func (l *Leader) notifyStanding(e fsm.Event, st *command.Standing) {
 	if e.Incarnation == 0 {
 		l.notifyWaits(e.Session)

@@ -6,19 +6,19 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// readsMax bounds the reads that one link may have under way. Reads that serve
-// releases and renewals have a bound of their own, of the same size.
+// readsMax limits the reads that one link may have in flight. Reads that serve releases and
+// renewals have a limit of their own, of the same size.
 const readsMax = 256
 
-// answerQuery starts a read. It does not wait for the answer, because the proof that this
-// agent still leads takes a network round trip. If too many reads are under way, it refuses
-// at once. It returns false if the leadership has ended.
+// answerQuery starts a read. It does not wait for the answer, because the proof that this agent
+// still leads takes a network round trip. If too many reads are in flight, it refuses at once. It
+// returns false if the leadership has ended.
 func (d *downlink) answerQuery(q *linkpb.Query) bool {
 	slots := d.slotsFor(q)
 	select {
 	case slots <- struct{}{}:
 	default:
-		d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Detail: "too many reads under way"}))
+		d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Detail: "too many concurrent reads"}))
 		return true
 	}
 	if q.GetGet() != nil && !q.Stale {
@@ -44,7 +44,7 @@ func (d *downlink) answerQuery(q *linkpb.Query) bool {
 	return true
 }
 
-// slotsFor returns the channel that has one element for each read of this kind under way.
+// slotsFor returns the channel that has one element for each read of this kind in flight.
 func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 	switch {
 	case q.GetWatch().GetAfter() != nil: // without it, the answer does not wait for a change

@@ -6,14 +6,14 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// noteRelease notes what an agent says of a plain release, until it is admitted.
+// noteRelease keeps the proposal of a plain release until admitRelease needs it.
 func (l *Leader) noteRelease(p *linkpb.Propose) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.releases[p.Command] = p
 }
 
-// forgetRelease returns what noteRelease was told, and forgets it. Nil: nothing.
+// forgetRelease removes and returns the proposal that noteRelease kept, or nil.
 func (l *Leader) forgetRelease(c *command.Command) *linkpb.Propose {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -22,13 +22,12 @@ func (l *Leader) forgetRelease(c *command.Command) *linkpb.Propose {
 	return p
 }
 
-// admitRelease answers a plain release that comes late, if the owner has taken the lock again since it
-// was first sent. Nearly always, the token shows that. But all who share a lock have the same token, so the
-// owner can have it again, and the late release would end the new hold.
+// admitRelease keeps a delayed plain release from ending a newer hold of the same owner. Normally
+// the token prevents that, but all holders of a shared lock have the same token.
 //
-// The changes since the first sending say whether a hold of the owner has ended. If so, and the release was
-// sent before, that is what the release was for (STALE_TOKEN). In other cases the leader cannot tell, and
-// the agent decides what to do (SUPERSEDED).
+// It checks whether a hold of the owner has ended since the release was first sent. If so, and this
+// is a retry, the release has done its job (STALE_TOKEN). If the leader cannot tell, the agent
+// decides (SUPERSEDED).
 func (l *Leader) admitRelease(c *command.Command, s *fsm.State, touched bool) *command.Result {
 	sent, p := l.forgetRelease(c), c.GetPlainRelease()
 	if sent == nil || !s.Shares(p.Lock, p.Token) {

@@ -11,14 +11,14 @@ import (
 // tickInterval is the time from one tick being due to the next.
 const tickInterval = command.TickNanos * time.Nanosecond
 
-// ticker schedules the ticks of one leadership. The next leader relies on two rules (design
-// section 5). A tick is due at least tickInterval after the one before was due, or after the
-// leadership began. And it is not due before the one before was applied.
+// ticker schedules the ticks of one leadership. The next leader relies on two rules (design section
+// 5). A tick is due at least tickInterval after the previous one was due, or after the leadership
+// began. And it is never due before the previous one was applied.
 //
-// The interval does not count from the commit, because the latencies of all commits would add
-// up: a day has 43,200 ticks.
+// The interval does not count from the commit, because the latencies of all commits would add up: a
+// day has 43,200 ticks.
 type ticker struct {
-	allowed bool // the cluster's version has ticks
+	allowed bool // the cluster version supports ticks
 	pending bool // a tick was proposed, and is not applied yet
 	due     time.Duration
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// A lock can stay taken for a minimum time, whatever becomes of its holder. The log has no
-// clock, so the leader measures that time, and logs its end. A new leader goes on from what
-// the ticks say. If the cluster's version has no ticks, the leader logs each tenth instead.
+// A lock can stay taken for a minimum time, whatever becomes of its holder. The log has no clock,
+// so the leader measures that time, and logs its end. A new leader goes on from what the ticks say.
+// If the cluster version has no ticks, the leader logs each tenth of the time as it passes.
 
-// tenthMin is the shortest time between two such entries: a minimum time of a few seconds is
-// not worth ten of them.
+// tenthMin is the minimum interval between two Elapse entries for one hold. A minimum time of a few
+// seconds is not worth ten entries.
 const tenthMin = time.Second
 
 // timedHold names a hold with a minimum time.
@@ -23,8 +23,8 @@ type timedHold struct {
 	token uint64
 }
 
-// timed says when the minimum time of a hold began, as far as this leadership knows: the time
-// that earlier leaders have logged is taken off. logged is how many tenths the log has.
+// timed tracks the minimum time of one hold. since is its start on this leader's clock, backdated
+// by the time that earlier leaders logged. logged is how many tenths are in the log.
 type timed struct {
 	hold   timedHold
 	since  time.Duration
@@ -50,7 +50,7 @@ func (t *timed) next() time.Duration {
 // timedHolds has the minimum times that the leader measures.
 type timedHolds struct {
 	all map[timedHold]*timed
-	// due has those for which no entry is on its way. The next one comes first.
+	// due has the holds without an Elapse entry in flight, earliest first.
 	due dueHeap
 }
 
@@ -72,8 +72,8 @@ func (h *dueHeap) Pop() any {
 	return t
 }
 
-// measure begins to measure a minimum time, of which passed tenths and then more are over. The
-// caller holds mu.
+// measure starts tracking a minimum time, of which passed tenths plus more have already elapsed.
+// The caller holds mu.
 func (l *Leader) measure(hold timedHold, least time.Duration, passed uint32, more time.Duration) {
 	elapsed := time.Duration(passed) * least / command.TenthsAll
 	t := &timed{hold: hold, since: l.clock() - elapsed - more, least: least, logged: passed, ticked: l.ticker.allowed}
@@ -89,8 +89,8 @@ func (l *Leader) adoptTimed(s *fsm.State) {
 	})
 }
 
-// logTimes proposes an entry for each minimum time whose next entry is due. It returns
-// how long the next one takes, or atMost.
+// logTimes proposes an entry for each minimum time whose next entry is due. It returns the time
+// until the next one is due, capped at atMost.
 func (l *Leader) logTimes(atMost time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 )
 
 // addTimes adds to the answers of reads what only the leader knows: how long the leases of the
-// holders last, whether their processes live, and how long waiters may have to wait. A stale
-// read has none of it. Neither has a session that has ended since the read.
+// holders last, whether their processes live, and how long waiters may have to wait. It skips stale
+// reads, and sessions that have ended since the read.
 func (l *Leader) addTimes(answers ...*linkpb.QueryAnswer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -36,7 +36,7 @@ func (l *Leader) addTimes(answers ...*linkpb.QueryAnswer) {
 	}
 }
 
-// leaseLeft returns the time until the leader's deadline D for a session. The caller holds mu.
+// leaseLeft returns the time until the leader deadline for a session. The caller holds mu.
 func (l *Leader) leaseLeft(id fsm.ID, now time.Duration) *uint64 {
 	deadline, ok := l.leases.Deadline(id)
 	if !ok {

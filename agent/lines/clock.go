@@ -15,7 +15,8 @@ const (
 )
 
 // reading is what the client's clock showed when it sent a message, in milliseconds, and what the
-// agent's showed when the message was read. A delay between the two makes both conversions safer.
+// agent's showed when the message was read. Any delay between the two only makes both conversions
+// more conservative.
 type reading struct {
 	client float64
 	agent  time.Duration

@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// lineBytesMax is enough for a hello with locksMax of the longest names, all in escapes.
+	// lineBytesMax fits a hello with locksMax names of maximum length, fully escaped.
 	lineBytesMax = 8 << 20
-	// lineCopies is how many times its length a line needs in memory while it is read and decoded.
+	// lineCopies is the memory needed to read and decode a line, as a multiple of its length.
 	lineCopies = 4
-	// unsentBytesMax bounds the messages that wait for the writer. A client that reads too slowly
+	// unsentBytesMax limits the messages that wait for the writer. A client that reads too slowly
 	// loses its connection, and can resume.
 	unsentBytesMax = 4 << 20
-	// lastWrite is how long the last messages may take, before the connection is closed.
+	// lastWrite is the timeout for flushing the last messages before the connection is closed.
 	lastWrite = time.Second
 )
 
@@ -37,14 +37,15 @@ type Host interface {
 	Refused(p session.Peer, acquire bool, why api.Reason, detail string)
 }
 
-// Config is what a connection is served with.
+// Config configures Serve.
 type Config struct {
 	Host Host
 	// Peer is the process that connected. It is handed to the Host.
 	Peer session.Peer
 	// Clock is the Host's clock.
 	Clock func() time.Duration
-	// CountMemory is as in session.CountedStream. What is still counted when Serve returns is free.
+	// CountMemory is as in session.CountedStream. The caller frees whatever is still counted when
+	// Serve returns.
 	CountMemory func(bytes int)
 }
 
@@ -56,8 +57,8 @@ type conn struct {
 	mu sync.Mutex // guards the rest
 	// forHost wakes Recv, and forClient the writer.
 	forHost, forClient sync.Cond
-	// readErr says why the reader has stopped. closed: the agent has given the connection up, and
-	// says nothing more.
+	// readErr says why the reader has stopped. closed is true once the agent has abandoned the
+	// connection and queues no more messages.
 	readErr error
 	closed  bool
 	unsent  []byte
@@ -75,7 +76,7 @@ func Serve(ctx context.Context, socket net.Conn, cfg Config) {
 		c.write()
 		_ = socket.Close()
 	})
-	_ = cfg.Host.Serve(ctx, c, cfg.Peer) // the client was told what it can know
+	_ = cfg.Host.Serve(ctx, c, cfg.Peer) // any error has already been sent to the client
 	c.Close()
 	_ = socket.SetWriteDeadline(time.Now().Add(lastWrite))
 	running.Wait()
@@ -84,7 +85,7 @@ func Serve(ctx context.Context, socket net.Conn, cfg Config) {
 // CountMemory implements session.CountedStream.
 func (c *conn) CountMemory(n int) { c.cfg.CountMemory(n) }
 
-// Close implements session.Stream. What was said before is still written.
+// Close implements session.Stream. Queued messages are still written.
 func (c *conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,7 +98,7 @@ func (c *conn) giveUp() {
 	c.forClient.Signal()
 }
 
-// read takes lines until the connection ends, or one is wrong.
+// read handles lines until the connection ends or a line is invalid.
 func (c *conn) read() {
 	in := bufio.NewReader(c.socket)
 	for more := true; more; {
@@ -148,7 +149,7 @@ func hungUp(err error) error {
 	return err
 }
 
-// refuse ends the connection because of a wrong line.
+// refuse ends the connection because of an invalid line.
 func (c *conn) refuse(err error) {
 	c.cfg.Host.Refused(c.cfg.Peer, false, api.Reason_REASON_INVALID, err.Error())
 	c.end(api.Reason_REASON_INVALID, err.Error())
@@ -169,7 +170,7 @@ func (c *conn) say(m reply) {
 	c.forClient.Signal()
 }
 
-// write writes what is queued, until the agent has given the connection up.
+// write writes what is queued, until the connection is closed.
 func (c *conn) write() {
 	for {
 		c.mu.Lock()

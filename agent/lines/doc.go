@@ -1,11 +1,11 @@
 // Package lines serves the protocol of docs/protocol.md: JSON lines on the application socket. It
-// stands in front of a session.Host, and does for a client what an SDK does on a session stream.
+// is an adapter for session.Host, and does for a client what an SDK does on a session stream.
 // Design section 7 has its rules.
 //
-// It keeps nothing beyond one connection. A client's ids are the sequences in the log, and
-// each hello says what the client believes.
+// It keeps nothing beyond one connection. A client's ids are the sequences in the log, and each
+// hello lists the client's holds and waits.
 //
-//   - conn.go reads and writes lines, within bounds.
+//   - conn.go reads and writes lines, with size limits.
 //   - messages.go decodes them.
 //   - requests.go makes the Host's requests from the client's messages.
 //   - responses.go makes messages from the Host's responses.

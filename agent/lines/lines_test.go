@@ -215,12 +215,12 @@ func TestWrongLinesGetBye(t *testing.T) {
 		hello("[]", "{}"):                         "locks must be a list",
 		resume(`{"id":9}`):                        "below the id of hello, 9",
 		resume(`{"id":2},{"id":2}`):               "locks has id 2 twice",
-		resume(`{"id":2,"token":7}`):              "a token and a wrong name",
+		resume(`{"id":2,"token":7}`):              "a token and an invalid name",
 		resume(strings.Repeat("{},", 9e3) + "{}"): "locks has more than 8192 entries",
 		after(open):                               `after hello, op must be`,
 		after(`[1]`):                              "must be an object, got array",
 		after(lockLine(2)):                        "id must be above the last one, 2",
-		after(`{"op":"unlock","id":3}`):           "which no lock has",
+		after(`{"op":"unlock","id":3}`):           "which no lock request has used",
 		after(`{"op":"unlock","id":2,"token":7}`): "which id 2 was not given",
 		after(`{"op":"ping","now":-1}`):           "now must be from 0",
 	} {
@@ -246,7 +246,7 @@ func TestWrongLockCostsOnlyItself(t *testing.T) {
 			`"permits":2,"shared":true`: "permits cannot be combined with shared",
 			`"priority":1.5`:            "priority must be a whole number of 32 bits, got number 1.5",
 			`"metadata":{"n":1}`:        "metadata must be a string, got number",
-			`"name":"` + strings.Repeat("x", requestBytesMax) + `"`: "the message has 65568 bytes, and may have 65536",
+			`"name":"` + strings.Repeat("x", requestBytesMax) + `"`: "the message must have at most 65536 bytes, got 65568",
 		} {
 			id++
 			r.says(fmt.Sprintf(`{"op":"lock","id":%d,%s}`, id, fields))

@@ -16,15 +16,17 @@ import (
 const (
 	// numberMax is the highest whole number that every JSON parser keeps exact.
 	numberMax = 1<<53 - 1
-	// requestBytesMax bounds every message but hello. The longest valid one has less than half of it.
+	// requestBytesMax limits every message but hello. The longest valid one has less than half of
+	// it.
 	requestBytesMax = 64 << 10
 	keyBytesMin     = 32
 	keyBytesMax     = 128
-	// listedMax is more than locksMax, because a client cannot know of refusals while it has no connection.
+	// listedMax exceeds locksMax, because a disconnected client can add locks without learning that
+	// they are refused.
 	listedMax = command.NamedMax
 )
 
-// head has the fields that say what a line is.
+// head has the fields that all messages share.
 type head struct {
 	Op string `json:"op"`
 	ID uint64 `json:"id"`
@@ -97,10 +99,10 @@ func decodeHead(line []byte) (h head, err error) {
 	return h, explain(err)
 }
 
-// decodeRequest decodes a line that is no hello.
+// decodeRequest decodes any message other than hello.
 func decodeRequest(line []byte, m any) error {
 	if len(line) > requestBytesMax {
-		return fmt.Errorf("the message has %d bytes, and may have %d", len(line), requestBytesMax)
+		return fmt.Errorf("the message must have at most %d bytes, got %d", requestBytesMax, len(line))
 	}
 	return explain(strictDecoder(line).Decode(m))
 }
@@ -112,7 +114,7 @@ func strictDecoder(data []byte) *json.Decoder {
 	return d
 }
 
-// UnmarshalJSON stops at listedMax, because short entries need much more memory than text.
+// UnmarshalJSON stops at listedMax, because decoded entries need much more memory than their JSON.
 func (l *list) UnmarshalJSON(data []byte) error {
 	d := strictDecoder(data)
 	if first, _ := d.Token(); first != nil && first != json.Delim('[') {
@@ -157,7 +159,7 @@ func decodeHello(line []byte) (*helloMessage, error) {
 			return nil, fmt.Errorf("locks has id %d: it must be at least 1, and below the id of hello, %d", x.ID, m.ID)
 		}
 		if complaint := command.ValidName(x.Name); complaint != "" && x.Token != 0 {
-			return nil, fmt.Errorf("locks has id %d with a token and a wrong name: %s", x.ID, complaint)
+			return nil, fmt.Errorf("locks has id %d with a token and an invalid name: %s", x.ID, complaint)
 		}
 	}
 	return m, checkNow(m.Now)

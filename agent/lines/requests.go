@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	// locksMax bounds the ids that are not gone.
+	// locksMax limits the holds and waits of one connection.
 	locksMax = 4096
-	// window bounds the acquires above the mark, so that their answers stay within command.AnswersMax.
+	// window limits the acquires sent beyond the acknowledged mark, so that their stored answers
+	// stay within command.AnswersMax.
 	window = command.AnswersMax / 2
-	// entryBytes is what a lock, a request, or an element of one needs in memory beside its text.
+	// entryBytes is the memory overhead of a lock, a request or a metadata pair.
 	entryBytes = 128
 )
 
@@ -28,19 +29,20 @@ type state struct {
 	hello   *helloMessage // nil: it has not come yet
 	highest uint64        // the highest id that was read
 	locks   map[uint64]*lock
-	// greeted is the reading of hello, and pinged the newest one.
+	// greeted is the clock reading from hello, and pinged the latest one.
 	greeted, pinged reading
 
 	listAnswered, welcomed bool
-	// deadline is the holder deadline, and until what the client was last told of it.
+	// deadline is the holder deadline, and until is its last value sent to the client, on the
+	// client's clock.
 	deadline time.Duration
 	until    int64
 
-	// What waits for the Host. There is at most one acquire and one end for each lock.
+	// Requests queued for the Host: at most one acquire and one release or cancel for each lock.
 	first          *api.SessionRequest // the open or resume, and then the list
 	ends, acquires []*api.SessionRequest
 	beat, ack      bool
-	// closing: the client has said close. ended: the Host has got that.
+	// closing is set when the client sends close, and ended when the Host has received it.
 	closing, ended bool
 
 	// Every id up to mark is answered. above are the later ones that the Host has got.
@@ -48,7 +50,7 @@ type state struct {
 	above []uint64
 }
 
-// lock is an id that is not gone.
+// lock is a hold or a wait of the client.
 type lock struct {
 	queued   *api.SessionRequest // its acquire, until the Host gets it
 	answered bool
@@ -56,7 +58,7 @@ type lock struct {
 	token    uint64        // the client has it, or was sent it
 	unlocked bool
 	revoked  bool
-	asked    *reply // the last one that was sent
+	asked    *reply // the last "asked" message that was sent
 }
 
 // take handles one line of the client. An error ends the connection.
@@ -98,7 +100,7 @@ func (c *conn) takeHello(line []byte) error {
 	c.CountMemory(len(line))
 	for _, x := range m.Locks {
 		c.add(x.ID, &lock{token: x.Token})
-		if complaint := command.ValidName(x.Name); complaint != "" { // asked for without a connection
+		if complaint := command.ValidName(x.Name); complaint != "" { // requested while disconnected, so never validated
 			c.gone(x.ID, api.Reason_REASON_INVALID, complaint)
 		}
 	}
@@ -130,7 +132,8 @@ func (c *conn) add(id uint64, l *lock) {
 	c.locks[id] = l
 }
 
-// takeLock queues an acquire. A wrong field may come from the application, so it costs only this lock.
+// takeLock queues an acquire. An invalid field may come from the application, so it fails only this
+// request and not the connection.
 func (c *conn) takeLock(id uint64, line []byte) error {
 	if id <= c.highest || id > numberMax {
 		return fmt.Errorf("id must be above the last one, %d, and below 2^53, got %d", c.highest, id)
@@ -160,7 +163,7 @@ func (c *conn) takeUnlock(line []byte) error {
 	l := c.locks[m.ID]
 	switch {
 	case m.ID == 0 || m.ID > c.highest:
-		return fmt.Errorf("unlock has id %d, which no lock has: the last id was %d", m.ID, c.highest)
+		return fmt.Errorf("unlock has id %d, which no lock request has used: the last id was %d", m.ID, c.highest)
 	case l == nil || l.unlocked: // it is gone, or will be
 	case m.Token != 0 && m.Token != l.token:
 		return fmt.Errorf("unlock has token %d, which id %d was not given: send the token of held, or none", m.Token, m.ID)

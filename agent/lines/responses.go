@@ -11,8 +11,8 @@ import (
 	"github.com/raftlock/raftlock/lease"
 )
 
-// stepFraction divides the TTL. The client is told of a new deadline only if it has moved by so much.
-// Leases move as often as the shortest TTL on the host needs.
+// The client is told of a new deadline only if it has moved by TTL/stepFraction. The Host moves it
+// more often if another session has a shorter TTL.
 const stepFraction = 20
 
 // Send implements session.Stream. It never blocks.
@@ -66,9 +66,9 @@ func (c *conn) attached(a *api.Attached) {
 	c.first = &api.SessionRequest{Request: &api.SessionRequest_Reconcile{Reconcile: list}}
 }
 
-// welcome welcomes the client once it was told of every hold that is gone or revoked. Only then
-// may its one deadline move. The Host's answer alone is not enough: it may be for the list of an
-// earlier connection.
+// welcome sends "welcome" once the client has been told of every hold that is gone or revoked. Only
+// then may its deadline move. The Host's Reconciled alone is not enough, because it may answer the
+// list of an earlier connection.
 func (c *conn) welcome() {
 	if c.welcomed || !c.listAnswered || slices.ContainsFunc(c.hello.Locks, func(x listed) bool { return !c.isAnswered(x.ID) }) {
 		return
@@ -89,7 +89,7 @@ func (c *conn) sayValid() {
 	}
 }
 
-// sayHeld says what the client does not know yet of a hold: the grant, and who has asked for it.
+// sayHeld sends what is new about a hold: the grant, and any request to release it.
 func (c *conn) sayHeld(id uint64, l *lock) {
 	if !c.welcomed || l.hold == nil || l.unlocked || l.revoked {
 		return
@@ -111,7 +111,7 @@ func (c *conn) sayHeld(id uint64, l *lock) {
 // update handles what the Host says about an acquire.
 func (c *conn) update(st *api.Standing, detail string) {
 	l := c.locks[st.Seq]
-	if l == nil || l.queued != nil { // the second: the client had used this id on an earlier connection
+	if l == nil || l.queued != nil { // if still queued, st is about an earlier connection's use of this id
 		return
 	}
 	c.ack, l.answered = c.ack || !l.answered, true
@@ -135,7 +135,7 @@ func (c *conn) update(st *api.Standing, detail string) {
 	}
 }
 
-// again has the reasons for which a client asks again, if it never heard of a grant.
+// again lists the reasons that become AGAIN if the client never heard of a grant.
 var again = []api.Reason{api.Reason_REASON_LOST, api.Reason_REASON_REVOKED, api.Reason_REASON_CANCELLED, api.Reason_REASON_USED_UP}
 
 // gone forgets an id, and tells the client.
@@ -150,10 +150,11 @@ func (c *conn) gone(id uint64, why api.Reason, detail string) {
 	c.say(reply{Op: "gone", ID: id, Reason: reasons.Name(why), Message: detail})
 }
 
-// passing has the reasons after which another hello may succeed.
+// passing lists the temporary reasons, after which another hello may succeed.
 var passing = []api.Reason{api.Reason_REASON_QUEUE_FULL, api.Reason_REASON_RATE_LIMITED, api.Reason_REASON_SUPERSEDED}
 
-// end gives the connection up. It says bye only for what is final, because bye costs the client all its locks.
+// end closes the connection. It sends bye only for a final reason, because on bye the client drops
+// all its locks.
 func (c *conn) end(why api.Reason, detail string) {
 	m := reply{Op: "bye", Reason: reasons.Name(why), Message: detail}
 	if slices.Contains(passing, why) {

@@ -1,11 +1,10 @@
-// Package orphans ends what the dead have left behind. After a restart, an agent cannot
-// watch the processes that used it before, but the log still lists them with their
-// sessions. So the agent checks whether these processes exist.
+// Package orphans ends the sessions of processes that died while no agent watched them. After a
+// restart, an agent cannot watch the processes that used it before, but the log still lists them
+// with their sessions. So the agent checks whether these processes exist.
 //
-// If all processes of a session have certainly ended, the agent ends the session. If the
-// session was resumed here, the agent removes only the ended processes from it (design
-// section 6). In all other cases the session goes on until its lease runs out or a process
-// resumes it.
+// If all processes of a session have certainly ended, the agent ends the session. If the session
+// was resumed here, the agent removes only the ended processes from it (design section 6). In all
+// other cases the session goes on until its lease runs out or a process resumes it.
 package orphans
 
 import (
@@ -28,10 +27,10 @@ import (
 const (
 	// checkInterval is how often the processes that were still alive are checked again.
 	checkInterval = 2 * time.Second
-	// listInterval is how often the agent asks the leader which sessions nobody has
-	// resumed. It asks again as long as some are left, because sessions also end or move to
-	// other agents. The second time comes early (listSoon): commands that were on their way
-	// when the agent was restarted may have been applied after the first time.
+	// listInterval is how often the agent asks the leader which sessions nobody has resumed. It
+	// asks again as long as some are left, because sessions also end or move to other agents. The
+	// second request comes early (listSoon), because commands that were in flight during the
+	// restart may have been applied after the first.
 	listInterval = 30 * time.Second
 	listSoon     = 5 * time.Second
 	// endsMax is how many sessions are being ended at the same time.
@@ -40,7 +39,7 @@ const (
 
 // Config is what Run needs. All fields are required.
 type Config struct {
-	// Agent is this agent's name, and Incarnation is the number of this start.
+	// Agent is this agent's name, and Incarnation is the random id of this run.
 	Agent       string
 	Incarnation uint64
 	Clock       func() time.Duration
@@ -94,8 +93,8 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 }
 
-// list asks the leader for the sessions that are attached to earlier runs of this agent. It
-// returns false if ctx ended or if this agent has too many requests under way.
+// list asks the leader for the sessions that are attached to earlier runs of this agent. It returns
+// false if ctx ended or if this agent has too many requests in flight.
 func (cfg *Config) list(ctx context.Context) ([]*linkpb.SessionInfo, bool) {
 	q := &linkpb.ListSessions{Agent: cfg.Agent, NotIncarnation: cfg.Incarnation}
 	var all []*linkpb.SessionInfo
@@ -159,7 +158,7 @@ func (cfg *Config) end(ctx context.Context, i *linkpb.SessionInfo) bool {
 		Kind: &command.Command_End{End: &command.End{Reason: command.EndReason_END_REASON_EXITED}},
 	})
 	if err == nil && r.Code == command.Code_CODE_OK {
-		cfg.Log.Info("session ended, its processes are gone", key.Session, hex.EncodeToString(i.Session), key.Attachment, i.Attachment)
+		cfg.Log.Info("ended a session whose processes have exited", key.Session, hex.EncodeToString(i.Session), key.Attachment, i.Attachment)
 	}
 	return err == nil && r.Limit != command.Limit_LIMIT_ENDED
 }

@@ -15,22 +15,21 @@ import (
 )
 
 const (
-	// waitTTL is the lease of a wait while this agent has few requests, however long a
-	// lease the caller wants for the lock. It limits how long a wait outlives the agent
-	// that serves it. Otherwise a caller that left while its agent was down could still
-	// be granted the lock, and keep it for an hour without using it.
+	// waitTTL is the base lease of a wait, whatever TTL the caller wants for the lock. It limits
+	// how long a wait outlives its agent. Otherwise a caller that left while its agent was down
+	// could still be granted the lock, and block it for its whole TTL.
 	waitTTL = 10 * time.Second
-	// To renew a wait, the agent writes an entry to the log every third of the wait's
-	// lease. Each request under way makes the leases this much longer. So a full table of
-	// waits (callsMax) writes fewer than 400 such entries a second, and not 1200.
+	// Renewing a wait costs a log entry every third of its lease. Each request in flight adds
+	// waitTTLShare to the lease, so callsMax waits write fewer than 400 entries a second instead of
+	// 1200.
 	waitTTLShare  = 8 * time.Millisecond
 	renewFraction = 3
 	// waitAhead is how much longer the lease of a wait lasts than the wait itself. If the
 	// lock is granted at the last moment, the grant must live until the agent has heard
 	// of it.
 	waitAhead = time.Second
-	// A caller is told that it holds the lock only if at least this part of the TTL, one
-	// sixth, is left before V.
+	// A grant is reported only if at least TTL/AheadFraction is left before the holder deadline.
+	// Otherwise the agent renews first.
 	AheadFraction = 6
 )
 
@@ -53,9 +52,9 @@ type wait struct {
 	// request holds the lock, with the short lease of a wait. From then on, the agent asks
 	// for the lease that the caller wants.
 	queues, granted bool
-	// answered is when the last request that was answered was first sent, and lease is
-	// the TTL in its answer. missed: the lock may have been granted, and the grant may have
-	// ended again, without this host hearing of it.
+	// answered is when the last answered request was first sent, and lease is the TTL in its
+	// answer. missed is true if the lock may have been granted and lost again without this agent
+	// noticing.
 	answered, lease time.Duration
 	missed          bool
 
@@ -129,7 +128,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 		case err == nil && c.endsSoon(r):
 			c.prepareRepeat(w)
 			w.granted, w.missed = w.want.RequestId != "", true
-			continue // renew it at once with the lease that the caller wants, and tell nobody until that is done
+			continue // renew with the caller's TTL before answering
 		case err == nil && !w.granted && holds(r.Result) && (r.TtlNanos < w.want.TtlNanos || w.defersMinimumTime()):
 			w.granted = true
 			c.prepareRepeat(w)
@@ -152,9 +151,8 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	}
 }
 
-// defersMinimumTime reports whether the agent asks for a minimum time only when the lock was granted. If
-// a wait had it from the beginning, and this agent died, the lock would stay taken for that time
-// although nobody had heard of the grant.
+// defersMinimumTime reports whether the minimum time is requested only after the grant. If the wait
+// carried it and this agent died, the lock would stay taken for that time with nobody using it.
 func (w *wait) defersMinimumTime() bool { return w.want.RequestId != "" && w.terms.GetLeastNanos() > 0 }
 
 // command returns the command that asks for the lock now.
@@ -233,11 +231,11 @@ func (c *Client) nextRequest(ctx context.Context, w *wait) *command.PlainAcquire
 	return ask
 }
 
-// startAgain handles a hold that ended before the agent could ask for a longer lease. The
-// request for the longer lease has then put a new wait into the log, with that long
-// lease. The agent cancels this wait, and begins another one with a short lease. But if other callers ask by
-// the same name, or were told that they hold the lock, the owner may have it again by now. Then the cancel
-// would end that hold, so the last of them cancels, if need be. r says that the request waits.
+// startAgain handles a grant that expired before the agent could extend it. The request for the
+// longer lease has then queued a new wait with that lease (r is its answer). startAgain cancels
+// that wait and begins another with a short lease. It skips the cancel if other callers share the
+// name or were told that they hold the lock, because it could end their hold; the last of them
+// cancels if needed.
 func (c *Client) startAgain(w *wait, r Reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -248,13 +246,13 @@ func (c *Client) startAgain(w *wait, r Reply) {
 	}
 	n.callers--
 	if n.toldAt < r.whole.GetApplied() {
-		n.told = false // what they were told of has ended since
+		n.told = false // the hold that they were told about has ended
 	}
 	if n.callers == 0 && !n.told {
 		c.cancelWait(w)
 	}
 	if c.names[n.key] == n {
-		delete(c.names, n.key) // nobody else begins to ask by this name
+		delete(c.names, n.key) // new callers get a new name
 	}
 	w.name = nil
 	c.nameWait(w)
@@ -272,8 +270,8 @@ func (c *Client) noteLease(w *wait, ask *command.PlainAcquire, r Reply) {
 	w.answered, w.lease = r.Sent, time.Duration(cmp.Or(r.TtlNanos, ask.TtlNanos))
 }
 
-// leaseMayBeOver reports whether a hold that was granted at the last answer may have ended
-// by now.
+// leaseMayBeOver reports whether a grant made right after the last answer could have expired by
+// now.
 func (c *Client) leaseMayBeOver(w *wait) bool { return w.lease != 0 && c.leaseLeft(w) <= 0 }
 
 // leaseLeft returns for how long the lease in the last answer certainly lasts from now on.
@@ -281,8 +279,8 @@ func (c *Client) leaseLeft(w *wait) time.Duration {
 	return lease.HolderDeadline(w.answered, w.lease) - c.cfg.Clock()
 }
 
-// endsSoon reports whether too little of a hold's TTL was left, when the answer came, for
-// the caller to use it. This is never said of a revoked hold, because it cannot be renewed.
+// endsSoon reports whether too little of a hold's TTL was left, when the answer came, for the
+// caller to use it. It returns false for a revoked hold, which cannot be renewed.
 func (c *Client) endsSoon(r Reply) bool {
 	if !holds(r.Result) {
 		return false

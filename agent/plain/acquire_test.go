@@ -98,7 +98,8 @@ func TestPlainIsReckonedFromItsFirstSending(t *testing.T) {
 	})
 }
 
-// A wait asks again when it is stirred. V counts from the request that was granted.
+// A wait asks again when it is stirred. The holder deadline counts from the request that was
+// granted.
 func TestPlainWaitIsGranted(t *testing.T) {
 	withCluster(t, func(t *testing.T, s *cluster) {
 		a := s.plainly("r")

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// caller returns the process that made a request, if anybody wants to know.
+// caller returns the process that made a request, if auditing is on.
 func (c *Client) caller(ctx context.Context) audit.Caller {
 	if c.cfg.Audit == nil || c.cfg.Caller == nil {
 		return audit.Caller{}

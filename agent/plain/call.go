@@ -34,7 +34,7 @@ var (
 	ErrNoLeader = errors.New("no leader")
 	ErrNoQuorum = errors.New("no quorum")
 	// ErrInvalid: the query has strings that are not UTF-8.
-	ErrInvalid = errors.New("invalid query; applied: no")
+	ErrInvalid = errors.New("the query has a string that is not valid UTF-8; applied: no")
 	// ErrQueueFull: the leader's queue is full. Not applied; ask again later.
 	ErrQueueFull = errors.New("the leader's queue is full; applied: no")
 	// ErrClosed: the agent is stopping. If the request was sent, ErrUnknown is joined with
@@ -47,9 +47,9 @@ var (
 type call struct {
 	cmd    *command.Command
 	query  *linkpb.Query // nil: it is a proposal
-	sent   int           // how often, on any link
-	first  time.Duration // when a proposal was sent first, if it was
-	since  uint64        // what Client.applied was then
+	sent   int           // how many times, on any link
+	first  time.Duration // when a proposal was first sent
+	since  uint64        // Client.applied at that time
 	retry  bool          // Retry sends it again
 	result *command.Result
 	whole  *linkpb.Proposed // the message that had the result
@@ -62,19 +62,18 @@ type call struct {
 // Reply is the answer to a command that belongs to no session.
 type Reply struct {
 	*command.Result
-	// Sent is when the command was first sent, on the host's CLOCK_BOOTTIME. If the
-	// answer moves a V, the new V is computed from this time.
+	// Sent is when the command was first sent, on the host's CLOCK_BOOTTIME. If the answer moves a
+	// holder deadline, the new holder deadline is computed from this time.
 	Sent time.Duration
-	// Repeated: the command was sent more than once. So it may have been applied before
-	// the time to which this answer belongs.
+	// Repeated is true if the command was sent more than once, so an earlier attempt may have been
+	// applied.
 	Repeated bool
 
 	whole *linkpb.Proposed // the leader's whole message, for spans
 }
 
-// Released reports whether the hold that a release names has ended. If the release was sent more than once, an
-// earlier sending may have been applied, and its answer may have been lost. Then the token in it holds
-// nothing any more, whoever has the lock now.
+// Released reports whether a release has ended its hold. After a retry, "not held" counts as
+// success: an earlier attempt may have been applied and its answer lost.
 func (r Reply) Released() bool {
 	switch r.Code {
 	case command.Code_CODE_OK:
@@ -116,7 +115,7 @@ func invalid(c *command.Command) *command.Result {
 	return nil
 }
 
-// Query reads. If q is marked as stale, a replica that does not lead may answer it.
+// Query sends a read to the leader, and waits for the answer.
 func (c *Client) Query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
 	if _, err := proto.Marshal(q); err != nil {
 		return nil, errors.Join(ErrInvalid, err) // a link could not carry it
@@ -207,7 +206,7 @@ func (c *Client) withdraw(x *call) (sent bool) {
 // limit of their own. The caller holds mu.
 func (c *Client) load() int { return len(c.calls) + len(c.waits) - c.cancelling }
 
-// limit returns the load from which on the call is refused.
+// limit returns the load above which the call is refused.
 func (x *call) limit() int {
 	if x.query.GetUpkeep() {
 		return 2 * callsMax
@@ -255,19 +254,20 @@ func (c *Client) send(x *call) {
 	c.up.Propose(p, x)
 }
 
-// proposed takes the answer to a proposal.
+// proposed handles the answer to a proposal.
 func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 	switch f.Outcome {
 	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
 		if x.sent > 1 {
-			x.retry = true // an earlier sending may have been applied
+			x.retry = true // an earlier attempt may have been applied
 			return
 		}
 		x.err = ErrQueueFull
 	case linkpb.Proposed_OUTCOME_APPLIED:
 		if x.cmd.GetPlainRelease() != nil && f.Result.GetCode() == command.Code_CODE_SUPERSEDED {
-			// The owner may have taken the lock after this agent had last heard of the log. If the release
-			// was sent only once, it was not applied. If its caller still waits, it is for the present hold.
+			// The owner may have acquired the lock after the last index that this agent knew. A
+			// release that was sent only once was not applied, and if its caller still waits, it
+			// means the current hold: send it again.
 			if _, waits := c.calls[x]; x.sent == 1 && waits {
 				x.sent = 0
 				c.send(x)
@@ -283,7 +283,7 @@ func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 	c.finish(x)
 }
 
-// queried takes the answer to a query.
+// queried handles the answer to a query.
 func (c *Client) queried(x *call, f *linkpb.QueryAnswer) {
 	if !f.Ok {
 		x.retry = true // the leader could not confirm that it still leads

@@ -12,9 +12,9 @@ import (
 // they are not cancelled: each ends when its lease ends.
 const cancelsMax = callsMax
 
-// WaitOver is the error of an acquire with a request id whose context ended before the
-// answer came. It wraps the cause, which says whether the request may have been applied.
-// The request's cancel is on its way.
+// WaitOver is the error of an acquire with a request id whose context ended before the answer came.
+// It wraps the cause, which says whether the request may have been applied. The request's cancel is
+// in flight.
 type WaitOver struct {
 	// Waited: the cluster answered that the request waits, because somebody else held the
 	// lock.
@@ -25,15 +25,14 @@ type WaitOver struct {
 }
 
 // Error implements error.
-func (w *WaitOver) Error() string { return "the wait was given up: " + w.cause.Error() }
+func (w *WaitOver) Error() string { return "stopped waiting for the lock: " + w.cause.Error() }
 
 // Unwrap returns the cause.
 func (w *WaitOver) Unwrap() error { return w.cause }
 
-// Cancelled waits for the answer to the cancel. True: the cancel removed the request, and
-// Granted says whether the request had got the lock. False: the outcome is unknown.
-// Either ctx ended first, or the wait goes on for another caller, or the cluster did not
-// know the request any more.
+// Cancelled waits for the answer to the cancel, and reports whether it removed the request. If not,
+// the outcome is unknown: ctx ended first, another caller still waits, or the cluster no longer
+// knew the request.
 func (w *WaitOver) Cancelled(ctx context.Context) bool {
 	if w.cancel == nil {
 		return false
@@ -52,7 +51,7 @@ func (w *WaitOver) Cancelled(ctx context.Context) bool {
 // and the lease ended before this host heard of it.
 func (w *WaitOver) Granted() bool { return w.cancel.granted || w.missed }
 
-// cancel is the cancel of a wait, until it was answered.
+// cancel is an unanswered cancel of a wait.
 type cancel struct {
 	name *waitName
 	call *call
@@ -62,9 +61,8 @@ type cancel struct {
 	applied, granted bool
 }
 
-// giveUp ends a wait without an answer. If the log may still have something of the wait,
-// the agent cancels it, unless another caller waits under the same name or was told that it
-// holds.
+// giveUp ends a wait without an answer. If the cluster may still have the wait, the agent cancels
+// it, unless another caller waits under the same name or was told that it holds.
 func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,20 +125,20 @@ func (c *Client) cancelWait(w *wait) *cancel {
 	return x
 }
 
-// cancelOver takes the answer to a cancel, if one came.
+// cancelOver handles the answer to a cancel, if one came.
 func (c *Client) cancelOver(x *cancel, lock string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	taken := x.name.cancel != x
 	c.endCancel(x)
-	// NOT_WAITING leaves the outcome open: perhaps an earlier sending of this cancel
-	// ended a hold, or the hold's lease ended it.
+	// NOT_WAITING leaves the outcome open: perhaps an earlier attempt of this cancel ended a hold,
+	// or the hold's lease ended it.
 	r := x.call.result
 	x.applied = r.GetCode() == command.Code_CODE_OK
 	x.granted = slices.ContainsFunc(r.GetStandings(), func(st *command.Standing) bool { return st.Token != 0 })
 	close(x.done)
 	if r == nil && !taken {
-		c.cfg.Log.Warn("a plain wait's cancel was not answered; its lease ends it", "lock", lock, "error", x.call.err)
+		c.cfg.Log.Warn("could not cancel an abandoned lock request; it leaves the queue when its lease expires", "lock", lock, "error", x.call.err)
 	}
 }
 

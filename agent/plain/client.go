@@ -17,9 +17,9 @@ import (
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
-// Config is what a Client is made of. All fields are required unless it says otherwise.
+// Config configures a Client. All fields are required unless it says otherwise.
 type Config struct {
-	// Incarnation is the random number of this start of the agent.
+	// Incarnation is the random id of this run of the agent.
 	Incarnation uint64
 	// Clock reads the host's CLOCK_BOOTTIME.
 	Clock func() time.Duration
@@ -30,8 +30,8 @@ type Config struct {
 	Tracer trace.Tracer
 	// Metrics receives the measurements; nil: nothing is measured.
 	Metrics measure.Recorder
-	// Audit receives what happens to locks; nil: nobody wants to know. It must not block or
-	// call the Client. Caller returns the process that made a request; nil: unknown.
+	// Audit receives what happens to locks; it may be nil. It must not block or call the Client.
+	// Caller returns the process that made a request; nil: unknown.
 	Audit  func(audit.Event)
 	Caller func(context.Context) audit.Caller
 	// Reach reports whether this agent reaches a leader: OK, NO_LEADER or NO_QUORUM.
@@ -46,7 +46,7 @@ type Client struct {
 	up    *uplink.Requests[*call]  // nil: there is no link
 	calls map[*call]struct{}       // not answered yet
 	waits map[*wait]struct{}       // acquires whose caller waits for the lock
-	names map[requestKey]*waitName // see waitName; until a caller is told that it holds
+	names map[requestKey]*waitName // the names that new callers may share
 	// lastName is the number of the newest name.
 	lastName   uint64
 	cancelling int    // how many of the calls cancel a wait that was given up
@@ -143,8 +143,8 @@ func (c *Client) changed(session fsm.ID) {
 	}
 }
 
-// Retry sends again what the leader could not take when it was last sent. For the audit log
-// it also looks for holds that have expired. It has to be called about once a second.
+// Retry resends the requests that the leader could not accept, and reports expired holds to the
+// audit log. Call it about once a second.
 func (c *Client) Retry() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

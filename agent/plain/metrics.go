@@ -15,16 +15,14 @@ import (
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
-// holdTable has the plain holds that were last acquired or renewed at this agent. They are
-// kept for metrics, and for people who want to stop the agent. They belong to no session of
-// this agent, and the agent is not told when they end elsewhere. So each one counts until
-// its V, as this agent knows it, unless it is released here before. The Client's mutex guards
-// the table.
+// holdTable tracks the plain holds that were last acquired or renewed through this agent, for
+// metrics and drains. The agent is not told when one is released elsewhere, so each counts until
+// its holder deadline unless it is released here. The Client's mutex guards the table.
 type holdTable struct {
 	held    map[fsm.ID]hold
 	sweepAt int
-	sweptAt time.Duration // when expired holds were last looked for
-	// lost is called for each hold that has ended without a release; nil: nobody has to know.
+	sweptAt time.Duration // when expired holds were last removed
+	// lost is called for each hold that has ended without a release. It may be nil.
 	lost func(x hold, now time.Duration)
 }
 
@@ -38,9 +36,8 @@ type hold struct {
 	caller   audit.Caller // who acquired or renewed it last
 }
 
-// sweepMin is the number of holds at which the table first looks for expired ones. After
-// that, it looks again when there are twice as many as were left. So above sweepMin, there
-// are never more than twice as many entries as living holds.
+// sweepMin is the table size that triggers the first sweep of expired holds. The next sweep comes
+// when the table has doubled.
 const sweepMin = 1024
 
 func (t *holdTable) put(id fsm.ID, x hold, now time.Duration) {
@@ -62,7 +59,7 @@ func (t *holdTable) end(x hold, now time.Duration) {
 	}
 }
 
-// count deletes the holds whose V has passed, and returns how many are left.
+// count deletes the holds whose holder deadline has passed, and returns how many are left.
 func (t *holdTable) count(now time.Duration) int {
 	t.sweptAt = now
 	for id, x := range t.held {
@@ -167,9 +164,9 @@ func outcomeOf(ctx context.Context, r Reply, err error) string {
 	return measure.Granted
 }
 
-// noteHold stores a hold, and reports whether it is new. If the request was sent more than
-// once, an earlier sending may have got the lock, and its answer may have been lost. Then
-// the hold is new, although the answer says that it was renewed.
+// noteHold stores a hold, and reports whether it is new. If the request was sent more than once, an
+// earlier attempt may have got the lock, and its answer may have been lost. Then the hold is new,
+// although the answer says that it was renewed.
 func (c *Client) noteHold(ctx context.Context, want *command.PlainAcquire, r Reply, now time.Duration) (isNew bool) {
 	id, token := fsm.PlainID(want.Owner, want.Lock), r.Standings[0].Token
 	known, have := c.holds.held[id]

@@ -20,7 +20,7 @@ func TestOutcomeOfAWaitThatIsOver(t *testing.T) {
 	}
 }
 
-// Plain holds count until their V. After that, they are forgotten.
+// Plain holds count until their holder deadline. After that, they are forgotten.
 func TestPlainHoldsAreBounded(t *testing.T) {
 	var p holdTable
 	for n := range 10 * sweepMin {

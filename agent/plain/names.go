@@ -5,32 +5,30 @@ import (
 	"time"
 )
 
-// waitName is the name by which the log knows a plain request that waits. The agent makes
-// this name, and the log never sees the request id of the caller. Callers that wait here
-// at the same time with the same request id share one name.
+// waitName is the request id of a plain wait in the Raft log. The agent generates it; the caller's
+// own request id never enters the log. Concurrent callers with the same request id share one name.
 //
-// A hold in the log lists the names of the requests that got it. A cancel removes one
-// name, and the hold ends with its last name. So a cancel takes nothing away from callers
-// that were told of the hold under another name, such as callers of another agent, or of
-// an earlier or a later call.
+// A hold lists the names of the requests that got it. A cancel removes one name, and the hold ends
+// with its last. So a cancel cannot take the lock from a caller who was granted it under another
+// name.
 //
-// Once one caller was told that it holds, the name is used up: it is not cancelled while that
-// hold may last, and callers that still ask by it get a new name. The Client's mutex guards a waitName.
+// Once a caller has been told that it holds the lock, the name is used up: it is never cancelled
+// while that hold may last, and remaining callers get a new name. The Client's mutex guards a
+// waitName.
 type waitName struct {
 	key     requestKey
 	id      string // the name in the log, such as "00000000000000f7.12"
 	callers int
-	sent    bool // the log may have something under this name
-	told    bool
+	sent    bool          // the log may have something under this name
+	told    bool          // a caller was told that it holds the lock
 	toldAt  uint64        // how far the leader had applied the log then
 	ttl     time.Duration // the longest lease that was asked for by this name
-	cancel  *cancel       // on its way; nil: none
+	cancel  *cancel       // in flight; nil: none
 }
 
-// nameWait gives a wait the name by which it asks the log, unless it has one that is not
-// used up. If earlier callers with the same request id left a name, the wait takes it over.
-// In that case a cancel that still waits for its answer is not repeated, because it would
-// end the new wait too. The caller holds mu.
+// nameWait gives a wait a name, unless it has one that is not used up. If earlier callers with the
+// same request id left a name, the wait takes it over. In that case a cancel that still waits for
+// its answer is not repeated, because it would end the new wait too. The caller holds mu.
 func (c *Client) nameWait(w *wait) {
 	if w.key.request == "" || w.name != nil && !w.name.told {
 		return

@@ -114,7 +114,7 @@ func lockInfo(i fsm.LockInfo) *linkpb.LockInfo {
 }
 
 const (
-	// peopleMax is how many holders, and how many waiters, the answer about one lock has.
+	// peopleMax limits the holders, and the waiters, in the answer about one lock.
 	peopleMax = 1000
 	// peopleInListMax is the same for each lock of a list, and locksWithPeopleMax is how many
 	// locks such a list has on a page.

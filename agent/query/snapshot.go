@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// searchTimeout bounds the time until an agent begins to send a snapshot, and
-	// partTimeout the time between two parts. partTimeout also frees the sender if the
-	// receiver stops reading: a snapshot that is under way keeps its state in memory.
+	// searchTimeout limits the time until an agent begins to send a snapshot, and partTimeout the
+	// time between two parts. partTimeout also frees the sender if the receiver stops reading: a
+	// snapshot that is in flight keeps its state in memory.
 	searchTimeout = 5 * time.Second
 	partTimeout   = 30 * time.Second
-	// catchUpTimeout is how long a replica may take to apply what a snapshot has to
-	// contain, and catchUpPause is the pause between two looks.
+	// catchUpTimeout is how long a replica may take to apply what a snapshot has to contain, and
+	// catchUpPause is the polling interval.
 	catchUpTimeout = 3 * time.Second
 	catchUpPause   = 10 * time.Millisecond
-	// snapshotsForOthersMax bounds the snapshots that this agent sends to other agents at
-	// the same time.
+	// snapshotsForOthersMax limits the snapshots that this agent sends to other agents at the same
+	// time.
 	snapshotsForOthersMax = 2
 )
 
 var (
 	// ErrBehind means that a replica has not applied the entries that a snapshot has to
 	// contain.
-	ErrBehind = errors.New("this copy of the state is not up to date")
-	errBusy   = errors.New("too many snapshots under way")
-	errSlow   = errors.New("no part of the snapshot arrived in time")
+	ErrBehind = errors.New("this replica is behind the leader")
+	errBusy   = errors.New("too many concurrent snapshot transfers")
+	errSlow   = errors.New("the snapshot transfer timed out")
 )
 
 // Snapshot sends a snapshot of the state that contains the log at least up to index. It

@@ -11,12 +11,11 @@ import (
 )
 
 const (
-	// staleTimeout bounds the time to find a replica that answers.
+	// staleTimeout limits the time to find a replica that answers.
 	staleTimeout = 3 * time.Second
 	// nextPause is how long to wait for one replica before asking the next one too.
 	nextPause = 150 * time.Millisecond
-	// readsForOthersMax bounds the reads that this agent does for other agents at the same
-	// time.
+	// readsForOthersMax limits the reads that this agent does for other agents at the same time.
 	readsForOthersMax = 4
 )
 
@@ -42,8 +41,7 @@ type StaleConfig struct {
 // leader.
 type Stale struct {
 	cfg StaleConfig
-	// These have one element for each read, and each snapshot, that is under way for
-	// another agent.
+	// These have one element for each read, and each snapshot, that is in flight for another agent.
 	others, snapshots chan struct{}
 }
 
@@ -106,13 +104,13 @@ func (s *Stale) readAt(ctx context.Context, address string, q *linkpb.Query) *li
 func (s *Stale) ReadForOthers(ctx context.Context, q *linkpb.Query) *linkpb.QueryAnswer {
 	replica := s.cfg.Replica()
 	if replica == nil {
-		return &linkpb.QueryAnswer{Detail: "no replica here"}
+		return &linkpb.QueryAnswer{Detail: "this agent has no replica"}
 	}
 	select {
 	case s.others <- struct{}{}:
 		defer func() { <-s.others }()
 	default:
-		return &linkpb.QueryAnswer{Detail: "too many reads under way"}
+		return &linkpb.QueryAnswer{Detail: "too many concurrent reads"}
 	}
 	return Answer(ctx, replica, &linkpb.Query{Stale: true, Query: q.Query})
 }

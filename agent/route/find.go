@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// askTimeout bounds the time to ask other agents who leads.
+	// askTimeout limits the time to ask other agents who leads.
 	askTimeout = 500 * time.Millisecond
-	// askedMax bounds how many agents are asked at once.
+	// askedMax limits how many agents are asked at once.
 	askedMax = 64
-	// othersAsked is how many of the agents that say that they run no Raft server are asked too, if
-	// no majority answers. What gossip shows may be out of date.
+	// othersAsked is how many agents that gossip shows as running no Raft server are asked anyway
+	// when no majority answers, because gossip may be out of date.
 	othersAsked = 1
 	// roundsWithoutQuorum is how many polls in a row must lack a majority before this
 	// agent reports that there is no quorum. One is not enough, because answers may be
@@ -50,7 +50,7 @@ type poll struct {
 // search is what the routing goroutine remembers from one link to the next.
 type search struct {
 	*Router
-	links uint64 // how many links were tried; the newest has this number
+	links uint64 // the number of the latest connection attempt
 	// next is the leader to try next. It was found while the last link still existed, or
 	// named by the agent that refused a link.
 	next target
@@ -63,7 +63,7 @@ type search struct {
 	// voters answered.
 	voters int
 	silent int
-	// failingSince is since when addresses keep this agent from a leader; zero: they do not.
+	// failingSince is when the leader or the voters became unreachable, or zero.
 	failingSince  time.Time
 	failureLogged bool
 }
@@ -89,7 +89,7 @@ func (s *search) ask(ctx context.Context) *poll {
 func (s *search) reportNoLeader(p *poll) {
 	voters := s.voters
 	if voters == 0 {
-		voters = p.asked // this agent has just started: take those that were asked
+		voters = p.asked // this agent has just started
 	}
 	if p.answered >= voters/2+1 {
 		s.silent = 0
@@ -193,8 +193,8 @@ func (r *Router) askWhoLeads(ctx context.Context, to string) *linkpb.Answer {
 // far as gossip knows.
 func (r *Router) Voters() []string { return r.addresses(askedMax) }
 
-// addresses is like Voters, but has at most so many of the agents that say that they run no Raft server.
-// Each question to another agent costs a TLS handshake, and after an election all agents ask at once.
+// addresses is like Voters, but includes at most others agents that gossip shows as running no Raft
+// server. Each question costs a TLS handshake, and after an election all agents ask at once.
 func (r *Router) addresses(others int) []string {
 	seen := make(map[string]bool)
 	var out []string
@@ -221,9 +221,9 @@ func (r *Router) addresses(others int) []string {
 	return out
 }
 
-// likelyVoters returns the agents that may be voters as far as gossip knows. First come those that have
-// answered as Raft members before, then those that may run Raft, then at most so many others. If not all
-// of a kind can be asked, their order is random.
+// likelyVoters returns the agents that may be voters as far as gossip knows. First come those that
+// have answered as Raft members before, then those that may run Raft, then up to others more. A
+// group that is too large is sampled at random.
 func (r *Router) likelyVoters(others int) []membership.Member {
 	var known, possible, rest []membership.Member
 	members := r.cfg.Gossip.Members()

@@ -12,13 +12,12 @@ import (
 )
 
 const (
-	// dialTimeout bounds one try to make a link.
+	// dialTimeout limits one try to make a link.
 	dialTimeout = time.Second
-	// If the leader says that it leads but answers no heartbeat, the connection may hang.
-	// So after two thirds of a TTL the agent makes a new link to the same leader. But the
-	// leader may also be slow, and then a new link only throws away the answers that are
-	// on their way. So each further time the agent waits one third of a TTL longer, up to
-	// relinksMax thirds more.
+	// If the leader claims to lead but answers no heartbeat, the connection may be hung, so after
+	// two thirds of a TTL the agent reconnects. If the leader is merely slow, that only discards
+	// answers in flight. So each further reconnect waits another third of a TTL, up to relinksMax
+	// thirds more.
 	relinksMax = 10
 )
 
@@ -30,11 +29,11 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 		if hint := welcome.GetLeaderAddress(); errors.Is(err, link.ErrRefused) && hint != to.address {
 			s.next = target{address: hint}
 		}
-		s.cfg.Log.Debug("link", "to", to.address, "error", err)
+		s.cfg.Log.Debug("cannot connect to leader", "to", to.address, "error", err)
 		return err
 	}
 	s.noteUnreached("")
-	s.cfg.Log.Info("linked", "leader", welcome.ServerId, "term", welcome.Term)
+	s.cfg.Log.Info("connected to leader", "leader", welcome.ServerId, "term", welcome.Term)
 	if welcome.Term != s.term {
 		s.term, s.relinks = welcome.Term, 0
 	}
@@ -130,7 +129,7 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 			if p.leader.term == s.term {
 				s.relinks = min(s.relinks+1, relinksMax)
 			}
-			s.cfg.Log.Info("heartbeats unanswered", "term", s.term, "next", p.leader.term)
+			s.cfg.Log.Info("the leader does not answer heartbeats; reconnecting", "term", s.term, "next", p.leader.term)
 			s.next = p.leader
 			return
 		}

@@ -16,10 +16,9 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// After each failed try the pause doubles, from backoffMin up to backoffMax, and is then
-// multiplied by a random factor between 0.5 and 1.5. With each agent that gossip knows,
-// backoffMax grows by backoffPerAgent, and backoffMin by a tenth of it. So the voters are asked at
-// a bounded rate, however many agents look for a leader.
+// The backoff doubles from backoffMin to backoffMax, with a jitter of 50%. For each agent in
+// gossip, backoffMax grows by backoffPerAgent and backoffMin by a tenth of that, so the load on the
+// voters does not grow with the cluster.
 const (
 	backoffMin      = 10 * time.Millisecond
 	backoffMax      = 100 * time.Millisecond
@@ -27,7 +26,7 @@ const (
 )
 
 // ErrEnded means that the Router does not run any more.
-var ErrEnded = errors.New("the router has ended")
+var ErrEnded = errors.New("the router has stopped")
 
 // Config is what New needs. All fields are required.
 type Config struct {
@@ -163,7 +162,6 @@ func (r *Router) retryDelay(tries int) time.Duration {
 }
 
 // pause waits for d, and answers Probe meanwhile. It returns false if ctx ended first.
-// The router comes here again and again, whether or not there is a leader.
 func (r *Router) pause(ctx context.Context, d time.Duration) bool {
 	t := time.After(d)
 	for {

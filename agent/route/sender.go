@@ -21,8 +21,8 @@ type sender struct {
 	mu       sync.Mutex // guards the rest
 	requests map[uint64]struct{}
 	beat     uint64 // the number of the newest heartbeat; 0: it was answered
-	// since is when the first of them was sent, or when the leader was heard last, whichever is
-	// later.
+	// since is when the silence began: the later of the oldest unanswered send and the last frame
+	// received.
 	since time.Time
 }
 
@@ -32,7 +32,7 @@ func newSender(up uplink.Sender) *sender {
 	return s
 }
 
-// Send sends a frame. The answer to a watcher's question may take long, so it is not awaited.
+// Send queues a frame. Watch queries are long polls, so they do not count as unanswered.
 func (s *sender) Send(f *link.Up) {
 	request := f.GetPropose().GetId()
 	if q := f.GetQuery(); q != nil && q.GetWatch() == nil {

@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// If the leader sends nothing for suspectAfter although answers are awaited, another one may lead by
-// now. Most often the leader is only slow. So an agent asks no more than suspectAsked voters at once, and
-// pauses as after suspectTries failed tries to find a leader.
+// If the leader sends nothing for suspectAfter while answers are outstanding, it may have been
+// replaced. Usually it is only slow, so the agent asks just suspectAsked voters at a time, and
+// backs off as if suspectTries attempts had failed.
 const (
 	suspectAfter = 250 * time.Millisecond
 	suspectAsked = 2
 	suspectTries = 10
 )
 
-// awaitSuccessor returns the leader of a later term than that of the present link, as soon as this
-// leader is silent and voters know of the other one. It returns the zero value when ctx ends.
+// awaitSuccessor returns a leader with a higher term, as soon as the current one is silent and a
+// voter knows its successor. It returns the zero value when ctx ends.
 //
-// A server says that it leads only when a majority has stored an entry of its term. Meanwhile the
-// link stays, because the old leader may answer again.
+// A server claims to lead only after a majority has stored an entry of its term. Until then the
+// link stays open, because the old leader may answer again.
 func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) {
 	for due := out.silent.C; next.address == ""; {
 		select {

@@ -14,12 +14,12 @@ const (
 	// unreachedAfter is how long addresses must have failed before they are logged. An ordinary
 	// failover is over sooner.
 	unreachedAfter = 1500 * time.Millisecond
-	// namedMax bounds how many addresses are named.
+	// namedMax limits how many addresses are named.
 	namedMax = 5
 )
 
-// noteUnreached records which addresses keep this agent from a leader; "" means that none do. It logs
-// one line when that has lasted for unreachedAfter.
+// noteUnreached records why no leader is reachable, or "" if one is. It logs one line once that has
+// lasted for unreachedAfter.
 func (s *search) noteUnreached(what string) {
 	switch {
 	case what == "":

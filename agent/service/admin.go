@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// After a change, the leader is asked what it is going to do now, every orderPoll and
-	// for orderTimeout at most. It looks at the members once a second.
+	// After a change, the agent polls the leader for the result every orderPoll, for at most
+	// orderTimeout. The leader reviews the members once a second.
 	orderTimeout = 5 * time.Second
 	orderPoll    = 250 * time.Millisecond
 )
@@ -38,17 +38,17 @@ func (d *Admin) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*
 	return d.s.forceRelease(ctx, q, "administrator")
 }
 
-// ForgetFounder gives up a first start whose founder will not return: this agent
-// takes back the promise that it gave to that founder.
+// ForgetFounder abandons a bootstrap whose founder will not return, so that this agent is free to
+// join another cluster.
 func (d *Admin) ForgetFounder(_ context.Context, q *api.ForgetFounderRequest) (*api.ForgetFounderResponse, error) {
 	if err := d.s.a.ForgetFounder(q.ClusterId); err != nil {
 		return nil, d.s.refusal(err, changes)
 	}
-	d.s.log.Warn("founder forgotten", "cluster", q.ClusterId)
+	d.s.log.Warn("abandoned the bootstrap of a cluster at the administrator's request", "cluster", q.ClusterId)
 	return &api.ForgetFounderResponse{}, nil
 }
 
-// SetVoters sets how many voters the cluster is to have.
+// SetVoters sets the target number of voters.
 func (d *Admin) SetVoters(ctx context.Context, q *api.SetVotersRequest) (*api.SetVotersResponse, error) {
 	set := &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: q.Voters}}}
 	if complaint := command.Valid(set); complaint != "" {
@@ -92,7 +92,7 @@ func (d *Admin) RemoveServer(ctx context.Context, q *api.RemoveServerRequest) (*
 		if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Remove{Remove: id}}); err != nil {
 			return nil, err
 		}
-		d.s.log.Warn("a Raft server is to be removed", "node", id)
+		d.s.log.Warn("asked the leader to remove a Raft server", "node", id)
 		now = d.follow(ctx, removed)
 	}
 	return &api.RemoveServerResponse{ServerId: id, Removed: removed(now), Outlook: now.Outlook}, nil
@@ -126,10 +126,10 @@ func (d *Admin) findGone(m *linkpb.MembersAnswer, name string) (id string, err e
 	case len(found) > 1:
 		return "", notNow(fmt.Sprintf("%d servers are called %s; give the id of one: %s", len(found), name, strings.Join(found, ", ")))
 	case len(alive) > 0:
-		return "", notNow(alive[0] + " answers, so it can hand over its work; run raftlock admin drain on that host. " +
+		return "", notNow(alive[0] + " is still running; run raftlock admin drain on that host. " +
 			"If it has just failed, try again in a few seconds")
 	case known >= 0 && seen[known].Alive && slices.ContainsFunc(m.Others, func(s *linkpb.RaftServer) bool { return s.Name == seen[known].Name }):
-		return "", notNow(name + " is running, and is no voter or standby; stop its agent, there is nothing to remove")
+		return "", notNow(name + " is neither a voter nor a standby, so there is nothing to remove; just stop its agent")
 	case known >= 0:
 		return seen[known].ServerID, nil
 	case len(gone) > 0:
@@ -149,16 +149,17 @@ func (d *Admin) FinishUpgrade(ctx context.Context, _ *api.FinishUpgradeRequest) 
 	if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}); err != nil {
 		return nil, err
 	}
-	d.s.log.Warn("the upgrade is to be finished")
+	d.s.log.Warn("asked the leader to finish the upgrade")
 	now := d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Version != 0 && m.Version == m.VersionPossible })
 	if now.Version == before.Version && now.Version == now.VersionPossible && now.Version < command.VersionNewest {
-		// A leader of 0.2.0 accepts the order and does nothing. Or a member has just stopped, or gone back.
+		// A leader of 0.2.0 accepts the order and does nothing. Or a member has just stopped, or
+		// was downgraded.
 		return nil, notNow("the upgrade is not finished: the leader or another member runs an older release, or cannot be reached; install the new one on all hosts first")
 	}
 	return &api.FinishUpgradeResponse{Version: now.Version, VersionPossible: now.VersionPossible, Outlook: now.Outlook}, nil
 }
 
-// order gives the leader an order, and returns its refusal as an error.
+// order forwards an administrator's request to the leader, and returns a refusal as an error.
 func (d *Admin) order(ctx context.Context, o *linkpb.Order) error {
 	r, err := d.s.a.Order(ctx, o)
 	switch {
@@ -206,8 +207,8 @@ func (d *Admin) follow(ctx context.Context, done func(*linkpb.MembersAnswer) boo
 	}
 }
 
-// notNow refuses what an administrator wants, because the cluster is in no state for it.
-// The text says what to do after a semicolon.
+// notNow refuses an administrator's request that the cluster's current state does not allow. In
+// text, the advice follows a semicolon.
 func notNow(text string) error {
 	return refusal(codes.FailedPrecondition, api.Reason_REASON_UNSPECIFIED, false, text)
 }

@@ -141,7 +141,7 @@ func TestRemoveServer(t *testing.T) {
 	}{
 		{"3", "", codes.OK},
 		{"n3", "", codes.OK}, // gossip knows the name
-		{"n1", "n1 answers, so it can hand over its work; run raftlock admin drain on that host. If it has just failed, try again in a few seconds", codes.FailedPrecondition},
+		{"n1", "n1 is still running; run raftlock admin drain on that host. If it has just failed, try again in a few seconds", codes.FailedPrecondition},
 		{"n4", `no voter or standby is called "n4"; these do not answer: n3`, codes.NotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -53,8 +53,7 @@ func (s *API) CheckToken(ctx context.Context, q *api.CheckTokenRequest) (*api.Ch
 	}
 	out := &api.CheckTokenResponse{}
 	for _, h := range holdersOf(r.Locks[0]) {
-		// When its minimum time is over, the lock goes to the next one without waiting for the
-		// lease of a holder that is gone.
+		// A lock that is only kept for its minimum time has no holder, so its token is not valid.
 		out.Good = out.Good || q.Token != 0 && h.Holder.GetToken() == q.Token && !isGone(h)
 	}
 	return out, nil

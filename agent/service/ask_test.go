@@ -102,13 +102,13 @@ func TestRefusedReclaims(t *testing.T) {
 		{"ask for a lock that one may not take", ask("secret", ""), rules, codes.PermissionDenied, "forbid to take"},
 		{"ask too often", ask("x", ""), func(s *API) { s.cfg.Policy = rulesOfTest{over: policy.Over{Text: "too many"}} }, codes.ResourceExhausted, "too many"},
 		{"ask beside many requests", ask("x", ""), func(s *API) { s.cfg.Limiter = full{} }, codes.ResourceExhausted, "uid:7"},
-		{"ask as nobody", ask("x", ""), func(s *API) { s.cfg.Identity = nil }, codes.Internal, "not known"},
+		{"ask as nobody", ask("x", ""), func(s *API) { s.cfg.Identity = nil }, codes.Internal, "cannot identify"},
 		{"ask for no lock", ask("", ""), rules, codes.InvalidArgument, "lock"},
 		{"ask with a long text", ask("x", strings.Repeat("a", 1<<20)), rules, codes.InvalidArgument, "reason"},
 		{"ask with a text that is not UTF-8", ask("x", "\xff"), rules, codes.InvalidArgument, "reason"},
 		{"take away without a policy", force(&api.ForceReleaseRequest{Lock: "x"}), func(*API) {}, codes.PermissionDenied, "no policy"},
 		{"take away what one may not", force(&api.ForceReleaseRequest{Lock: "secret"}), rules, codes.PermissionDenied, "forbid to force-release"},
-		{"take away as nobody", force(&api.ForceReleaseRequest{Lock: "x"}), func(s *API) { rules(s); s.cfg.Identity = nil }, codes.Internal, "not known"},
+		{"take away as nobody", force(&api.ForceReleaseRequest{Lock: "x"}), func(s *API) { rules(s); s.cfg.Identity = nil }, codes.Internal, "cannot identify"},
 		{"take away with a long text", force(&api.ForceReleaseRequest{Lock: "x", Why: strings.Repeat("a", 1<<20)}), rules, codes.InvalidArgument, "reason"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

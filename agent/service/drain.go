@@ -22,23 +22,23 @@ const (
 	revokedAtOnce = 256
 )
 
-// Drain prepares this agent for its stop. Its heartbeats tell the leader that it is leaving, and
-// the leader lets another agent lead and vote instead. The agent accepts no new sessions and
-// acquires, unless it has to wait for another host. The answer says how far that is.
+// Drain prepares this agent to be stopped: the leader moves its leadership and its vote elsewhere,
+// and the agent refuses new sessions and acquires, unless another host's drain goes first. The
+// response reports the progress.
 func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	sessions, out := d.s.a.Sessions(), &api.DrainResponse{}
 	if q.Cancel {
 		if sessions.Leaving() {
-			d.s.log.Info("drain", "draining", false)
+			d.s.log.Info("drain cancelled", "draining", false)
 		}
 		sessions.CancelDrain()
 		return out, nil
 	}
 	begun := sessions.Leave()
 	if begun {
-		d.s.log.Info("drain", "draining", true)
+		d.s.log.Info("drain started", "draining", true)
 		d.awaitLeaderKnows(ctx)
 	}
 	free, turn := d.describeRole(ctx, out)
@@ -82,8 +82,8 @@ func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest) error {
 // localHold is a hold of a session or an owner that uses this agent.
 type localHold struct {
 	*api.LocalHold
-	// sharer is the holder's session, if others can share the lock. All who share it have the
-	// same token.
+	// sharer is the holder's session, if others can share the lock. The token cannot identify one
+	// holder of a shared lock.
 	sharer fsm.ID
 }
 
@@ -103,8 +103,8 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 		if err == nil && r.Locks[0].GetHolder().GetMode() == command.Mode_MODE_SHARED {
 			sharer = fsm.PlainID(h.Owner, h.Lock)
 		}
-		// If several hold the lock, the answer says only of the first one whether it was revoked. To
-		// revoke a hold twice changes nothing.
+		// With several holders, Revoked describes only the first. Revoking a hold twice is
+		// harmless.
 		revoked := err == nil && r.Locks[0].Revoked && len(r.Locks[0].HeldBy) == 0
 		out = append(out, &localHold{&api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Owner, Revoked: revoked}, sharer})
 	}
@@ -112,8 +112,8 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 	return out
 }
 
-// revoke takes locks away, as ForceRelease does. What one call cannot do, the next one does. Those
-// who share a lock through other agents keep it.
+// revoke force-releases up to revokedAtOnce holds; the next call of Drain does more. Holders that
+// share a lock through other agents keep it.
 func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -130,7 +130,7 @@ func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 			}
 			r, err := d.s.a.Plain().Propose(ctx, reclaimCommand(c))
 			if err != nil {
-				d.s.log.Warn("a lock could not be taken away", "lock", h.Lock, "token", h.Token, "error", err)
+				d.s.log.Warn("could not revoke a lock for the drain", "lock", h.Lock, "token", h.Token, "error", err)
 				return
 			}
 			h.Revoked = r.Code == command.Code_CODE_OK
@@ -159,7 +159,7 @@ func (d *Admin) awaitLeaderKnows(ctx context.Context) {
 	})
 }
 
-// describeRole says in out whether this agent still votes or leads, and what its stop means.
+// describeRole fills in whether this agent still votes or leads, and what stopping it would mean.
 // It reports whether the cluster can do without this agent, and whose turn it is.
 func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free bool, turn drainTurn) {
 	if d.s.a.ClusterID() == "" {
@@ -167,7 +167,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	}
 	leaderID, leader, _, linked := d.s.a.LeaderLink()
 	if !linked {
-		out.Outlook = []string{"no leader is reached, so it is not known whether the cluster can do without this agent"}
+		out.Outlook = []string{"no leader is reachable, so it is not known whether this agent can be stopped safely"}
 		return false, turnUnknown
 	}
 	m := d.s.a.Members(ctx, leader)
@@ -198,7 +198,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	case self == nil:
 		return true, turnOfThis
 	case m.Version == 0:
-		out.Outlook = []string{"the leader does not answer, or runs an older release, which cannot let another agent vote"}
+		out.Outlook = []string{"the leader does not answer, or runs an older release, which cannot replace a voter"}
 		return false, turnUnknown
 	case !self.Leaving:
 		out.Outlook = m.Outlook
@@ -211,7 +211,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		return true, turn
 	case others < majority:
 		out.Outlook = slices.Concat([]string{
-			fmt.Sprintf("without this agent, %d of %d voters are left, which is no majority: no lock could be granted or renewed", others, voters),
+			fmt.Sprintf("without this agent, %d of %d voters are left, which is not a majority: no lock could be granted or renewed", others, voters),
 		}, earlier, m.Outlook)
 		return false, turn
 	default:
@@ -222,8 +222,8 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	}
 }
 
-// noticeTimeout is how long a new drain waits until the leader knows of it. The leader looks at
-// the members once a second.
+// noticeTimeout is how long a new drain waits until the leader knows of it. The leader reviews the
+// members once a second.
 const noticeTimeout = 2 * time.Second
 
 // handOverTimeout is how long a leader that is being drained has to hand over. If that

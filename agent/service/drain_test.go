@@ -46,11 +46,11 @@ func TestDrainEndsWhenTheClusterCanDoWithoutTheAgent(t *testing.T) {
 		{"the leader does not know yet", "2", change(voters(3), func(s *linkpb.RaftServer) { s.Leaving = false }), false, "soon"},
 		{"nobody can take the vote", "2", voters(3), true, "2 of 3 voters are left, and 0 more may fail"},
 		{"it still leads", "1", voters(3), false, "2 of 3 voters are left"},
-		{"another voter is missing", "2", voters(3, "3"), false, "1 of 3 voters are left, which is no majority"},
+		{"another voter is missing", "2", voters(3, "3"), false, "1 of 3 voters are left, which is not a majority"},
 		{"another one was drained before", "2", drained(-time.Hour), false, "3 is being drained too"},
 		{"another one is drained after this one", "2", drained(time.Hour), true, "2 of 3 voters are left"},
 		{"it is alone", "1", voters(1), true, "the only agent"},
-		{"no leader", "", voters(3), false, "no leader is reached"},
+		{"no leader", "", voters(3), false, "no leader is reachable"},
 		{"a leader of an older release", "2", &linkpb.MembersAnswer{Servers: voters(3).Servers}, false, "older release"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestDrainEndsWhenTheClusterCanDoWithoutTheAgent(t *testing.T) {
 				if err != nil || r.Ready != c.ready || !strings.Contains(strings.Join(r.Outlook, "\n"), c.says) {
 					t.Errorf("%v, %v", r, err)
 				}
-				waits := strings.Contains(strings.Join(r.Outlook, "\n"), "no majority") // for another host
+				waits := strings.Contains(strings.Join(r.Outlook, "\n"), "not a majority") // for another host
 				if _, refuses := a.sessions.Draining(); refuses == waits || r.WaitsForTurn != waits || !a.sessions.Leaving() {
 					t.Errorf("the agent refuses locks: %t; %v", refuses, r)
 				}

@@ -42,9 +42,8 @@ type meaning struct {
 	next   string // what to do
 }
 
-// meanings is the one table of errors (design section 11). An error may wrap several
-// of them; the first row that matches is used. So a cause must stand above the errors
-// that it leads to.
+// meanings is the one table of errors (design section 11). An error may wrap several of them; the
+// first row that matches is used. So a cause must be listed above the errors that it leads to.
 var meanings = []meaning{
 	{plain.ErrNoQuorum, codes.Unavailable, api.Reason_REASON_NO_QUORUM, "a majority of the voters must be reachable: see raftlock status"},
 	{plain.ErrNoLeader, codes.Unavailable, api.Reason_REASON_NO_LEADER, "an election takes up to 3 s: try again"},
@@ -54,11 +53,11 @@ var meanings = []meaning{
 	{session.ErrDrained, codes.ResourceExhausted, session.DrainReason, session.DrainAdvice},
 	{plain.ErrTooMany, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},
 	{plain.ErrQueueFull, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},
-	{plain.ErrInvalid, codes.InvalidArgument, api.Reason_REASON_INVALID, "strings are UTF-8"},
+	{plain.ErrInvalid, codes.InvalidArgument, api.Reason_REASON_INVALID, "use valid UTF-8"},
 	{session.ErrFirst, codes.InvalidArgument, api.Reason_REASON_INVALID, "see api/raftlock/v1/raftlock.proto"},
-	{membership.ErrNotPromised, codes.FailedPrecondition, api.Reason_REASON_NOT_FOUND, "raftlock status tells the list this agent waits for"},
+	{membership.ErrNotPromised, codes.FailedPrecondition, api.Reason_REASON_NOT_FOUND, "raftlock status shows which list this agent is waiting for"},
 	{membership.ErrBelongs, codes.FailedPrecondition, api.Reason_REASON_EXISTS, "there is nothing to forget"},
-	{membership.ErrFounderLives, codes.FailedPrecondition, api.Reason_REASON_HELD, "wait for it, or stop it for good first"},
+	{membership.ErrFounderLives, codes.FailedPrecondition, api.Reason_REASON_HELD, "wait for the founder, or stop it permanently first"},
 	{errNoPeer, codes.Internal, api.Reason_REASON_DENIED, "connect to the agent's Unix socket"},
 	{plain.ErrNotSent, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again"},
 	{plain.ErrUnknown, codes.DeadlineExceeded, api.Reason_REASON_NO_LEADER, "allow more time"},
@@ -85,7 +84,7 @@ func (s *API) refusal(err error, e effect) error {
 		}
 	}
 	s.log.Error("request failed", "error", err)
-	return refusal(codes.Internal, api.Reason_REASON_UNSPECIFIED, true, "internal error; the agent's log has it")
+	return refusal(codes.Internal, api.Reason_REASON_UNSPECIFIED, true, "internal error; see the agent's log")
 }
 
 func (s *API) text(m meaning, e effect, unknown bool) string {
@@ -98,7 +97,7 @@ func (s *API) text(m meaning, e effect, unknown bool) string {
 		text += "; applied: no"
 	}
 	if m.reason == api.Reason_REASON_NO_LEADER && s.a.ClusterID() == "" {
-		m.next = "this agent still looks for its cluster: raftlock status tells what it waits for"
+		m.next = "this agent has not joined a cluster yet: see raftlock status"
 	}
 	if m.next != "" {
 		text += "; " + m.next

@@ -80,7 +80,7 @@ func TestErrorsTellReasonEffectAndNextStep(t *testing.T) {
 		if strings.Contains(st.Message(), "\n") {
 			t.Errorf("%s: more than a line: %q", c.name, st.Message())
 		}
-		if c.code == codes.Internal && st.Message() != "internal error; the agent's log has it" {
+		if c.code == codes.Internal && st.Message() != "internal error; see the agent's log" {
 			t.Errorf("%s: tells %q", c.name, st.Message())
 		}
 	}
@@ -99,7 +99,7 @@ func TestRefusalsFitTheirCase(t *testing.T) {
 		t.Errorf("a change: %q", st.Message())
 	}
 	s = New(&standIn{}, Config{Log: slog.New(slog.DiscardHandler)})
-	if st, _ = infoOf(t, s.refusal(late, reads)); !strings.Contains(st.Message(), "looks for its cluster") {
+	if st, _ = infoOf(t, s.refusal(late, reads)); !strings.Contains(st.Message(), "has not joined a cluster") {
 		t.Errorf("without a cluster: %q", st.Message())
 	}
 }

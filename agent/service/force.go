@@ -21,7 +21,7 @@ func (s *API) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*ap
 	}
 	defer leave()
 	if s.cfg.Policy == nil {
-		return nil, refused(api.Reason_REASON_DENIED, "there is no policy (--policy-file) that allows users to take locks away; ask the administrator of this host")
+		return nil, refused(api.Reason_REASON_DENIED, "there is no policy (--policy-file) that allows users to force-release locks; ask the administrator of this host")
 	}
 	if why := s.mayNot(ctx, policy.ForceRelease, q.Lock); why != "" {
 		return nil, refused(api.Reason_REASON_DENIED, why)

@@ -14,9 +14,9 @@ type Security struct {
 	// Keys has the ids of the keys in its key file, in the order of the file. New keys are
 	// added at the end.
 	Keys []string
-	// Plaintext: it also accepts agents without a key.
+	// Plaintext is true if this agent also accepts peers without a key.
 	Plaintext bool
-	// Expires is when its certificate does; zero: it has none. Renew: that is soon.
+	// Expires is when its certificate expires, or zero without one. Renew is true if that is soon.
 	Expires time.Time
 	Renew   bool
 	// Strangers has the join targets that answer, but share no key with this agent, and the
@@ -52,7 +52,7 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 	to.Outlook = slices.Concat(to.Outlook, nextKeySteps(s, seen))
 }
 
-// nextKeySteps says what an operator can do next to replace a key, to end plaintext, or to
+// nextKeySteps says what an operator can do next to replace a key, to turn off plaintext, or to
 // renew a certificate. Each element is a sentence.
 func nextKeySteps(s Security, seen []Seen) (steps []string) {
 	if s.Renew {
@@ -92,14 +92,14 @@ func nextKeySteps(s Security, seen []Seen) (steps []string) {
 	return steps
 }
 
-// newestKey returns the key that all agents are to have: the last one of the key files. Not
-// all agents have it yet if it is being installed. newestKey returns "" if there are no keys.
+// newestKey returns the key that all agents should end up with: the last one in the key files.
+// During a rotation some agents lack it. newestKey returns "" if there are no keys.
 func newestKey(own []string, seen []Seen) (newest string) {
 	if len(own) > 0 {
 		newest = own[len(own)-1]
 	}
-	// Each round finds a key that comes after the one before. If two files have their lines
-	// in different orders, this would never end.
+	// Each round finds a later key. The rounds are limited, because files that list keys in
+	// different orders would cause an endless loop.
 	for range seen {
 		before := newest
 		for _, a := range seen {
@@ -142,7 +142,7 @@ func names(all []Seen) (out []string) {
 // namesMax is how many agents a sentence names.
 const namesMax = 5
 
-// some names the agents, or the first ones if there are many.
+// some joins up to namesMax names for a message.
 func some(names []string) string {
 	if more := len(names) - namesMax; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:namesMax], ", "), more)

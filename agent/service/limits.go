@@ -33,8 +33,8 @@ type Memory interface {
 	Count(ctx context.Context, n int)
 }
 
-// entryBytes is what a lock, a holder, a waiter or a pair of metadata needs in an answer, in addition
-// to its encoded size.
+// entryBytes is the memory overhead of a lock, holder, waiter or metadata pair in an answer, beyond
+// its encoded size.
 const entryBytes = 192
 
 // pageBytes estimates the memory of an answer that is made from a page of locks.

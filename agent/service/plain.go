@@ -26,8 +26,7 @@ import (
 const (
 	// plainTTL is the TTL of an acquire that names none.
 	plainTTL = 30 * time.Second
-	// plainWaitMax bounds how long an acquire waits: no longer than the longest
-	// lease.
+	// plainWaitMax caps the time that an acquire may wait for its lock.
 	plainWaitMax = time.Duration(command.TTLNanosMax)
 	// plainWaitTTLMin is the shortest TTL of an acquire that waits; a shorter one is
 	// raised. The agent renews a wait with a log entry every third of its lease, and
@@ -48,15 +47,16 @@ func (s *API) Acquire(ctx context.Context, q *api.AcquireRequest) (*api.AcquireR
 	return s.acquire(ctx, q, nil)
 }
 
-// Take is Acquire for a lock that is to be held in another way than exclusively, or for a
-// minimum time.
+// Take is Acquire for a shared lock, a permit, or a lock with a minimum time.
 func (s *API) Take(ctx context.Context, q *api.TakeRequest) (*api.AcquireResponse, error) {
 	if q.Acquire == nil {
-		return nil, refused(api.Reason_REASON_INVALID, "acquire: must be given")
+		return nil, refused(api.Reason_REASON_INVALID, "the field acquire is missing")
 	}
 	return s.acquire(ctx, q.Acquire, session.TermsOf(q.Terms))
 }
 
+// acquire serves an acquire without a session, and decides its timeouts. wait limits the time in
+// the lock's queue. The contexts last longer, so that a late grant can still be completed.
 func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command.Terms) (*api.AcquireResponse, error) {
 	identity, err := s.identity(ctx)
 	if err != nil {
@@ -144,9 +144,8 @@ func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAc
 	return a, nil
 }
 
-// take asks for a lock and returns the hold, with enough of its lease left to use it,
-// or a refusal. One error is not a refusal yet: a *plain.WaitOver, which waitOver
-// handles.
+// take acquires the lock and returns the hold or a gRPC error. It passes a *plain.WaitOver through
+// unchanged, for waitOver.
 func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.Terms, wait time.Duration) (*api.PlainLock, error) {
 	r, err := s.a.Plain().Acquire(ctx, a, terms, wait)
 	var over *plain.WaitOver
@@ -186,7 +185,7 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 	if over.Granted() {
 		// Others may have seen the grant, so the answer must not say "applied: no".
 		return refusal(reasons.Table[api.Reason_REASON_HELD].Code, api.Reason_REASON_HELD, true,
-			"the wait is over; a grant that came too late was given back; try again later, or wait longer")
+			"the wait timed out; the lock was granted too late and has been released; try again later, or wait longer")
 	}
 	if why := s.mayNot(ctx, policy.Take, q.Lock); why != "" {
 		return refused(api.Reason_REASON_DENIED, why) // the policy has changed since the wait began
@@ -195,7 +194,7 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 	if r, err := s.get(left, &api.GetRequest{Lock: q.Lock}); err == nil {
 		holder = r.Lock.Holder
 	}
-	return refusedWith("try again later, or wait longer", api.Reason_REASON_HELD, "the wait is over, and somebody else holds the lock", holder)
+	return refusedWith("try again later, or wait longer", api.Reason_REASON_HELD, "the wait timed out, and somebody else holds the lock", holder)
 }
 
 // Renew extends a plain hold.
@@ -311,10 +310,9 @@ func plainHold(l *api.LockInfo, owner string) *api.Holder {
 	return nil
 }
 
-// plainLock makes the answer that describes a hold. It computes the holder's deadline
-// V from the TTL that is in force, as the leader did for its deadline D when the
-// command was applied. That TTL may be longer than the one this caller asked for,
-// because another process may use the same owner name.
+// plainLock describes a hold to the caller. It computes the holder deadline from the TTL in force,
+// which the leader uses too. That TTL may be longer than requested, because another process may use
+// the same owner name.
 func (s *API) plainLock(lock, owner string, r plain.Reply) *api.PlainLock {
 	l := &api.PlainLock{
 		Lock: lock, Owner: owner, Token: r.Standings[0].Token, TtlNanos: r.TtlNanos,
@@ -326,22 +324,21 @@ func (s *API) plainLock(lock, owner string, r plain.Reply) *api.PlainLock {
 	return l
 }
 
-// ahead reports whether V is far enough away for the caller to make use of the hold.
+// ahead reports whether the holder deadline is far enough away for the caller to make use of the
+// hold.
 func (s *API) ahead(l *api.PlainLock) bool {
 	return time.Duration(l.DeadlineNanos)-s.cfg.Clock() >= time.Duration(l.TtlNanos)/plain.AheadFraction
 }
 
-// answered returns the refusal for a plain request that was answered with no, and nil
-// for one that was answered with yes. A revoked hold counts as no. It cannot be
-// renewed, and this agent may not know its deadline V, so it cannot tell the caller
-// how long the hold lasts.
+// answered returns the gRPC error for a failed plain request, or nil on success. A revoked hold is
+// a failure: it cannot be renewed, and this agent may not know its holder deadline.
 func answered(lock string, r *command.Result) error {
 	switch {
 	case r.Code != command.Code_CODE_OK:
 		return refusedFor(translate.Reason(r.Code), translate.Detail(r), apiHolder(lock, r.Holder))
 	case len(r.Standings) == 1 && r.Standings[0].Revoked:
 		return refusedFor(api.Reason_REASON_REVOKED, fmt.Sprintf(
-			"the lock is held with token %d, and is wanted back, so it is not renewed any more", r.Standings[0].Token), nil)
+			"the lock with token %d has been revoked and cannot be renewed", r.Standings[0].Token), nil)
 	}
 	return nil
 }

@@ -28,10 +28,9 @@ type Policy interface {
 	Decide(c policy.Caller, v policy.Verb, lock string) policy.Decision
 	// Request counts a request; lock is empty if it is about none.
 	Request(ctx context.Context, lock string) policy.Over
-	// Take counts a lock for which the caller asks. Keep notes that the caller holds it; claim is nil if the
-	// lock was renewed.
-	// Release notes that it was released. Plain returns locks that the caller has in this way, and that
-	// keep it from having another one. Gone notes that one of them has ended without a release.
+	// Take charges a requested lock to the caller's quota. Keep records the grant; claim is nil for
+	// a renewal. Release records a release. Plain returns the caller's plain holds that count
+	// against the quota for lock. Gone records that one of them ended without a release.
 	Take(ctx context.Context, lock string, mayWait bool) (*policy.Claim, policy.Over)
 	Keep(ctx context.Context, claim *policy.Claim, h policy.PlainHold)
 	Release(lock, owner string, token uint64)
@@ -41,8 +40,8 @@ type Policy interface {
 	Changed() <-chan struct{}
 }
 
-// mayNot returns why the caller may not do something with a lock, or "". A name that no lock
-// can have is refused elsewhere, for that reason.
+// mayNot returns why the caller may not do something with a lock, or "". It passes invalid names,
+// which are refused elsewhere as INVALID.
 func (s *API) mayNot(ctx context.Context, v policy.Verb, lock string) string {
 	if s.cfg.Policy == nil || command.ValidName(lock) != "" {
 		return ""
@@ -64,10 +63,10 @@ func (s *API) admitRead(ctx context.Context, lock string) error {
 	return nil
 }
 
-// claim refuses an acquire that a rule or a quota does not allow, and counts the others. There
-// is one exception: an owner renews its hold by acquiring the lock again, and renewals are never
-// refused. In that case claim returns the answer to the renewal. But if the owner holds the lock in another
-// way than the caller wants it, for example together with others, that is no renewal.
+// claim refuses an acquire that a rule or a quota does not allow, and counts the others. There is
+// one exception: an owner renews its hold by acquiring the lock again, and renewals are never
+// refused. In that case claim returns the answer to the renewal. A request for a different mode is
+// not a renewal.
 func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.Terms) (*policy.Claim, *api.AcquireResponse, error) {
 	if s.cfg.Policy == nil || command.ValidName(q.Lock) != "" {
 		return nil, nil, nil
@@ -149,8 +148,8 @@ func exceeds(o policy.Over) error {
 	return refused(api.Reason_REASON_LIMIT, o.Text)
 }
 
-// stopWhenDenied calls stop when the policy does not allow the caller to take the lock any
-// more. It looks until ctx ends.
+// stopWhenDenied calls stop when the policy does not allow the caller to take the lock any more. It
+// watches the policy until ctx ends.
 func (s *API) stopWhenDenied(ctx context.Context, lock string, stop func()) {
 	if s.cfg.Policy == nil {
 		return
@@ -173,9 +172,9 @@ func (s *API) stopWhenDenied(ctx context.Context, lock string, stop func()) {
 
 // tokenFor returns the token to renew or release a plain hold with; 0: any that the owner has.
 //
-// Everybody who may take a lock may renew and release it under its owner's name, because
-// several processes can share that name. Others may do so only with what their own user has
-// taken. Otherwise, they could guess the name, and give back what somebody else holds.
+// Everybody who may take a lock may renew and release it under its owner's name, because several
+// processes can share that name. Other callers may do so only for holds that their own user
+// acquired. Otherwise they could guess the name and release somebody else's lock.
 func (s *API) tokenFor(ctx context.Context, lock, owner string, given uint64) (uint64, error) {
 	if s.mayNot(ctx, policy.Take, lock) == "" {
 		return given, nil
@@ -216,9 +215,9 @@ func (s *API) ownToken(ctx context.Context, lock, owner string) (uint64, error) 
 // pageMax is the number of locks that the leader puts on one page at most.
 const pageMax = 1000
 
-// list returns a page of locks, without those that the caller may not read. The place where
-// the next page starts is a name, so it must be one that the caller may read, too. So if there
-// is none on a page, list goes on to the next one.
+// list returns a page of locks, without those that the caller may not read. The cursor for the next
+// page is a lock name, so the caller must be allowed to read it too. list therefore skips pages
+// without a readable lock.
 func (s *API) list(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
 	if s.cfg.Policy == nil {
 		return s.query(ctx, q)
@@ -252,7 +251,7 @@ func (s *API) list(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, e
 func (d *Admin) May(_ context.Context, q *api.MayRequest) (*api.MayResponse, error) {
 	verb := policy.Verb(q.Verb)
 	if !slices.Contains(policy.Verbs, verb) {
-		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("there is no verb %.20q: there are take, read and force-release", q.Verb))
+		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("verb must be take, read or force-release, got %.20q", q.Verb))
 	}
 	if complaint := command.ValidName(q.Lock); complaint != "" {
 		return nil, refused(api.Reason_REASON_INVALID, complaint)
@@ -260,7 +259,7 @@ func (d *Admin) May(_ context.Context, q *api.MayRequest) (*api.MayResponse, err
 	switch {
 	case d.s.cfg.Policy != nil:
 	case verb == policy.ForceRelease:
-		return &api.MayResponse{Text: "the agent has no policy (--policy-file), so only administrators may take locks away"}, nil
+		return &api.MayResponse{Text: "the agent has no policy (--policy-file), so only administrators may force-release locks"}, nil
 	default:
 		return &api.MayResponse{Allowed: true, Text: "the agent has no policy (--policy-file), so every user of its socket may take and read every lock"}, nil
 	}

@@ -37,9 +37,9 @@ func (s *API) reclaim(ctx context.Context, r *command.Reclaim) (*api.Holder, err
 	return nil, refused(translate.Reason(answer.Code), translate.Detail(answer.Result))
 }
 
-// nameHolders makes r concern only the present holders of a lock, and returns the first of those
-// that it concerns. If r names a token already, it stays: a conversion may have given its hold a
-// newer one, and the state knows both.
+// nameHolders restricts r to the current holders of a lock, and returns the first one affected. A
+// token that r already has is kept: a conversion may have given the hold a newer one, and the state
+// accepts both.
 func nameHolders(r *command.Reclaim, l *api.LockInfo) *api.Holder {
 	first := l.GetHolder()
 	if first == nil {
@@ -81,8 +81,8 @@ func nameSession(r *command.Reclaim, l *api.LockInfo) *api.Holder {
 	return nil
 }
 
-// reclaimCommand returns the command for the log. If the released command says all that r says,
-// it returns that one: every cluster knows it.
+// reclaimCommand returns the command for the log. It uses the older Revoke if that can express r,
+// because every cluster version knows it.
 func reclaimCommand(r *command.Reclaim) *command.Command {
 	if r.How == command.Reclaim_HOW_ASK || r.Reason != "" || len(r.Holder) > 0 || r.Until != 0 {
 		return &command.Command{Kind: &command.Command_Reclaim{Reclaim: r}}

@@ -47,7 +47,7 @@ func checkAbove(token uint64) error {
 	return nil
 }
 
-// looked makes the answer to a question what is left. A refusal is a part of it.
+// looked builds the response to a dry run. A refusal is reported in the response, not as an error.
 func (d *Admin) looked(report *recovery.Report, err error) (*api.RecoverResponse, error) {
 	if refusal, ok := errors.AsType[recovery.Refusal](err); ok {
 		return lookedAt(report, refusal.Error()), nil
@@ -125,5 +125,5 @@ func (d *Admin) unrecovered(err error) error {
 		return d.s.refusal(err, changes)
 	}
 	d.s.log.Error("recovery failed", "error", err)
-	return refusal(codes.Internal, api.Reason_REASON_UNSPECIFIED, false, fmt.Sprintf("%v; nothing was changed: run the command again when the cause is gone", err))
+	return refusal(codes.Internal, api.Reason_REASON_UNSPECIFIED, false, fmt.Sprintf("%v; nothing was changed: run the command again after fixing the cause", err))
 }

@@ -28,23 +28,23 @@ import (
 )
 
 const (
-	// readTimeout bounds a read if the caller set no deadline.
+	// readTimeout limits a read if the caller set no deadline.
 	readTimeout = 10 * time.Second
 	// An answer has to arrive before the caller's own deadline, or the caller learns
 	// only that its deadline has passed, and not why. So the agent stops earlier: by
 	// a tenth of the time that is left, but by no more than answerMargin.
 	answerMargin = 100 * time.Millisecond
-	// queryBytesMax bounds the size of a query. A query travels on the one link that
-	// all processes of this host share, and the leader compares it with every lock.
+	// queryBytesMax limits the size of a query. A query travels on the one link that all processes
+	// of this host share, and the leader compares it with every lock.
 	queryBytesMax = 8 << 10
 )
 
 // errNoPeer: the agent does not know which process is calling. A session needs a
 // process that the kernel has identified; so does a request that is counted for its
 // user.
-var errNoPeer = errors.New("the caller's process is not known")
+var errNoPeer = errors.New("the agent cannot identify the calling process")
 
-// An Agent is what stands behind the services: *agent.Agent.
+// Agent is what the services need from *agent.Agent.
 type Agent interface {
 	// Name, ServerID and ClusterID identify the agent. ClusterID is empty while the agent
 	// still looks for its cluster.
@@ -67,7 +67,7 @@ type Agent interface {
 	// Survey is Members with names, and with the causes of what is wrong. If obstacle is not empty,
 	// it says why this host's programs get no lock.
 	Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
-	// Order gives the leader an order of an administrator.
+	// Order forwards an administrator's request to the leader.
 	Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer, error)
 	// HasReplica reports whether the agent itself has the locks' state. ReadStale reads from
 	// that state, or else from another agent's.
@@ -81,14 +81,14 @@ type Agent interface {
 	Plain() *plain.Client
 	// Watching has the changes of locks.
 	Watching() *watch.Hub
-	// ForgetFounder takes back the promise to a founder who will not return.
+	// ForgetFounder abandons a bootstrap whose founder will not return.
 	ForgetFounder(clusterID string) error
 }
 
 // Config is what the services need in addition to the Agent.
 type Config struct {
-	// Clock reads the host's CLOCK_BOOTTIME, and Wall the wall clock, for times that people
-	// read. Rand is the source of request ids.
+	// Clock reads the host's CLOCK_BOOTTIME, and Wall the wall clock, for display. Rand is the
+	// source of request ids.
 	Clock func() time.Duration
 	Wall  func() time.Time
 	Rand  io.Reader
@@ -243,7 +243,7 @@ func (s *API) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, 
 	// Names are at most this long, so a useful pattern is not longer either. A longer
 	// one is refused here, before it is compared with every name.
 	if len(q.Pattern) > command.NameBytesMax {
-		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("pattern: at most %d bytes, as a name", command.NameBytesMax))
+		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("pattern must have at most %d bytes, got %d", command.NameBytesMax, len(q.Pattern)))
 	}
 	// A request needs memory while it waits for its turn, so one that is much too long does not
 	// wait. Its exact size is checked when the query is made.
@@ -251,7 +251,7 @@ func (s *API) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, 
 		return nil, queryTooLong()
 	}
 	if q.Stale && q.ExpiringNanos != 0 {
-		return nil, refused(api.Reason_REASON_INVALID, "only the leader knows when leases end, so a stale read cannot tell which end soon")
+		return nil, refused(api.Reason_REASON_INVALID, "expiring cannot be combined with stale, because only the leader knows when leases end")
 	}
 	done, err := s.listTurn(ctx, q.Stale)
 	if err != nil {
@@ -285,8 +285,8 @@ func (s *API) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, 
 	return out, nil
 }
 
-// endsAfter returns how long it takes until the first lease of the holders ends, if nothing
-// renews it, or until a lock that nobody holds any more is free.
+// endsAfter returns the time until the first holder's lease expires, or until a kept lock becomes
+// free.
 func endsAfter(l *linkpb.LockInfo) uint64 {
 	left := l.GetLeaseLeftNanos()
 	if l.KeptNanos > 0 {
@@ -300,7 +300,8 @@ func endsAfter(l *linkpb.LockInfo) uint64 {
 	return left
 }
 
-// hideLocks removes what a holder waits for itself, if the caller may not read that lock.
+// hideLocks hides the lock that a holder is itself waiting for, if the caller may not read that
+// lock.
 func (s *API) hideLocks(ctx context.Context, l *linkpb.LockInfo) {
 	for _, h := range l.HeldBy {
 		if h.WaitsFor != "" && s.mayNot(ctx, policy.Read, h.WaitsFor) != "" {
@@ -310,7 +311,7 @@ func (s *API) hideLocks(ctx context.Context, l *linkpb.LockInfo) {
 }
 
 func queryTooLong() error {
-	return refused(api.Reason_REASON_INVALID, "a read's names and metadata have 8 KiB together at most")
+	return refused(api.Reason_REASON_INVALID, "the read is too large: its names and metadata must not exceed 8 KiB together")
 }
 
 // query reads through the leader. A stale read is answered by a replica, if one
@@ -343,12 +344,12 @@ func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return boundedBy(ctx, readTimeout)
 }
 
-// boundedBy returns a context that ends shortly before the caller's deadline (see
-// answerMargin). If the caller set no deadline, it ends after the duration otherwise.
-func boundedBy(ctx context.Context, otherwise time.Duration) (context.Context, context.CancelFunc) {
+// boundedBy returns a context that ends shortly before the caller's deadline (see answerMargin). If
+// the caller set no deadline, it ends after the fallback.
+func boundedBy(ctx context.Context, fallback time.Duration) (context.Context, context.CancelFunc) {
 	deadline, has := ctx.Deadline()
 	if !has {
-		return context.WithTimeout(ctx, otherwise)
+		return context.WithTimeout(ctx, fallback)
 	}
 	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, answerMargin)))
 }

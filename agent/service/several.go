@@ -18,14 +18,14 @@ const (
 	// severalMax is how many locks one GetSeveral may name.
 	severalMax = 256
 	// severalPerRequest is how many of them count as one request for the limits of the user. They
-	// need no more processor time than one Get.
+	// need no more CPU time than one Get.
 	severalPerRequest = 4
 )
 
 // GetSeveral returns the states of several locks.
 func (s *API) GetSeveral(ctx context.Context, q *api.GetSeveralRequest) (*api.GetSeveralResponse, error) {
 	if len(q.Locks) > severalMax {
-		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("%d locks: at most %d", len(q.Locks), severalMax))
+		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("a request may name at most %d locks, got %d", severalMax, len(q.Locks)))
 	}
 	here := q.Stale && s.a.HasReplica()
 	if err := plain.Unreached(s.a.Reach()); err != nil && !here {

@@ -31,8 +31,7 @@ func (d *Admin) SaveSnapshot(q *api.SaveSnapshotRequest, st grpc.ServerStreaming
 	return nil
 }
 
-// RestoreSnapshot makes a new cluster from a backup, or only says what would be given up for
-// it.
+// RestoreSnapshot makes a new cluster from a backup, or, in a dry run, reports what would be lost.
 func (d *Admin) RestoreSnapshot(st grpc.ClientStreamingServer[api.RestoreSnapshotRequest, api.RecoverResponse]) error {
 	first, err := st.Recv()
 	if err != nil {

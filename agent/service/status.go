@@ -15,8 +15,7 @@ import (
 // quorumTimeout is how long Status waits for the leader to prove that it leads.
 const quorumTimeout = time.Second
 
-// versionOlder is the version of an agent that has a link to the leader, and whose program is
-// too old to say its version there.
+// versionOlder is shown for a connected agent that is too old to report its version.
 const versionOlder = "older"
 
 // Seen is what gossip says about one agent. It may be out of date.
@@ -74,9 +73,8 @@ type cluster struct {
 	obstacle  string // see Agent.Survey
 }
 
-// clusterNow asks the leader about the cluster. Callers that come while another one asks
-// share its answer. Status has no limit, so otherwise a crowd of such requests could take
-// all the places for requests to the leader, and others would be refused.
+// clusterNow asks the leader about the cluster. Concurrent callers share one request: Status is not
+// rate limited, so a flood of them could otherwise crowd out other requests to the leader.
 func (s *API) clusterNow(ctx context.Context) (*cluster, error) {
 	s.asking.Lock()
 	c := s.cluster

@@ -18,7 +18,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Watch tells the changes of some locks until the caller hangs up.
+// Watch streams the changes of some locks until the caller hangs up.
 func (s *API) Watch(q *api.WatchRequest, to grpc.ServerStreamingServer[api.WatchResponse]) error {
 	ctx := to.Context()
 	leave, err := s.enter(ctx)
@@ -30,7 +30,7 @@ func (s *API) Watch(q *api.WatchRequest, to grpc.ServerStreamingServer[api.Watch
 		return err
 	}
 	if len(q.Pattern) > command.NameBytesMax || len(q.Prefix) > command.NameBytesMax {
-		return refused(api.Reason_REASON_INVALID, fmt.Sprintf("pattern, prefix: at most %d bytes, as a name", command.NameBytesMax))
+		return refused(api.Reason_REASON_INVALID, fmt.Sprintf("pattern and prefix must each have at most %d bytes, got %d and %d", command.NameBytesMax, len(q.Pattern), len(q.Prefix)))
 	}
 	var after *watch.Position
 	if q.After != nil {
@@ -101,10 +101,9 @@ func (w *watcher) run(ctx context.Context, fresh bool) error {
 	}
 }
 
-// begin sends what is held now. It is read page by page, and locks change meanwhile. So begin
-// then sends the changes that the pages do not have, up to where the history is now. Only
-// after that the watcher has a position from which it can go on later. If missed is true, some
-// changes are forgotten already, and the watcher has to begin again.
+// begin sends the current holds, page by page. Locks change meanwhile, so it then sends the changes
+// that the pages missed, and only then a position from which the watcher can resume. If missed is
+// true, some changes were already discarded, and the watcher must begin again.
 func (w *watcher) begin(ctx context.Context) (missed bool, err error) {
 	w.listed = nil
 	for after := ""; ; {
@@ -132,7 +131,7 @@ func (w *watcher) begin(ctx context.Context) (missed bool, err error) {
 	return false, w.to.Send(&api.WatchResponse{Position: position(w.reader.At())})
 }
 
-// sendPage tells of the locks on a page. The page counts as the user's memory until then.
+// sendPage sends the locks on a page. The page counts as the user's memory until then.
 func (w *watcher) sendPage(ctx context.Context, page *linkpb.QueryAnswer) error {
 	size := pageBytes(page)
 	w.s.countMemory(ctx, size)
@@ -198,8 +197,8 @@ func position(p watch.Position) *api.Position {
 	return &api.Position{Index: p.Index, Number: p.Number}
 }
 
-// begins returns the messages that tell of locks that are held already. A lock can have thousands
-// of holders, and clients accept 4 MiB at once.
+// begins returns the messages that list the current holds. A lock can have thousands of holders,
+// and clients accept 4 MiB at once.
 func begins(locks []*linkpb.LockInfo) (out []*api.WatchResponse) {
 	for changes := range slices.Chunk(held(locks), watch.PageMax) {
 		out = append(out, &api.WatchResponse{Changes: changes})
@@ -207,7 +206,7 @@ func begins(locks []*linkpb.LockInfo) (out []*api.WatchResponse) {
 	return out
 }
 
-// held tells of locks that are held already, in the form of changes.
+// held returns the current holds in the form of changes.
 func held(locks []*linkpb.LockInfo) (out []*api.Change) {
 	for _, l := range locks {
 		for _, h := range holdersOf(l) {
@@ -229,7 +228,7 @@ func holdersOf(l *linkpb.LockInfo) []*linkpb.LockHolder {
 	return []*linkpb.LockHolder{{Holder: l.Holder}}
 }
 
-// isGone reports whether a lock is only kept for its minimum time, after this holder.
+// isGone reports whether the holder has left, and the lock is only kept for its minimum time.
 func isGone(h *linkpb.LockHolder) bool { return len(h.Holder.GetSession()) == 0 }
 
 func isPresent(h *linkpb.LockHolder) bool { return !isGone(h) }

@@ -17,10 +17,11 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// acquire asks for a lock. Without terms it is an ordinary exclusive one.
+// acquire checks the drain, rate limit, validity and policy, and then sends the request to the
+// leader. If terms is nil, the lock is exclusive.
 func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 	if q.GetSeq() == 0 {
-		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "an acquire needs a sequence from 1"})
+		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "acquire: seq must be at least 1, got 0"})
 		return
 	}
 	if _, cancelled := s.repeated[repeatedKey{kind: repeatCancel, seq: q.Seq}]; cancelled {
@@ -57,7 +58,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 	s.addRequest(e, t)
 }
 
-// refuseAcquire refuses an acquire that the cluster never got.
+// refuseAcquire refuses an acquire without sending it to the cluster.
 func (s *session) refuseAcquire(q *api.Acquire, t *api.Trace, why api.Reason, detail string) {
 	s.noteSequence(q.Seq)
 	s.sendAnswer(&api.Answer{Seq: q.Seq, Reason: why, Detail: detail})
@@ -65,7 +66,7 @@ func (s *session) refuseAcquire(q *api.Acquire, t *api.Trace, why api.Reason, de
 	s.host.recordRefusal(contextOf(t), s.opener.peer, q.Lock, why, detail)
 }
 
-// updateAcquire stores what the cluster says about an acquire.
+// updateAcquire applies the status that the cluster reports for an acquire: waiting, held or gone.
 func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duration) {
 	e.acquire = true
 	if st.Lock != "" {
@@ -98,9 +99,8 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 	}
 }
 
-// reportHold tells the application that it holds the lock, if V is far enough in the
-// future. If little time is left, the agent renews first, and extendDeadline calls reportHold
-// again.
+// reportHold sends the grant to the application, if enough time is left before the holder deadline.
+// Otherwise it triggers a heartbeat, and extendDeadline calls it again.
 func (s *session) reportHold(e *entry, now time.Duration) {
 	if !e.held || e.reported || e.lost {
 		return
@@ -134,7 +134,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 	s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: st})
 }
 
-// endAcquire ends an entry: it neither waits nor holds any more. detail is for the answer.
+// endAcquire removes an acquire that no longer waits or holds, and tells the application.
 func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
 	s.drop(e)
 	as := statusOf(s, e, st)
@@ -154,8 +154,8 @@ func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
 	s.sendAnswer(out)
 }
 
-// cancel undoes an acquire, whatever has become of it, and is repeated until it is
-// applied.
+// cancel handles the application's cancel of an acquire, whether it is still waiting or was granted
+// meanwhile.
 func (s *session) cancel(target uint64) {
 	if target == 0 {
 		return
@@ -168,7 +168,7 @@ func (s *session) cancel(target uint64) {
 	s.undo(target)
 }
 
-// undo has the cluster undo an acquire.
+// undo proposes the cancel of an acquire, and retries until it is applied.
 func (s *session) undo(target uint64) {
 	s.meter.ended(s.entries[target], measure.Released, measure.Cancelled)
 	s.forgetRequest(target)
@@ -195,8 +195,8 @@ func statusOf(s *session, e *entry, st *command.Standing) *api.Standing {
 			out.DeadlineNanos = uint64(min(s.deadline, e.frozenDeadline))
 		}
 		if e.revoked && e.listed {
-			// Only the application knows V of this hold. V of the session may have moved
-			// on after the hold was revoked.
+			// Only the application knows the holder deadline of this hold. The holder deadline of
+			// the session may have moved on after the hold was revoked.
 			out.DeadlineNanos = 0
 		}
 	default:
@@ -221,7 +221,7 @@ func TermsOf(t *api.Terms) *command.Terms {
 
 // heldText is the text for a try that was refused because the lock is taken.
 func heldText(r *command.Result) string {
-	if h := r.Holder; len(h.GetSession()) > 0 { // a lock that is only kept has no session
+	if h := r.Holder; len(h.GetSession()) > 0 { // a lock that is kept for its minimum time has no holder
 		text := fmt.Sprintf("lock is held by %q", h.Owner)
 		if h.Agent != "" {
 			text += fmt.Sprintf(" on %q", h.Agent)

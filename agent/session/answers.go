@@ -8,7 +8,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// proposalAnswered takes the answer to one proposal of the current link.
+// proposalAnswered handles the answer to one proposal of the current link.
 func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 	p, ok := h.up.Answered(f.Id)
 	if !ok {
@@ -60,8 +60,8 @@ func (s *session) endReason() api.Reason {
 	return api.Reason_REASON_SESSION_ENDED
 }
 
-// noticeReceived handles a notice of the leader: others have changed a session that is
-// attached here.
+// noticeReceived handles a notice from the leader about a change to one of this agent's sessions,
+// such as a grant after a wait.
 func (h *Host) noticeReceived(n *linkpb.Notice, now time.Duration) {
 	if len(n.Session) != 16 {
 		return

@@ -66,8 +66,8 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 }
 
 func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
-	// Twice the limits: a session that an older start of this agent admitted must find
-	// room, however many were opened since.
+	// Allow twice the limits, so that sessions from before a restart can resume however many have
+	// been opened since.
 	limitFactor := 2
 	s, err := h.admit(q, str, peer, limitFactor)
 	if err != nil {
@@ -77,13 +77,13 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 	s.acknowledged(r)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
-	if s.ttl == 0 { // not known here: an older start of this agent had it
+	if s.ttl == 0 { // opened before this agent restarted
 		s.ttl = min(bounded(q.TtlNanos), idleTTL)
 		s.earlierDeadline = min(time.Duration(min(q.DeadlineNanos, 1<<62)), now+ttlMax)
 		s.deadline = min(s.earlierDeadline, now+s.ttl)
 	}
-	// Until the resume is answered, no beat may move V of this session: the leader may
-	// have moved the session to the new attachment already.
+	// Until the resume is answered, no heartbeat may move the holder deadline of this session: the
+	// leader may have moved the session to the new attachment already.
 	s.confirmed = false
 	s.attaching = &command.Command{Seq: q.Seq, Kind: &command.Command_Resume{Resume: &command.Resume{
 		SecretHash: s.secretHash[:], Agent: h.agent(), Process: s.opener.command(),
@@ -100,14 +100,13 @@ type attachRequest interface {
 	GetSeq() uint64
 }
 
-// admit checks id and secret, refuses every process but the opener, and gives the session
-// the new stream. If this agent knows the session, it keeps what it believes about it. If
-// not, it refuses the session when there are room times as many sessions as the limits
-// allow.
+// admit checks the id and secret, refuses every process but the opener, and attaches the new stream
+// to the session. A known session keeps its state. An unknown one is refused if the agent or the
+// user already has limitFactor times the allowed number of sessions.
 func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (*session, error) {
 	id, secret, key, seq := q.GetSession(), q.GetSecret(), q.GetProcessKey(), q.GetSeq()
 	if len(id) != 16 || len(secret) < 16 || seq == 0 {
-		return nil, str.refuse(seq, api.Reason_REASON_INVALID, "a session needs 16 random bytes as id, 16 or more as secret, and a sequence from 1")
+		return nil, str.refuse(seq, api.Reason_REASON_INVALID, fmt.Sprintf("a session needs an id of 16 bytes, a secret of at least 16 bytes and a seq of at least 1, got %d bytes, %d bytes and seq %d", len(id), len(secret), seq))
 	}
 	hash := hashOf(secret)
 	s := h.sessions[ID(id)]
@@ -126,15 +125,15 @@ func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (
 	} else {
 		switch {
 		case subtle.ConstantTimeCompare(s.secretHash[:], hash[:]) != 1:
-			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "the session has another secret")
+			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "wrong secret for this session")
 		case !s.opener.is(peer, key) && s.attachment == 0 && !s.opener.exited:
 			// The cluster has not answered yet, so nothing proves which process opened
 			// the session. It may be this one, so it may ask again.
-			return nil, str.refuse(seq, api.Reason_REASON_RATE_LIMITED, "another process's open or resume of this session awaits its answer; applied: no; ask again")
+			return nil, str.refuse(seq, api.Reason_REASON_RATE_LIMITED, "another process is still opening or resuming this session; applied: no; try again")
 		case s.opener.exited || !s.opener.is(peer, key):
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "only the process that opened a session can resume it")
 		case s.opener.bound():
-			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "the session lives and ends with the stream that opened it; open a new one")
+			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "this session cannot be resumed, because the agent cannot identify its process; open a new one")
 		}
 		peer.Release() // the peer of its earlier stream is watched already
 		if s.stream != nil {
@@ -153,7 +152,7 @@ func (s *session) noteFirstSending(seq uint64, now time.Duration) {
 	}
 }
 
-// attachAnswered takes the answer to an open or resume.
+// attachAnswered handles the answer to an open or resume.
 func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duration) {
 	r, a := f.Result, s.attaching
 	if a == nil || a.Seq != p.seq {
@@ -166,9 +165,8 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	}
 	out := &api.Attached{Seq: p.seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r), ClockNanos: uint64(now)}
 	if r.Code == command.Code_CODE_OK && (r.Incarnation != s.host.cfg.Incarnation || r.Attachment < s.attachment) {
-		// The cluster repeated an old answer. It was made for another start of this agent
-		// or for another host, or it is older than the current attachment. The client has
-		// to resume.
+		// The cluster repeated an old answer. It was made for another run of this agent or for
+		// another host, or it is older than the current attachment. The client has to resume.
 		out.Reason = api.Reason_REASON_SUPERSEDED
 	}
 	if out.Reason != api.Reason_REASON_OK {
@@ -184,8 +182,9 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	s.noteListedProcesses(r.Processes)
 	s.noteTTLInForce(time.Duration(r.TtlNanos))
 	if s.nextTTL != 0 {
-		// No earlier beat can move V any more, so a larger TTL counts at once. The answer has to
-		// name it: the SDK must know the largest TTL from which a V that it gets was computed.
+		// No earlier heartbeat can move the deadline any more, so a larger TTL takes effect at
+		// once. The answer must carry it, because the SDK needs the largest TTL behind any deadline
+		// that it receives.
 		s.useTTL(s.nextTTL)
 		s.nextTTL = 0
 	}
@@ -197,10 +196,10 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 			s.confirm()
 		}
 	}
-	// A resume is confirmed by the reconcile after it. Only the reconcile tells which
-	// holds are revoked, and no heartbeat may move V before that is known.
+	// A resume is confirmed by the reconcile after it. Only the reconcile tells which holds are
+	// revoked, and no heartbeat may move the holder deadline before that is known.
 	s.retry = !s.confirmed
-	s.host.cfg.Wake() // its beats may be due sooner than those of others
+	s.host.cfg.Wake() // its heartbeats may be due sooner than those of others
 	out.DeadlineNanos, out.TtlNanos = uint64(s.deadline), uint64(s.ttl)
 	out.StreamBound, out.LongLists = s.opener.bound(), true
 	if s.stream != nil {
@@ -228,8 +227,8 @@ func (s *session) attachRefused(out *api.Attached) {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: out}})
 	}
 	if s.opener.exited && out.Reason == api.Reason_REASON_SUPERSEDED {
-		// The process died while its open was on its way. The session that the open made
-		// belongs to another incarnation, and ends when its lease ends.
+		// The process died while its open was in flight. The session that the open made belongs to
+		// another incarnation, and ends when its lease ends.
 		s.stream = nil
 	}
 	if s.stream != nil {
@@ -239,15 +238,15 @@ func (s *session) attachRefused(out *api.Attached) {
 	s.forgetSession(out.Reason)
 }
 
-// confirm makes this agent vouch for s on this link, beginning with the next beat.
+// confirm records that the leader knows s on this link, so heartbeats renew it from the next one
+// on.
 func (s *session) confirm() {
 	delete(s.host.up.unknownHere, s.id)
 	s.confirmed, s.confirmedAfter = true, s.host.beatNo
 }
 
-// bounded returns the TTL that an application asked for, limited to the range for which
-// this agent computes deadlines. The state machine decides whether the application may
-// have that TTL.
+// bounded clamps a requested TTL to the allowed range, for computing deadlines. The state machine
+// decides whether the request is valid.
 func bounded(nanos uint64) time.Duration {
 	return min(max(time.Duration(min(nanos, uint64(ttlMax))), ttlMin), ttlMax)
 }
@@ -256,7 +255,8 @@ func (h *Host) agent() *command.Agent {
 	return &command.Agent{Name: h.cfg.Agent, Incarnation: h.cfg.Incarnation}
 }
 
-// endedByAnswer handles the two answers that concern the session as a whole.
+// endedByAnswer handles the codes NO_SESSION and SUPERSEDED, which concern the whole session. It
+// reports whether code was one of them.
 func (s *session) endedByAnswer(p pending, code command.Code) bool {
 	switch code {
 	case command.Code_CODE_NO_SESSION:

@@ -1,7 +1,7 @@
 package session
 
-// This file has what the audit log gets. The events of locks are recorded where they are
-// measured (metrics.go), so each of them is recorded once. The Host's mutex is held.
+// This file writes audit events. Lock events are recorded from metrics.go, which sees each exactly
+// once. The caller holds the Host's mutex.
 
 import (
 	"cmp"
@@ -28,9 +28,8 @@ func (s *session) recordTaken(e *entry) {
 	}
 }
 
-// recordEnd records that a hold has ended. The line has the token of the line about the
-// beginning, although a conversion may have given the hold a newer one. how is as in
-// measure.Recorder.
+// recordEnd records that a hold has ended. It logs the token of the original grant, even if a
+// conversion has changed it since. how is as in measure.Recorder.
 func (s *session) recordEnd(e *entry, how string) {
 	if s.host.cfg.Audit == nil {
 		return
@@ -53,8 +52,8 @@ func (s *session) recordEnd(e *entry, how string) {
 	s.host.cfg.Audit(x)
 }
 
-// Refused records that a Stream has itself refused an acquire or another request of a process. It does
-// not lock the Host.
+// Refused records a request that the Stream rejected before the Host saw it. It does not lock the
+// Host.
 func (h *Host) Refused(p Peer, acquire bool, why api.Reason, detail string) {
 	if acquire {
 		h.cfg.Metrics.Acquired(measure.Refused)

@@ -105,11 +105,11 @@ func TestAudit(t *testing.T) {
 		{"a limit of the agent", func(s *side, a *app) {
 			s.h.cfg.Admit = func(string) (time.Duration, bool) { return time.Second, false }
 			a.acquire(3, "y")
-		}, "refused y 0 RATE_LIMITED too many requests of this user; come back in 1s"},
+		}, "refused y 0 RATE_LIMITED too many requests of this user; retry in 1s"},
 		{"a session with another secret", func(s *side, _ *app) {
 			b := s.connect(nil)
 			b.say(&api.SessionRequest{Request: &api.SessionRequest_Open{Open: &api.Open{Session: b.id[:], Secret: make([]byte, 16), Seq: 1}}})
-		}, "refused  0 DENIED the session has another secret"},
+		}, "refused  0 DENIED wrong secret for this session"},
 		{"a session that the cluster refuses", func(s *side, _ *app) {
 			b := s.connect(nil)
 			b.id = ID{2}

@@ -10,19 +10,18 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// convert changes the mode of a hold, or its metadata. c lacks only the token. It is repeated
-// until it is answered, because the hold may have another token afterwards, which its
-// application has to know.
+// convert changes the mode or the metadata of a hold; it fills in the token of c. The command is
+// retried until it is answered, because it may change the token and the application must learn the
+// new one.
 //
-// After its stream broke, the application repeats a request that was perhaps answered. It then
-// gets the same answer again.
+// If the application repeats an answered request after a reconnect, it gets the same answer again.
 func (s *session) convert(hold, token, number uint64, c *command.Command) {
 	refuse := func(why api.Reason, detail string) {
 		s.sendConverted(&api.Converted{Hold: hold, Number: number, Reason: why, Detail: detail})
 	}
 	e := s.entries[hold]
 	if e == nil || !e.reported || e.lost || !e.isNamedBy(token) {
-		refuse(api.Reason_REASON_NOT_HELD, "this lock is not held any more")
+		refuse(api.Reason_REASON_NOT_HELD, "the lock is no longer held")
 		return
 	}
 	if number != 0 && number == e.change && e.outcome != nil {
@@ -41,7 +40,7 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 	}
 	key := repeatedKey{kind: repeatConvert, seq: hold}
 	if other := s.repeated[key]; other != nil && !sameChange(other, c) {
-		refuse(api.Reason_REASON_HELD, "another change of this lock is under way")
+		refuse(api.Reason_REASON_HELD, "another change of this lock is in progress; wait for its answer")
 		return
 	}
 	e.change, e.outcome = number, nil
@@ -84,7 +83,7 @@ func (s *session) sendConverted(c *api.Converted) {
 	}
 }
 
-// note stores how the cluster says that a lock is held.
+// note copies the token, mode and release request of a hold from the cluster's answer.
 func (e *entry) note(st *command.Standing) {
 	if e.token != st.Token {
 		e.former, e.token = e.token, st.Token

@@ -1,13 +1,13 @@
 package session
 
-// This file has everything that moves V, the deadline until which an application may rely
-// on the holds of its session (design section 5):
+// This file has everything that moves the holder deadline: the time until which an application may
+// rely on the holds of its session (design section 5).
 //
-//   - extendDeadline moves V forward: after an answer to a heartbeat (renew), to an open, or to the
-//     reconcile that follows a resume.
-//   - lowerDeadline moves V back, before a smaller TTL is requested.
-//   - revoke stops V of a single hold.
-//   - checkDeadlines finds the holds whose V has passed. They are lost for good.
+//   - extendDeadline moves it forward, after the answer to a heartbeat (renew), to an open, or to
+//     the reconcile that follows a resume.
+//   - lowerDeadline moves it back, before a smaller TTL is requested.
+//   - revoke freezes it for a single hold.
+//   - checkDeadlines finds the holds whose deadline has passed. They are lost for good.
 
 import (
 	"maps"
@@ -21,10 +21,9 @@ import (
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
-// checkDeadlines compares the deadline V of each hold with the clock. If a hold was
-// reported to the application and its V has passed, the hold is lost for good. All code
-// that moves a V calls checkDeadlines first, and so do Tick and each request of the
-// application. Code that brings a V nearer, or adds a hold, also lowers s.soonest.
+// checkDeadlines marks every reported hold whose deadline has passed as lost. It runs before any
+// deadline is moved, on every Tick and on every request. Code that shortens a deadline or adds a
+// hold must also lower s.soonest.
 func (s *session) checkDeadlines(now time.Duration) {
 	if now < s.soonest {
 		return
@@ -52,14 +51,14 @@ func (s *session) checkDeadlines(now time.Duration) {
 	}
 }
 
-// holdDeadline returns V of one of the session's holds.
+// holdDeadline returns the holder deadline of one of the session's holds.
 func (s *session) holdDeadline(e *entry) time.Duration {
 	v := s.deadline
 	if e.revoked {
 		v = min(v, e.frozenDeadline)
 	}
 	if e.listed {
-		v = max(v, s.earlierDeadline) // the application may still rely on the V from before the restart
+		v = max(v, s.earlierDeadline) // the application may still rely on the deadline from before the restart
 	}
 	return v
 }
@@ -75,8 +74,8 @@ func (s *session) loseHold(e *entry) {
 	})
 }
 
-// renew moves V after an answer to a beat that spoke for s, and reports whether this
-// renewed a hold.
+// renew moves the holder deadline after an answer to a heartbeat that covered s, and reports
+// whether this renewed a hold.
 func (s *session) renew(b beat, now time.Duration) bool {
 	was := s.deadline
 	if s.nextTTL != 0 && b.number > s.nextTTLAfter {
@@ -87,7 +86,7 @@ func (s *session) renew(b beat, now time.Duration) bool {
 	return s.deadline > was && s.holds()
 }
 
-// extendDeadline is the only function that moves V forward.
+// extendDeadline is the only function that moves the holder deadline forward.
 func (s *session) extendDeadline(v, now time.Duration) {
 	s.checkDeadlines(now)
 	if v <= s.deadline {
@@ -104,7 +103,7 @@ func (s *session) extendDeadline(v, now time.Duration) {
 	}
 }
 
-// lowerDeadline lowers V. It is called before a smaller TTL is requested from the cluster.
+// lowerDeadline shortens the holder deadline before a smaller TTL is requested from the cluster.
 func (s *session) lowerDeadline(ttl, now time.Duration) {
 	s.checkDeadlines(now)
 	if s.nextTTL > ttl {
@@ -123,7 +122,8 @@ func (s *session) lowerDeadline(ttl, now time.Duration) {
 	s.host.cfg.Wake() // beats are due sooner
 }
 
-// revoke freezes V of a hold. From now on, beats renew the session but not this hold.
+// revoke freezes the holder deadline of a hold. From now on, heartbeats renew the session but not
+// this hold.
 func (s *session) revoke(e *entry, now time.Duration) {
 	if e.revoked {
 		return
@@ -154,7 +154,7 @@ func (s *session) noteTTLInForce(ttl time.Duration) {
 	}
 }
 
-// useTTL sets the TTL from which V is computed. It tells the joined processes,
+// useTTL sets the TTL from which the holder deadline is computed. It tells the joined processes,
 // because the interval of their heartbeats depends on the TTL.
 func (s *session) useTTL(ttl time.Duration) {
 	if s.ttl == ttl {

@@ -10,12 +10,12 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// ErrDrained: this agent is to stop soon, so it refuses new sessions and acquires.
+// ErrDrained means that this agent refuses new sessions and acquires because it is about to stop.
 var ErrDrained = errors.New("this host's agent is being drained, and accepts no new locks")
 
-// DrainReason is the reason that the caller gets with ErrDrained, and DrainAdvice says what to
-// do. SDKs of every release try again later if they get this reason. If they do not know a
-// reason, they give up the session.
+// DrainReason is the reason that the caller gets with ErrDrained, and DrainAdvice says what to do.
+// It is an existing reason because SDKs of every release retry on it, whereas an unknown reason
+// would end their session.
 const (
 	DrainReason = api.Reason_REASON_QUEUE_FULL
 	DrainAdvice = "try again later, or on another host"
@@ -31,8 +31,9 @@ func (h *Host) CancelDrain() {
 	h.draining = false
 }
 
-// Leave begins a drain without refusing anything yet: only the heartbeats say that this agent is
-// to stop. It reports whether the drain is new.
+// Leave begins a drain: heartbeats now ask the leader to move this agent's vote elsewhere. Nothing
+// is refused until SetTurn, and existing sessions keep their holds and waits throughout. Leave
+// reports whether the drain is new.
 func (h *Host) Leave() (begun bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -41,15 +42,15 @@ func (h *Host) Leave() (begun bool) {
 	return begun
 }
 
-// Leaving reports whether a drain was asked for, whether or not it is this agent's turn.
+// Leaving reports whether a drain was requested, even if it still waits for another host's drain.
 func (h *Host) Leaving() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.leaving
 }
 
-// SetTurn says whether it is the turn of this agent, which is leaving. Only then does it refuse new
-// sessions and acquires. After MayStop, it keeps its turn.
+// SetTurn says whether this agent's drain may proceed, or must wait for another host's. Only on its
+// turn does the agent refuse new sessions and acquires. After MayStop, it keeps its turn.
 func (h *Host) SetTurn(turn bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -65,9 +66,9 @@ func (h *Host) setLeaving(on bool) {
 	}
 }
 
-// stopPriority is added to the time for which an agent has been drained, once its administrator was
-// told that it can be stopped. If two agents are drained at almost the same time, a new leader
-// could otherwise take the other one for the first, and both would be stopped.
+// stopPriority is added to the reported age of a drain once the administrator has been told that
+// this agent can be stopped. The oldest drain goes first, so a new leader cannot reorder two almost
+// simultaneous drains and let both agents stop.
 const stopPriority = 24 * time.Hour
 
 // MayStop notes that the administrator was told that this agent can be stopped.
@@ -91,15 +92,14 @@ func (h *Host) Draining() (since time.Duration, on bool) {
 // Hold is a lock that a session of this host holds.
 type Hold struct {
 	Lock string
-	// Token is 0 if the cluster has not answered the acquire yet. The session may hold the lock
-	// at any moment then.
+	// Token is 0 if the acquire is still unanswered, and so may be granted at any moment.
 	Token uint64
 	// Identity is the user who opened the session, such as "uid:1000". PID is the process
 	// that opened it; 0: unknown.
 	Identity string
 	PID      int32
 	Revoked  bool
-	// Sharer is the session, if others can share the lock. Otherwise it is zero.
+	// Sharer is the session's id if the hold is shared, and zero otherwise.
 	Sharer ID
 }
 

@@ -1,9 +1,8 @@
 package session
 
-// This file has what happens when a process is killed. watch sees that the process has
-// exited. processExited makes all later heartbeats leave the session out, and removeProcess
-// has the log remove the process. With its last process, the log ends the session (design
-// section 6).
+// This file handles the death of a process: watch sees the exit, processExited leaves the session
+// out of later heartbeats, and removeProcess proposes the removal. Removing the last process ends
+// the session (design section 6).
 
 import (
 	"context"
@@ -43,9 +42,9 @@ func (s *session) processExited(p *process) {
 	} else if p != s.opener {
 		return // its join was refused meanwhile
 	}
-	// From now on, beats do not speak for the session if none of its processes is left to
-	// vouch for it. No beat is sent early: the leader would have to prove that it leads while
-	// it writes the end of the session to the log, and the next holder would wait longer.
+	// From now on, heartbeats do not cover the session if none of its processes is left to vouch
+	// for it. No heartbeat is sent early: the leader would have to prove that it leads while it
+	// writes the end of the session to the log, and the next holder would wait longer.
 	p.exited = true
 	// While an open or resume is pending, the opener's id may still change. In that case
 	// attachAnswered removes the opener, once the answer has told the id.
@@ -54,16 +53,16 @@ func (s *session) processExited(p *process) {
 	}
 }
 
-// removeProcess has the log remove a process from the session. When the last process is
-// removed, the log ends the session.
+// removeProcess proposes to remove a process from the session. Removing the last one ends the
+// session.
 func (s *session) removeProcess(id uint64) {
 	s.repeatUntilApplied(repeatedKey{kind: repeatLeave, seq: id}, &command.Command{
 		Kind: &command.Command_Leave{Leave: &command.Leave{Process: id}},
 	})
 }
 
-// AwaitHolders waits until the log has ended every session that holds or waits for a lock now, or
-// until ctx ends.
+// AwaitHolders waits until every session that now holds or waits for a lock has ended, or until ctx
+// ends.
 func (h *Host) AwaitHolders(ctx context.Context) {
 	h.mu.Lock()
 	var ends []chan struct{}
@@ -85,9 +84,8 @@ func (h *Host) AwaitHolders(ctx context.Context) {
 	}
 }
 
-// noteListedProcesses takes over the processes that the log lists in a session that was
-// resumed, the opener first. Their ids come from an older start of this agent, or from
-// another agent.
+// noteListedProcesses adopts the process list that the cluster has for a resumed session, opener
+// first. The ids were assigned by an earlier run of this agent, or by another agent.
 func (s *session) noteListedProcesses(listed []*command.Process) {
 	if len(listed) == 0 {
 		return
@@ -98,8 +96,8 @@ func (s *session) noteListedProcesses(listed []*command.Process) {
 	})
 }
 
-// openerHungUp takes an ErrHungUp for the exit of an opener that cannot be watched. If the
-// opener has a newer stream by now, it has only left the old one.
+// openerHungUp treats ErrHungUp as the opener's exit if that exit cannot be watched, unless the
+// opener has reconnected on a newer stream.
 func (s *session) openerHungUp(str *stream) {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
@@ -108,10 +106,9 @@ func (s *session) openerHungUp(str *stream) {
 	}
 }
 
-// boundStreamEnded handles the end of a stream to which a session is bound. It counts as
-// the exit of the process that opened the session, but only after V of all holds has
-// passed. Until then the process may still rely on them: it may be alive but stopped, and
-// not know yet that its agent gave up the stream.
+// boundStreamEnded handles the end of the stream of a session that cannot be resumed. This counts
+// as the opener's exit, but only once the deadlines of all holds have passed: the process may be
+// paused rather than dead, and may still rely on its locks.
 func (s *session) boundStreamEnded() {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
@@ -123,7 +120,7 @@ func (s *session) boundStreamEnded() {
 	s.host.cfg.Wake()
 }
 
-// endIfUnbound ends an unbound session once V of all its holds has passed.
+// endIfUnbound ends an unbound session once the holder deadline of all its holds has passed.
 func (s *session) endIfUnbound(now time.Duration) {
 	if !s.unbound {
 		return
@@ -137,9 +134,9 @@ func (s *session) endIfUnbound(now time.Duration) {
 	s.processExited(s.opener)
 }
 
-// Unwatched returns the processes that the log listed in a session when it was resumed
-// here, and that this start of the agent did not watch. They had joined through an older
-// start of this agent, or through another agent. Some of them may have joined again since.
+// Unwatched returns the processes that the log listed in a session when it was resumed here, and
+// that this run of the agent did not watch. They had joined through an earlier run of this agent,
+// or through another agent. Some of them may have joined again since.
 func (h *Host) Unwatched() (out []UnwatchedProcess) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -157,7 +154,7 @@ type UnwatchedProcess struct {
 	Process *command.Process
 }
 
-// RemoveUnwatched has the log remove an unwatched process that has exited.
+// RemoveUnwatched proposes to remove an unwatched process that has exited.
 func (h *Host) RemoveUnwatched(x UnwatchedProcess) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -24,7 +24,7 @@ func (h *Host) shortestTTL() time.Duration {
 	return shortest
 }
 
-// BeatSoon sends the next beat at once, because Config.Report has news for the leader.
+// BeatSoon sends the next heartbeat at once, because Config.Report has news for the leader.
 func (h *Host) BeatSoon() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -32,10 +32,9 @@ func (h *Host) BeatSoon() {
 	h.cfg.Wake()
 }
 
-// sendBeat sends a beat, which speaks for every session that the leader has confirmed on
-// this link. The beat excepts each session whose process this agent cannot vouch for now.
-// It does so even if the session is not confirmed as far as this agent knows: the leader
-// may have confirmed it already, and the answer may still be on its way.
+// sendBeat sends a heartbeat, which renews every session that the leader has confirmed on this
+// link, except those that this agent cannot vouch for. Unconfirmed sessions are listed as
+// exceptions too, because their confirmation may be in flight.
 func (h *Host) sendBeat(now time.Duration) {
 	h.beatSoon = false
 	h.beatNo++
@@ -68,7 +67,7 @@ func (h *Host) sendBeat(now time.Duration) {
 	h.up.Send(&link.Up{Frame: &linkpb.Up_Beat{Beat: f}})
 }
 
-// beatAnswered moves V of the sessions for which the beat spoke.
+// beatAnswered moves the holder deadline of the sessions that the heartbeat covered.
 func (h *Host) beatAnswered(number uint64, now time.Duration) {
 	i := 0
 	for i < len(h.beats) && h.beats[i].number < number {
@@ -94,13 +93,13 @@ func (h *Host) beatAnswered(number uint64, now time.Duration) {
 	h.cfg.Metrics.Renewed(renewed)
 }
 
-// vouched reports whether this agent can vouch for the session. As far as this host can
-// tell, its process must be alive and running: its last heartbeat is younger than a third
-// of the TTL. While the opener lives, only the opener counts. After its death, any
-// process counts whose join is in the log.
+// vouched reports whether this agent can vouch for the session. As far as this host can tell, its
+// process must be alive and running: its last heartbeat is no older than a third of the TTL. While
+// the opener lives, only the opener counts. After its death, any process counts whose join is in
+// the log.
 func (s *session) vouched(now time.Duration) bool {
-	// If the TTL was raised, the application sends its heartbeats less often at once. V may still be
-	// computed from the smaller TTL.
+	// If the TTL was raised, the application sends its heartbeats less often at once. The holder
+	// deadline may still be computed from the smaller TTL.
 	ttl := max(s.ttl, s.nextTTL)
 	young := func(p *process) bool { return now-p.lastBeat < ttl/vouchFraction }
 	if !s.opener.exited {
@@ -109,14 +108,13 @@ func (s *session) vouched(now time.Duration) bool {
 	return slices.ContainsFunc(s.joined, func(p *process) bool { return !s.joining(p.id) && young(p) })
 }
 
-// idleSilenceTTL is used instead of a TTL while no session is attached. Heartbeats are rare
-// then, which is cheap. But the first application that comes should not have to wait
-// because the link hangs, so this is shorter than idleTTL.
+// idleSilenceTTL replaces the TTL in the silence timeouts while there are no sessions. It is
+// shorter than idleTTL, so that a hung link is noticed before the first application needs it.
 const idleSilenceTTL = 3 * time.Second
 
-// silentAfterMax is the longest time without an answer after which the agent asks others
-// for a leader, however long the TTLs are. Asking costs little, and a leader that was cut
-// off does not say so.
+// silentAfterMax is the longest time that the agent waits for a heartbeat's answer before it asks
+// others who leads, however long the TTLs are. Asking is cheap, and a partitioned leader gives no
+// other sign.
 const silentAfterMax = time.Second
 
 // silenceTTL returns the TTL from which LeaderSilent, SilentThirds and
@@ -134,9 +132,9 @@ func (h *Host) silentAfter() time.Duration {
 	return min(h.silenceTTL()/silenceFraction, silentAfterMax)
 }
 
-// LeaderSilent reports whether the leader has left heartbeats unanswered for so long that the
-// agent may have to look for another leader. Answers that are slow but keep coming are no
-// reason to do so: a new link would throw away the answers that are on their way.
+// LeaderSilent reports whether the leader has left heartbeats unanswered for so long that the agent
+// may have to look for another leader. Answers that are slow but keep coming are no reason to do
+// so: a new link would throw away the answers that are in flight.
 func (h *Host) LeaderSilent() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -154,8 +152,8 @@ func (h *Host) SilentThirds() int {
 	return int(h.unanswered() / max(h.silenceTTL()/silenceFraction, 1))
 }
 
-// UntilLeaderSilent returns how long LeaderSilent certainly stays false from now on, if no
-// session with a shorter TTL comes. It is never less than a millisecond.
+// UntilLeaderSilent returns the minimum time until LeaderSilent can become true, at least a
+// millisecond. A new session with a shorter TTL can shorten it.
 func (h *Host) UntilLeaderSilent() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()

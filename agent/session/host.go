@@ -20,22 +20,19 @@ import (
 // ID names a session.
 type ID = [16]byte
 
-// How often things happen, as fractions of a TTL. beatFraction and silenceFraction divide
-// the shortest TTL of all sessions that are attached here: if that is 9 s, the agent
-// sends a beat every second. idleTTL takes its place while no session is attached, or all
-// of them have longer TTLs. vouchFraction and aheadFraction divide the TTL of the session
-// in question.
+// Intervals, as fractions of a TTL. beatFraction and silenceFraction divide the shortest TTL of all
+// attached sessions, capped at idleTTL: with 9 s, the agent sends a heartbeat every second.
+// vouchFraction and aheadFraction divide the session's own TTL.
 const (
 	beatFraction    = 9
 	silenceFraction = 3
 	vouchFraction   = 3
 	idleTTL         = 10 * time.Second
-	// A hold is reported to the application only if more than this much of the TTL is
-	// left before V.
+	// A grant is reported only if more than TTL/aheadFraction is left before the holder deadline.
 	aheadFraction = 6
 	beatsKept     = 64
 
-	// The TTLs that an application may ask for. The state machine has limits of its own.
+	// The range of valid TTLs.
 	ttlMin = time.Duration(command.TTLNanosMin)
 	ttlMax = time.Duration(command.TTLNanosMax)
 	// How many sessions may be opened here, and how many of them by one identity. Twice
@@ -45,21 +42,19 @@ const (
 	sessionsMax      = 1 << 16
 	sessionsOfOneMax = sessionsMax / 4
 
-	// unansweredMax is how many entries a session may have besides all the holds and waits
-	// that the cluster allows it.
+	// unansweredMax is how many unanswered requests a session may have on top of its limit of holds
+	// and waits.
 	unansweredMax = 4096
 
-	// inFlightMax is how many requests may be unanswered on a link before sessions wait with
-	// what they have to send. It is far less than the link's queue takes. After an
-	// outage, the sessions together can fill that queue faster than a slow link empties
-	// it.
+	// inFlightMax is how many requests may be unanswered on a link before sessions hold back
+	// retries and reconciles. It is far below the capacity of the link's queue, which all sessions
+	// together could otherwise overflow after an outage.
 	inFlightMax = 1 << 14
 )
 
-// Config is what a Host is made of. All fields are required unless it says
-// otherwise.
+// Config configures a Host. All fields are required unless it says otherwise.
 type Config struct {
-	// Agent is this agent's name. Incarnation is the random number of this start.
+	// Agent is this agent's name. Incarnation is the random id of this run.
 	Agent       string
 	Incarnation uint64
 	// Clock reads the host's CLOCK_BOOTTIME.
@@ -72,8 +67,7 @@ type Config struct {
 	Tracer trace.Tracer
 	// Metrics receives the measurements; nil: nothing is measured.
 	Metrics measure.Recorder
-	// Audit receives what happens to locks; nil: nobody wants to know. It must not block or
-	// call the Host.
+	// Audit receives what happens to locks; it may be nil. It must not block or call the Host.
 	Audit func(audit.Event)
 	// Wake asks the caller of Tick to call it soon. It must not block or call the Host.
 	Wake func()
@@ -86,14 +80,13 @@ type Config struct {
 	Limits string
 	// Policy says which processes may take which locks, and how many; nil: there is none.
 	Policy Policy
-	// Report adds to each heartbeat what the agent has to say besides its sessions.
-	// Answered gets each answer to a heartbeat. Both must not block or call the Host. Nil:
-	// nothing is added, and nobody else needs the answers.
+	// Report adds the agent's own status to each heartbeat, and Answered receives each answer. Both
+	// may be nil, and must not block or call the Host.
 	Report   func(*linkpb.Beat)
 	Answered func(*linkpb.BeatAnswer)
 }
 
-// Host keeps the sessions that are attached to one agent, on the side of the holders.
+// Host manages the sessions that are attached to one agent.
 type Host struct {
 	cfg Config
 
@@ -107,33 +100,33 @@ type Host struct {
 	beats      []beat        // sent and not yet answered, oldest first
 	beatSent   time.Duration // when the last one was sent, on any link
 	heard      time.Duration // when the last answer came on the current link; 0: none
-	beatSoon   bool          // the next Tick sends a beat at once
+	beatSoon   bool          // the next Tick sends a heartbeat at once
 	closed     bool
 	leaving    bool          // see Leave
-	draining   bool          // new sessions and acquires are refused; see Drain
+	draining   bool          // new sessions and acquires are refused; see SetTurn
 	drainedAt  time.Duration // when leaving was changed last
 	mayStop    bool          // see MayStop
 	reach      api.Reason
 	// reachChanged is closed and replaced when reach changes.
 	reachChanged chan struct{}
-	// processes counts the processes that this start of the agent has seen.
+	// processes counts the processes that this run of the agent has seen.
 	processes uint64
 
 	leaderApplied atomic.Uint64 // see LeaderApplied
-	appliedAfter  uint64        // answers to beats up to this number do not change leaderApplied; guarded by mu
+	appliedAfter  uint64        // answers to heartbeats up to this number do not change leaderApplied; guarded by mu
 
 	gone    chan struct{}  // closed by Close
 	waiting sync.WaitGroup // exit watchers and recounts
 }
 
-// linkState is one link to the leader, with the requests that were sent on it.
+// linkState is what the Host tracks for the current link. It is dropped when the link ends.
 type linkState struct {
 	*uplink.Requests[pending]
 	// unknownHere are sessions that this agent does not know, but that the leader may have
-	// confirmed on this link. No beat may speak for them.
+	// confirmed on this link. No heartbeat may cover them.
 	unknownHere map[ID]struct{}
-	full        bool // sessions wait until fewer requests are on their way
-	noPages     bool // the cluster's version does not know pages of a reconcile
+	full        bool // inFlightMax was reached, so sessions are holding back
+	noPages     bool // the cluster version does not support paged reconciles
 }
 
 // pending is one proposal that was sent on the current link.
@@ -143,7 +136,7 @@ type pending struct {
 	what       proposalKind
 	seq        uint64
 	repeated   repeatedKey
-	command    *command.Command // with repeated: the command, as session.repeated has it
+	command    *command.Command // for proposeRepeated: the value in session.repeated
 	comparison *comparison      // for a reconcile
 	trace      *linkpb.Trace    // the request's trace, for the leader; nil: it is not recorded
 }
@@ -249,8 +242,8 @@ func (h *Host) Receive(frames []*link.Down) {
 	}
 }
 
-// Tick checks every deadline, repeats what has to be repeated, and sends a beat when it
-// is time. It returns how long the caller may wait before the next call.
+// Tick checks every deadline, repeats what has to be repeated, and sends a heartbeat when it is
+// time. It returns how long the caller may wait before the next call.
 func (h *Host) Tick() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()

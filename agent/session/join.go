@@ -11,20 +11,20 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// join adds the process at the other end of a stream to a session that this agent knows.
-// The process gets its answer when the log lists it. If its exit cannot be watched, it stays
+// join adds the process at the other end of a stream to a session that this agent knows. The
+// process gets its answer once the join is committed. If its exit cannot be watched, it stays
 // listed, so the session ends only when it is closed or its lease runs out.
 func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
 	hash := hashOf(q.Secret)
 	if len(q.Session) != 16 || len(q.Secret) < 16 {
-		return nil, str.refuse(0, api.Reason_REASON_INVALID, "a join names a session by 16 bytes and its secret of 16 or more")
+		return nil, str.refuse(0, api.Reason_REASON_INVALID, fmt.Sprintf("a join needs a session id of 16 bytes and a secret of at least 16 bytes, got %d and %d", len(q.Session), len(q.Secret)))
 	}
 	s := h.sessions[ID(q.Session)]
 	switch {
 	case s == nil:
-		return nil, str.refuse(0, api.Reason_REASON_NOT_FOUND, "no such session at this agent: its opener opens or resumes it first")
+		return nil, str.refuse(0, api.Reason_REASON_NOT_FOUND, "this agent does not know the session: the process that opened it must open or resume it here first")
 	case subtle.ConstantTimeCompare(s.secretHash[:], hash[:]) != 1:
-		return nil, str.refuse(0, api.Reason_REASON_DENIED, "the session has another secret")
+		return nil, str.refuse(0, api.Reason_REASON_DENIED, "wrong secret for this session")
 	}
 	p := s.processOf(peer, q.ProcessKey)
 	if p == nil {
@@ -51,8 +51,7 @@ func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*st
 	return &streamOwner{s: s, p: p, joined: true}, nil
 }
 
-// processOf returns the living process of s that is certainly the peer; nil: there is
-// none.
+// processOf returns the living process of s that matches the peer, or nil.
 func (s *session) processOf(peer Peer, key []byte) *process {
 	if !s.opener.exited && s.opener.is(peer, key) {
 		return s.opener
@@ -65,8 +64,8 @@ func (s *session) processOf(peer Peer, key []byte) *process {
 	return nil
 }
 
-// tellJoined answers a join once the log lists the process. Only from then on does the
-// process keep the session alive. If the opener dies before that, the session ends.
+// tellJoined answers a join once it is committed. Only from then on does the process keep the
+// session alive. If the opener dies before that, the session ends.
 func (s *session) tellJoined(p *process) {
 	if p.stream == nil || p.answered || s.attachment == 0 || s.joining(p.id) {
 		return
@@ -104,8 +103,8 @@ func (s *session) joinAnswered(id uint64, r *command.Result) {
 	}
 }
 
-// handleJoined handles a request on the stream of a joined process, which may send only
-// heartbeats. False: the stream is over.
+// handleJoined handles a request on the stream of a joined process, which may send only heartbeats.
+// It returns false if the stream is over.
 func (s *session) handleJoined(p *process, str *stream, r *api.SessionRequest) bool {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
@@ -147,7 +146,7 @@ func final(why api.Reason) api.Reason {
 	return why
 }
 
-// addProcess has the log add a process to the session.
+// addProcess proposes to add a process to the session.
 func (s *session) addProcess(p *process) {
 	s.repeatUntilApplied(repeatedKey{kind: repeatJoin, seq: p.id}, &command.Command{
 		Kind: &command.Command_Join{Join: &command.Join{SecretHash: s.secretHash[:], Process: p.command()}},

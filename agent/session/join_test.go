@@ -534,8 +534,8 @@ func TestStreamBoundSession(t *testing.T) {
 	}
 }
 
-// An agent can break the stream of a stopped process, and the process does not notice. So
-// its holds stay its own until V, and no longer.
+// An agent can break the stream of a stopped process, and the process does not notice. So its holds
+// stay its own until the holder deadline, and no longer.
 func TestStreamBoundHoldLastsToV(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.further(&app{id: ID{1}})
@@ -547,7 +547,7 @@ func TestStreamBoundHoldLastsToV(t *testing.T) {
 		s.pass(time.Second)
 		a.Close()
 		if all := s.proposals(); len(leaves(all)) != 0 {
-			t.Fatalf("ended %v before its V: %v", v-s.now(), all)
+			t.Fatalf("ended %v before its deadline: %v", v-s.now(), all)
 		}
 		for s.now() < v {
 			f := s.beat()
@@ -556,7 +556,7 @@ func TestStreamBoundHoldLastsToV(t *testing.T) {
 			}
 			s.confirmed(f)
 			if all := s.proposals(); len(leaves(all)) != 0 {
-				t.Fatalf("ended %v before its V: %v", v-s.now(), all)
+				t.Fatalf("ended %v before its deadline: %v", v-s.now(), all)
 			}
 			s.pass(min(v-s.now(), s.h.Tick()))
 		}

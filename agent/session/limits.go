@@ -14,12 +14,12 @@ func (h *Host) admits(identity string) (later time.Duration, ok bool) {
 	return h.cfg.Admit(identity)
 }
 
-// IdentityInLog returns the name of an identity in the log, such as "uid:1000@host-a". It
-// contains the agent's name, because uid 1000 on another host is another user, with
-// limits of its own (I7).
+// IdentityInLog returns the name of an identity in the Raft log, such as "uid:1000@host-a". It
+// contains the agent's name, because uid 1000 on another host is another user, with limits of its
+// own (I7).
 func (h *Host) IdentityInLog(identity string) string { return identity + "@" + h.cfg.Agent }
 
-// uncount takes a session out of its identity's count.
+// uncount decrements the number of sessions of an identity.
 func (h *Host) uncount(identity string) {
 	if h.identities[identity]--; h.identities[identity] <= 0 {
 		delete(h.identities, identity)

@@ -11,16 +11,11 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// log writes one line to the log. The Host's mutex is held meanwhile, so the log must
-// never block: see Config.Log.
+// log writes one line. The Host's mutex is held, so the logger must never block.
 //
-// Operators act when a session starts or ends, so these lines are Info. There is one for
-// each start and stop of an application. Nobody acts on a single grant among thousands,
-// so grants are Debug. A hold that is taken away is Info. Lost holds are Warn, with one
-// line for all holds of a session.
+// Session starts, session ends and revocations are Info. Single grants are Debug. Lost holds are
+// Warn, with one line for each session.
 func (h *Host) log(level slog.Level, message string, args ...any) {
-	// These lines belong to a session and not to a request, so there is no request's
-	// context.
 	h.cfg.Log.Log(context.Background(), level, message, args...)
 }
 

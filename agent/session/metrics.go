@@ -9,9 +9,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
-// measured notes what was measured of a request, so that everything is measured once,
-// however often the request is repeated. A time is 0 if another start of this agent saw
-// that moment.
+// measured tracks which metrics were recorded for a request, so that a repeated request is counted
+// once. A time is 0 if the event happened before this agent restarted.
 type measured struct {
 	asked, queued, granted time.Duration
 	answered               bool
@@ -19,8 +18,7 @@ type measured struct {
 	ended                  bool // the end of its hold was counted
 }
 
-// meter measures the requests of one session, and records in the audit log what became of
-// them.
+// meter records the metrics and audit events of one session's requests.
 type meter struct {
 	s   *session
 	cfg *Config
@@ -75,8 +73,8 @@ func (t meter) finished(e *entry, outcome string) {
 	}
 }
 
-// ended measures the end of e. If the application was told that it holds the lock, a
-// hold has ended, and how says how. If not, an acquire has finished with this outcome.
+// ended records the end of e: for a reported hold, how it ended; for any other acquire, its
+// outcome.
 func (t meter) ended(e *entry, how, outcome string) {
 	if e == nil || !e.acquire {
 		return
@@ -100,17 +98,17 @@ func (t meter) ended(e *entry, how, outcome string) {
 	}
 }
 
-// hungUp measures that the application has closed its stream. The SDKs open a session for their
-// first acquire, and send that only after the answer. So an open that is given up for lack of a
-// leader counts as an acquire that failed.
+// hungUp records that the application closed its stream. SDKs send their first acquire only after
+// the open is answered, so an open that is abandoned for lack of a leader counts as a failed
+// acquire.
 func (t meter) hungUp() {
 	if s := t.s; s.attaching.GetOpen() != nil && len(s.entries) == 0 && s.host.reach != api.Reason_REASON_OK {
 		t.cfg.Metrics.Acquired(measure.Failed)
 	}
 }
 
-// unansweredAs has the reason to count for a request that ended without an answer. Nobody
-// waits for the answer any more, but the request has to be counted.
+// unansweredAs maps the outcome of a request that ended without an answer to the reason in its
+// metrics.
 var unansweredAs = map[string]api.Reason{
 	measure.Cancelled: api.Reason_REASON_CANCELLED,
 	measure.Ended:     api.Reason_REASON_SESSION_ENDED,
@@ -145,8 +143,8 @@ func (s *session) measureDropped(why api.Reason) {
 	}
 }
 
-// holds reports whether the answer to a beat renews any hold of s. Revoked holds do not
-// count, because their V does not move any more.
+// holds reports whether the answer to a heartbeat renews any hold of s. Revoked holds do not count,
+// because their holder deadline does not move any more.
 func (s *session) holds() bool {
 	for _, e := range s.entries {
 		if e.reported && !e.lost && !e.revoked {
@@ -163,8 +161,7 @@ type Census struct {
 	Sessions, Waits, Holds int
 }
 
-// Census counts. It looks at every session, so it is meant for scrapes and not for
-// requests.
+// Census scans every session, so it is meant for scrapes and not for the request path.
 func (h *Host) Census() Census {
 	h.mu.Lock()
 	defer h.mu.Unlock()

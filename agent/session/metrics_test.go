@@ -122,7 +122,7 @@ func TestMeasured(t *testing.T) {
 			a.cancel(2)
 			s.applied(s.proposal(), &command.Result{})
 		}, "acquired granted, granted in 0s, released released, after 0s"},
-		{"lost by V, told once", func(s *side, a *app) {
+		{"lost by the deadline, told once", func(s *side, a *app) {
 			s.applied(s.proposal(), held(2, "x", 5))
 			s.pass(ttl)
 			s.h.Tick()
@@ -150,7 +150,7 @@ func TestMeasured(t *testing.T) {
 		}, "acquired granted, granted in 0s, released revoked, after 0s"},
 		{"renewed by a beat", func(s *side, a *app) {
 			s.applied(s.proposal(), held(2, "x", 5))
-			s.confirmed(s.beat()) // was sent when the session opened, so it does not move V
+			s.confirmed(s.beat()) // was sent when the session opened, so it does not move the deadline
 			s.pass(time.Second)
 			a.beat()
 			b := s.beat()
@@ -242,7 +242,7 @@ func TestCensus(t *testing.T) {
 		}
 		s.pass(ttl) // nothing has checked the deadlines yet
 		if got := s.h.Census().Holds; got != 0 {
-			t.Errorf("%d holds past V", got)
+			t.Errorf("%d holds past the deadline", got)
 		}
 	})
 }

@@ -12,25 +12,24 @@ import (
 // Policy says what processes may do. It is asked when an open or an acquire begins, and not
 // about one that is repeated. Its methods must not block or call the Host.
 type Policy interface {
-	// MayNotTake returns why a process may not take a lock, or "" if it may.
+	// MayNotTake returns the reason why a process may not take a lock, or "" if it may.
 	MayNotTake(p Peer, lock string) string
-	// Open asks whether a process may open a session, if its user has some already.
+	// Open checks the quota for a new session of a user who already has this many.
 	Open(p Peer, sessions int) policy.Over
-	// Take counts a lock that a process asks for. mayWait is false if the request is answered
-	// at once.
+	// Take charges a requested lock to the user's quota. mayWait is false for a try.
 	Take(p Peer, lock string, mayWait bool) (*policy.Claim, policy.Over)
-	// Recount is called when a quota has refused a lock. Locks without a session can have ended without this
-	// agent being told. If the user has any that count, Recount returns a function that asks the cluster
-	// about them, and then does what Take does. It blocks until it has an answer or ctx ends. Nil: there are
-	// none.
+	// Recount is called when a quota has refused a lock. Locks without a session can end without
+	// this agent being told, so Recount returns a function that asks the cluster about them and
+	// then retries Take. That function blocks until it has an answer or ctx ends. Recount returns
+	// nil if the user has no such locks.
 	Recount(p Peer, lock string, mayWait bool) func(ctx context.Context) (*policy.Claim, policy.Over)
-	// Retake counts a lock that an older start of this agent has allowed.
+	// Retake charges a lock that was allowed before this agent restarted.
 	Retake(p Peer, lock string) *policy.Claim
 }
 
-// claim asks the policy whether the process may take a lock, and counts the lock. A repetition
-// is always allowed, because the policy can change while an acquire waits. But a list of the
-// application is no proof that it ever asked: with a made-up list, it could take any lock.
+// claim checks the policy and charges the lock to the quota. A retry of a request that this agent
+// has already allowed is not checked again. An entry that is known only from the application's
+// reconcile list is checked, because a forged list must not bypass the policy.
 func (s *session) claim(q *api.Acquire) (c *policy.Claim, why api.Reason, detail string) {
 	e, p := s.entries[q.Seq], s.host.cfg.Policy
 	if p == nil || e != nil && e.cmd != nil {
@@ -44,8 +43,8 @@ func (s *session) claim(q *api.Acquire) (c *policy.Claim, why api.Reason, detail
 	return c, why, detail
 }
 
-// recount looks again whether a quota refuses an acquire, in the background. It returns false if that is
-// certain. The application can cancel the acquire, or repeat it over a new stream, as if it had been sent.
+// recount re-checks the quota for an acquire in the background. It returns false if a recount
+// cannot change the refusal. Meanwhile the application can cancel or repeat the acquire as usual.
 func (s *session) recount(e *entry, q *api.Acquire, t *api.Trace) bool {
 	if s.entries[e.seq] != nil || len(s.entries) >= s.entriesMax() {
 		return false

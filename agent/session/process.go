@@ -16,10 +16,11 @@ import (
 // Host's mutex guards it.
 type process struct {
 	peer Peer
-	// keyHash identifies the process if the kernel does not; 0: it gave no key, or needs none.
+	// keyHash identifies the process if the kernel cannot. It is 0 if there is no key, or none is
+	// needed.
 	keyHash uint64
-	// id names the process in the log. It is unique in the session, even if other agents,
-	// or other starts of this agent, made the other ids.
+	// id names the process in the log. It is unique in the session, even if other agents, or other
+	// runs of this agent, made the other ids.
 	id       uint64
 	exited   bool
 	lastBeat time.Duration // the newest clock reading in its heartbeats
@@ -31,8 +32,8 @@ type process struct {
 }
 
 func (h *Host) newProcess(peer Peer, key []byte) *process {
-	// The ids of one start begin near its random number and are stride apart. So they do
-	// not collide with ids from other starts, which the log may still have.
+	// Ids start at the random incarnation and are stride apart, so they do not collide with ids
+	// from other runs that are still in the state.
 	const stride = 0x9e3779b97f4a7c15
 	h.processes++
 	return &process{peer: peer, keyHash: keyHash(peer, key), id: h.cfg.Incarnation + h.processes*stride, over: make(chan struct{})}
@@ -44,26 +45,26 @@ func (h *Host) newProcess(peer Peer, key []byte) *process {
 func (p *process) command() *command.Process {
 	c := proto.CloneOf(p.peer.Process())
 	if p.keyHash != 0 {
-		// Without InitialNamespace, no agent of any version compares the hash with a real inode
-		// and takes the process for dead.
+		// Without InitialNamespace, no agent of any version compares the hash with a real inode and
+		// concludes that the process is dead.
 		c.PidfdInode, c.InitialNamespace = p.keyHash, false
 	}
 	c.Id = p.id
 	return c
 }
 
-// identified reports whether the kernel tells the peer from every other process.
+// identified reports whether the kernel identifies the peer's process uniquely.
 func identified(peer Peer) bool {
 	c := peer.Process()
 	return c.GetBootId() != "" && (c.GetPidfdInode() != 0 || c.GetPid() != 0 && c.GetStartTicks() != 0)
 }
 
-// keyBytesMin is the length of the shortest process key that counts.
+// keyBytesMin is the minimum length of a process key. Shorter keys are ignored.
 const keyBytesMin = 16
 
-// keyHash returns what the log stores in place of the inode of a process that the kernel does
-// not identify, or 0 if the key does not count. The user and the pid, as far as this agent sees
-// them, must stay the same too. The highest bit is set, which no real inode has.
+// keyHash returns a substitute for the pidfd inode of a process that the kernel cannot identify, or
+// 0 if the key is not used. It covers the user and the pid too, so those must not change. The top
+// bit is set, which no real inode has.
 func keyHash(peer Peer, key []byte) uint64 {
 	c := peer.Process()
 	if len(key) < keyBytesMin || c.GetBootId() == "" || identified(peer) {

@@ -37,7 +37,7 @@ func TestCount(t *testing.T) {
 		s.pass(usualTTL)
 		s.h.Tick()
 		if _, holds, _ := s.h.Count(); holds != 0 {
-			t.Errorf("%d holds past V", holds)
+			t.Errorf("%d holds past the deadline", holds)
 		}
 	})
 }

@@ -13,9 +13,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// sync sends everything that this agent believes about s on the current link. If an open
-// or resume is not answered yet, sync repeats only that. Otherwise it sends a reconcile, and
-// the commands that are repeated until they are applied.
+// sync brings the leader up to date about s. If an open or resume is unanswered, it resends only
+// that. Otherwise it sends a reconcile and all commands that are still being retried.
 func (s *session) sync() {
 	if s.host.up == nil {
 		s.retry = true
@@ -42,8 +41,8 @@ func (s *session) sync() {
 		}
 		return
 	}
-	// Cancels come first. The reconcile does not name the acquires that they end, and so it would
-	// keep a lock for its minimum time although nobody has begun the work.
+	// Cancels go first. The reconcile omits cancelled acquires, which the cluster would treat as
+	// releases, keeping the lock for its minimum time although no work began.
 	cancels, others := s.repeatedKeys(), []repeatedKey(nil)
 	if i := slices.IndexFunc(cancels, func(k repeatedKey) bool { return k.kind != repeatCancel }); i >= 0 {
 		cancels, others = cancels[:i], cancels[i:]
@@ -71,11 +70,10 @@ func (s *session) sync() {
 	s.sendRepeated(others)
 }
 
-// comparison is one reconcile, which compares what this agent believes of a session with the
-// state of the cluster. It takes several commands if the session has many locks.
+// comparison is a reconcile in progress. A session with many locks needs several commands for it.
 type comparison struct {
 	left int             // how many of its commands are not answered yet
-	list int             // the number of the application's list in it; 0: none
+	list int             // which of the application's lists it includes; 0: none
 	out  *api.Reconciled // what to tell the application
 }
 
@@ -116,7 +114,7 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 		return
 	}
 	if r.Limit == command.Limit_LIMIT_ENDED {
-		// The cluster had more locks that s does not know than one command can free.
+		// The cluster has more locks to free than one command may free.
 		s.retry = true
 		s.host.cfg.Wake()
 		return
@@ -150,13 +148,13 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 		return // the reconcile had no list of the application, or an older one
 	}
 	for seq := range s.reconcile {
-		if e := s.entries[seq]; e != nil && e.lost { // lost by its V, so the reconcile did not name it
+		if e := s.entries[seq]; e != nil && e.lost { // lost by its holder deadline, so the reconcile did not name it
 			x.out.Standings = append(x.out.Standings, statusOf(s, e, &command.Standing{Seq: seq}))
 		}
 	}
 	s.sendReconciled(x.out)
 	s.reconcile = nil
-	s.endDeniedWaits() // they may have begun under the policy of an older start of this agent
+	s.endDeniedWaits() // they may have begun under the policy of an earlier run of this agent
 }
 
 // sendReconciled answers the application's list. If the answer is long, and the application
@@ -204,11 +202,9 @@ func (s *session) updateNamed(st *command.Standing, out *api.Reconciled, now tim
 	}
 }
 
-// takeList takes over the application's list, and asks the cluster about it. If the list
-// does not name a request, and the request's sequence is below the list's next, the
-// application has given the request up. False: the list is too long, or has an invalid
-// entry. An application that respects its limits never sends such a list, and a link
-// might not be able to carry it.
+// takeList adopts the application's list of holds and waits, and reconciles it with the cluster. A
+// request below the list's Next that the list omits has been abandoned. takeList returns false if
+// the list is too long or has an invalid entry.
 func (s *session) takeList(q *api.Reconcile) bool {
 	if q.More || s.listPart != nil {
 		if len(s.listPart)+len(q.Named) > s.entriesMax() {
@@ -241,7 +237,7 @@ func (s *session) takeList(q *api.Reconcile) bool {
 			e.listed = e.listed || !e.reported
 			e.held, e.reported, e.answered, e.token = true, true, true, b.Token
 			delete(s.unreported, b.Seq)
-			s.soonest = 0 // it may have passed its V already
+			s.soonest = 0 // it may have passed its holder deadline already
 			e.claim.Held()
 			e.spans.End(tracing.OutcomeHeld, "", b.Token)
 		}

@@ -23,8 +23,8 @@ func (s *session) release(q *api.Release, t *api.Trace) {
 	s.addRequest(e, t)
 }
 
-// releaseWithoutSequence repeats a release until it is applied. The SDKs give lost holds back
-// in this way, and package lines all holds.
+// releaseWithoutSequence retries a release until it is applied. The SDKs release lost holds this
+// way, and package lines releases all holds this way.
 func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
 	q := c.GetRelease()
 	k := repeatedKey{kind: repeatRelease, seq: q.Hold, token: q.Token}
@@ -35,7 +35,8 @@ func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
 		} else if !held.lost && room {
 			s.beginRelease(k, held, &entry{cmd: c, lock: held.lock}, t)
 			if held.revoked {
-				// The log would take the release for the agent's, and record that the hold was taken away.
+				// Cancel instead: the state machine would record a release of a revoked hold as
+				// forced.
 				c = &command.Command{Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: q.Hold}}}
 			}
 		}

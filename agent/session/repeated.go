@@ -67,7 +67,7 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 		return
 	}
 	if r.Limit == command.Limit_LIMIT_ENDED {
-		s.proposeRepeated(k) // it ends the next part
+		s.proposeRepeated(k) // one command frees only a limited number of locks
 		return
 	}
 	if r.Code == command.Code_CODE_LIMIT && k.kind != repeatJoin {

@@ -12,7 +12,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// addRequest begins a request, or finds that it repeats one that is not finished.
+// addRequest stores a new request and sends it to the leader, or handles the repetition of an
+// unfinished one.
 func (s *session) addRequest(e *entry, t *api.Trace) {
 	s.noteSequence(e.seq)
 	old := s.entries[e.seq]
@@ -20,7 +21,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 		e.spans = s.startSpans(e, t)
 		s.meter.asked(e)
 	} else if old.spans == nil && !old.reported {
-		old.spans = s.startSpans(e, t) // an older start of this agent had it
+		old.spans = s.startSpans(e, t) // an earlier run of this agent had it
 	}
 	if old != nil {
 		// The application asks again over a new stream. If it was told that it holds the
@@ -37,7 +38,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 			return
 		}
 		if old.sentOn == nil || old.sentOn != s.host.up {
-			s.sendRequest(old) // otherwise its answer is on its way
+			s.sendRequest(old) // otherwise its answer is in flight
 		}
 		return
 	}
@@ -76,11 +77,12 @@ func (s *session) propose(c *command.Command, p pending) {
 	s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
 }
 
-// setTTL asks the cluster for another TTL. If the new TTL is smaller, it lowers V before
-// it asks. If the new TTL is larger, it counts for beats that are sent after the answer.
+// setTTL asks the cluster for another TTL. If the new TTL is smaller, it lowers the holder deadline
+// before it asks. If the new TTL is larger, it counts for heartbeats that are sent after the
+// answer.
 func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 	if q.Seq == 0 {
-		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "a change of TTL needs a sequence from 1"})
+		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "set_ttl: seq must be at least 1, got 0"})
 		return
 	}
 	c := &command.Command{
@@ -96,8 +98,8 @@ func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 	s.addRequest(&entry{seq: q.Seq, cmd: c}, t)
 }
 
-// forgetRequest drops a request that the application does not want any more. A change of
-// TTL stays until it is answered: it may still be applied, and until that is known, V must
+// forgetRequest drops a request that the application does not want any more. A change of TTL stays
+// until it is answered: it may still be applied, and until that is known, the holder deadline must
 // not be computed from the old TTL.
 func (s *session) forgetRequest(seq uint64) {
 	if e := s.entries[seq]; e == nil || e.cmd.GetSetTtl() == nil {
@@ -146,18 +148,17 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 	s.sendAnswer(out)
 }
 
-// leaderQueueFull handles the outcome QUEUE_FULL: nothing has changed. What can wait is
-// sent again at the next tick. But the application itself has to repeat a request that was
-// sent only once.
+// leaderQueueFull handles the outcome QUEUE_FULL, which applied nothing. A request that was sent
+// only once is refused, and the application may retry. Everything else is resent at the next tick.
 func (s *session) leaderQueueFull(p pending) {
 	e := s.entries[p.seq]
 	if p.what != proposeRequest || e == nil || e.sent > 1 {
-		// An earlier sending may have been applied. A reconcile finds out.
+		// An earlier attempt may have been applied. A reconcile finds out.
 		s.retry = true
 		return
 	}
 	s.meter.reportedEnd(e, api.Reason_REASON_QUEUE_FULL)
 	s.remove(p.seq, tracing.OutcomeRefused, api.Reason_REASON_QUEUE_FULL)
-	s.sendAnswer(&api.Answer{Seq: p.seq, Reason: api.Reason_REASON_QUEUE_FULL, Detail: "the leader's queue is full; ask again later"})
+	s.sendAnswer(&api.Answer{Seq: p.seq, Reason: api.Reason_REASON_QUEUE_FULL, Detail: "the leader's queue is full; try again later"})
 	s.restoreTTL(e)
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// Serve runs one application's stream until the stream breaks, ctx ends or the session is
-// over. The end of the stream does not end the session: the lease runs on, and the Host
-// watches for the exit of the process as long as it knows the session. There are two
-// exceptions, in which it counts as the exit of the opener: if that could not be recognized when
-// it comes back, and after ErrHungUp if it cannot be watched. From here on, the peer belongs
-// to the Host; see Peer.Release.
+// Serve runs one application's stream until it breaks, ctx ends or the session is over. The Host
+// owns peer from here on; see Peer.Release.
+//
+// The end of the stream does not normally end the session: the lease runs on, and the Host keeps
+// watching the process. It counts as the opener's exit in two cases: if the process could not be
+// identified on a resume, and after ErrHungUp if its exit cannot be watched.
 func (h *Host) Serve(ctx context.Context, st Stream, peer Peer) error {
 	str := newStream(st, peer)
 	written := make(chan struct{})
@@ -122,7 +122,8 @@ func (s *session) acknowledged(r *api.SessionRequest) {
 	}
 }
 
-// handleOpener processes one request on the opener's stream. False: the stream is over.
+// handleOpener processes one request on the opener's stream. It returns false if the stream is
+// over.
 func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) bool {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// session is what this agent believes about one session. The Host's mutex guards it.
+// session is this agent's view of one session. The Host's mutex guards it.
 type session struct {
 	host       *Host
 	id         ID
@@ -26,48 +26,45 @@ type session struct {
 	// attachment is 0 until the first open or resume is answered.
 	attachment uint64
 	attaching  *command.Command // an open or resume not yet answered
-	// attachSeq is the newest open or resume that was sent, and attachFirst is the time
-	// at which it was sent first. If it is sent again, the cluster repeats its first
-	// answer. The leader's deadline counts from that first time, so V must count from the
-	// first sending.
+	// attachSeq is the newest open or resume that was sent, and attachFirst is the time at which it
+	// was sent first. If it is sent again, the cluster repeats its first answer. The leader's
+	// deadline counts from that first time, so the holder deadline must count from the first send.
 	attachSeq   uint64
 	attachFirst time.Duration
-	// listed: this agent knows everything that the application believes. It is false if
-	// an older start of this agent had the session. Then the holds are unknown until the
-	// application sends its list.
+	// listed is true if this agent knows all of the application's holds and waits. After an agent
+	// restart it is false until the application sends its list.
 	listed bool
 	retry  bool // sync again at the next tick
 
-	// inForce is the TTL that the cluster reported last. ttl is the TTL from which V is
-	// computed: it is never longer than inForce, and never longer than a TTL that was
-	// requested and not answered yet. nextTTL is a longer TTL that will replace ttl when
-	// a beat with a number above nextTTLAfter is answered.
+	// inForce is the TTL that the cluster reported last. ttl is used to compute the holder
+	// deadline: it is never longer than inForce, and never longer than a TTL that was requested and
+	// not answered yet. nextTTL is a longer TTL that will replace ttl when a heartbeat with a
+	// number above nextTTLAfter is answered.
 	inForce      time.Duration
 	ttl          time.Duration
 	nextTTL      time.Duration
 	nextTTLAfter uint64
 	deadline     time.Duration
-	// earlierDeadline is the latest V that an older start of this agent may have told the
-	// application. A hold that the application lists is not given back before that time.
+	// earlierDeadline is the latest holder deadline that the application may have been given before
+	// this agent restarted. Holds on the application's list are not released before then.
 	earlierDeadline time.Duration
-	// attachDeadline is the V that follows from the time at which the resume was sent. It counts
-	// only after a reconcile has told which holds are revoked. V of a revoked hold must
-	// stay where it was at the revocation, and the agent that was told of the revocation
-	// may not exist any more.
+	// attachDeadline is the holder deadline that follows from the time when the resume was sent. It
+	// takes effect only after a reconcile has shown which holds are revoked, because their
+	// deadlines must not move, and the agent that saw the revocation may be gone.
 	attachDeadline time.Duration
-	// soonest is a time before which no hold of the session passes its V. So most calls of
-	// checkDeadlines need not look at the holds, of which there can be many.
+	// soonest is a lower bound on the deadlines of all holds. It lets most calls of checkDeadlines
+	// skip the scan.
 	soonest time.Duration
-	// revoked has the sequences of the revoked holds. Only they can pass their V before the
-	// session's V.
+	// revoked has the sequences of the revoked holds. Only these can expire before the session's
+	// deadline.
 	revoked map[uint64]struct{}
 
-	// confirmed: the leader has confirmed the session on the current link. Beats with a
-	// number above confirmedAfter speak for it.
+	// confirmed: the leader has confirmed the session on the current link. Heartbeats with a number
+	// above confirmedAfter cover it.
 	confirmed      bool
 	confirmedAfter uint64
 
-	// unbound: the session was bound to a stream, and that stream has ended.
+	// unbound is true if the session cannot be resumed and its stream has ended.
 	unbound bool
 
 	entries map[uint64]*entry // by sequence
@@ -77,12 +74,12 @@ type session struct {
 	repeated   map[repeatedKey]*command.Command
 	// releases has the spans and measurements of the application's releases in repeated.
 	releases map[repeatedKey]*entry
-	// denied has why the policy ended some waits, until their cancels are applied.
+	// denied has the policy's reason for each wait that it ended, until the cancel is applied.
 	denied map[uint64]string
 	next   uint64 // the lowest sequence this agent has not seen used
-	// ackMark and ackAbove are the answers that the application has acknowledged: all up
-	// to ackMark, and the single ones in ackAbove. ackTold is the mark that was last sent
-	// to the cluster, and ackAboveTold the number of single ones.
+	// ackMark and ackAbove are the answers that the application has acknowledged: all up to
+	// ackMark, plus those in ackAbove. ackTold and ackAboveTold are ackMark and len(ackAbove) as
+	// last sent to the cluster.
 	ackMark, ackTold uint64
 	ackAbove         []uint64
 	ackAboveTold     int
@@ -90,8 +87,8 @@ type session struct {
 	// that list is awaited; nil: no list waits. lists counts the lists.
 	reconcile map[uint64]struct{}
 	lists     int
-	// longLists: the application can read and write lists of several messages. listPart is
-	// what has arrived of such a list.
+	// longLists is true if the application supports lists that span several messages. listPart
+	// collects such a list.
 	longLists bool
 	listPart  []*api.Belief
 
@@ -108,9 +105,9 @@ type session struct {
 type entry struct {
 	seq     uint64
 	cmd     *command.Command // nil: known only from the application's list
-	sent    int              // how often, under any attachment, on any link
+	sent    int              // how many times it was sent, on any link
 	sentOn  *linkState       // the link it was sent on; nil: answered, or not sent
-	listed  bool             // a hold that an older start of this agent reported
+	listed  bool             // granted before this agent restarted
 	acquire bool
 	lock    string
 	held    bool
@@ -119,31 +116,30 @@ type entry struct {
 	// change is the number of the last convert, and outcome its answer; nil: it has none yet.
 	change  uint64
 	outcome *api.Converted
-	audited uint64 // the token in the audit log's line about the beginning of the hold
+	audited uint64 // the token that the audit log recorded for the grant
 	mode    command.Mode
 	permit  uint32
-	// asked: somebody wants the lock. by and why say who and why; a revocation can have them
-	// too.
+	// asked is true if somebody has asked the holder to release. by and why give the requester and
+	// the reason, also for a revocation.
 	asked          bool
 	by, why        string
 	position       uint64
 	answered       bool // the application was sent an Answer
 	reported       bool // the application was told that it holds the lock
 	revoked        bool
-	frozenDeadline time.Duration // V of a revoked hold: beats do not move it
+	frozenDeadline time.Duration // the deadline of a revoked hold, which heartbeats do not extend
 	lost           bool
 	measured       measured
-	claim          *policy.Claim // its place in the quotas; nil: it has none
-	// recounts: a quota refuses it, unless a lock that counts has ended. It is not sent before that is known.
+	claim          *policy.Claim // its charge against the quotas, or nil
+	// awaitsRecount: over quota; held back until we have checked whether a counted lock has ended.
 	awaitsRecount bool
 	spans         *uplink.Spans // nil: the request is not recorded, or its hold was reported
 	// releasing has the spans of the request that released the hold.
 	releasing *uplink.Spans
 }
 
-// entriesMax returns how many entries s may have. It must be possible to compare them all
-// with the application, and with the cluster. If the application writes its list in one
-// message, this is also what one reconcile can name.
+// entriesMax returns how many entries s may have. All of them must fit into a reconcile list, which
+// is a single message unless the application supports long lists.
 func (s *session) entriesMax() int {
 	if s.longLists {
 		return command.WaitsAndHoldsMax + unansweredMax

@@ -12,8 +12,8 @@ import (
 
 const usualTTL = 10 * time.Second
 
-// The host was asleep until after V. Whatever the agent does first, the hold is lost, and
-// the application is told so before it gets any newer deadline.
+// The host was asleep until after the holder deadline. Whatever the agent does first, the hold is
+// lost, and the application is told so before it gets any newer deadline.
 func TestVNeverComesBack(t *testing.T) {
 	for name, first := range map[string]func(*side, *app, *linkpb.Beat){
 		"the answer to a heartbeat from before": func(s *side, _ *app, b *linkpb.Beat) { s.confirmed(b) },
@@ -29,7 +29,7 @@ func TestVNeverComesBack(t *testing.T) {
 				s.pass(9 * time.Second)
 				a.beat()
 				b := s.beat()
-				s.pass(time.Second) // V was 9.8 s after the open
+				s.pass(time.Second) // the deadline was 9.8 s after the open
 				first(s, a, b)
 				told := a.heard()
 				lostAt, why := gone(told, 2)
@@ -88,8 +88,8 @@ func TestLostIsGivenBack(t *testing.T) {
 	})
 }
 
-// V moves only by a heartbeat that was sent after the session was confirmed. When an
-// earlier heartbeat arrived, the leader did not know the session yet.
+// The holder deadline moves only by a heartbeat that was sent after the session was confirmed. When
+// an earlier heartbeat arrived, the leader did not know the session yet.
 func TestBeatFromBeforeTheConfirmation(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.connect(nil)
@@ -113,7 +113,7 @@ func TestBeatFromBeforeTheConfirmation(t *testing.T) {
 	})
 }
 
-// V counts from the sending of a heartbeat, however late the answer comes.
+// The holder deadline counts from the sending of a heartbeat, however late the answer comes.
 func TestBeatCountsFromItsSending(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(usualTTL)
@@ -125,12 +125,13 @@ func TestBeatCountsFromItsSending(t *testing.T) {
 		a.heard()
 		s.confirmed(b)
 		if _, v := renewal(a.heard()); v != began+9800*time.Millisecond {
-			t.Errorf("V is %v after the sending", v-began)
+			t.Errorf("deadline is %v after the sending", v-began)
 		}
 	})
 }
 
-// If a process sends no heartbeats, the agent does not vouch for it, and V does not move.
+// If a process sends no heartbeats, the agent does not vouch for it, and the holder deadline does
+// not move.
 func TestStoppedProcessIsExcepted(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(usualTTL)
@@ -146,14 +147,14 @@ func TestStoppedProcessIsExcepted(t *testing.T) {
 		_, v := renewal(a.heard())
 		s.confirmed(old)
 		if _, later := renewal(a.heard()); later != 0 {
-			t.Errorf("V went from %v to %v by a heartbeat that excepted the session", v, later)
+			t.Errorf("deadline went from %v to %v by a heartbeat that excepted the session", v, later)
 		}
 	})
 }
 
-// If an application asks for a smaller TTL, V counts with the smaller TTL from that
-// moment on, whatever becomes of the request. Answers that were made with the larger TTL
-// do not raise V.
+// If an application asks for a smaller TTL, the holder deadline counts with the smaller TTL from
+// that moment on, whatever becomes of the request. Answers that were made with the larger TTL do
+// not raise the holder deadline.
 func TestSmallerTTLCountsFirst(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(usualTTL)
@@ -165,7 +166,7 @@ func TestSmallerTTLCountsFirst(t *testing.T) {
 		s.pass(990 * time.Millisecond)
 		s.h.Tick()
 		if at, why := gone(a.heard(), 2); at < 0 || why != api.Reason_REASON_LOST {
-			t.Error("still held past the smaller TTL's V")
+			t.Error("still held past the smaller TTL's deadline")
 		}
 	})
 }
@@ -183,17 +184,17 @@ func TestLargerTTLCountsLater(t *testing.T) {
 		a.heard()
 		s.confirmed(before)
 		if _, v := renewal(a.heard()); v > began+time.Second {
-			t.Errorf("V %v too far by a heartbeat from before the answer", v-began)
+			t.Errorf("deadline %v too far by a heartbeat from before the answer", v-began)
 		}
 		s.confirmed(after)
 		if _, v := renewal(a.heard()); v != began+9800*time.Millisecond {
-			t.Errorf("V at %v", v-began)
+			t.Errorf("deadline at %v", v-began)
 		}
 	})
 }
 
-// If little time is left before V when a grant comes, the agent renews first, and reports
-// the hold after that.
+// If little time is left before the holder deadline when a grant comes, the agent renews first, and
+// reports the hold after that.
 func TestLateGrantRenewsFirst(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(usualTTL)
@@ -203,7 +204,7 @@ func TestLateGrantRenewsFirst(t *testing.T) {
 		a.beat()
 		s.applied(p, held(2, "x", 5))
 		if told := a.heard(); len(told) != 0 {
-			t.Fatalf("reported 0.8 s before V: %v", told)
+			t.Fatalf("reported 0.8 s before the deadline: %v", told)
 		}
 		s.confirmed(s.beat())
 		told := a.heard()
@@ -214,8 +215,8 @@ func TestLateGrantRenewsFirst(t *testing.T) {
 	})
 }
 
-// V of a revoked hold does not move, although V of its session does. When it has passed,
-// the hold is given back.
+// The holder deadline of a revoked hold does not move, although the holder deadline of its session
+// does. When it has passed, the hold is given back.
 func TestRevokedHoldIsFrozen(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(usualTTL)
@@ -231,7 +232,7 @@ func TestRevokedHoldIsFrozen(t *testing.T) {
 		}
 		told := a.heard()
 		if at, _ := gone(told, 2); at < 0 {
-			t.Error("the revoked hold outlived its V")
+			t.Error("the revoked hold outlived its deadline")
 		}
 		if at, _ := gone(told, 3); at >= 0 {
 			t.Error("the other hold did not live on")
@@ -289,8 +290,8 @@ func TestDeathDuringAnOpen(t *testing.T) {
 	})
 }
 
-// If an open is sent again, the cluster repeats its first answer, and this has renewed
-// nothing. So V still counts from the first sending.
+// If an open is sent again, the cluster repeats its first answer, and this has renewed nothing. So
+// the holder deadline still counts from the first sending.
 func TestRepeatedOpenKeepsItsTime(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		began := s.now()
@@ -301,13 +302,13 @@ func TestRepeatedOpenKeepsItsTime(t *testing.T) {
 		s.attached(b, s.proposal(), 1)
 		for _, r := range b.heard() {
 			if d := r.GetAttached(); d != nil && time.Duration(d.DeadlineNanos)-began > 9800*time.Millisecond {
-				t.Errorf("V %v after the first sending", time.Duration(d.DeadlineNanos)-began)
+				t.Errorf("deadline %v after the first sending", time.Duration(d.DeadlineNanos)-began)
 			}
 		}
 	})
 }
 
-// If a resume is sent again, V counts from its first sending too.
+// If a resume is sent again, the holder deadline counts from its first sending too.
 func TestRepeatedResumeKeepsItsTime(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(usualTTL)
@@ -323,7 +324,7 @@ func TestRepeatedResumeKeepsItsTime(t *testing.T) {
 		c.list(3)
 		s.settle()
 		if _, v := renewal(c.heard()); v-began > 9800*time.Millisecond {
-			t.Errorf("V %v after the first sending", v-began)
+			t.Errorf("deadline %v after the first sending", v-began)
 		}
 	})
 }
@@ -371,8 +372,8 @@ func TestNoListBeforeTheApplications(t *testing.T) {
 	})
 }
 
-// A hold was revoked while its agent was away. Until the reconcile has told the agent so,
-// nothing may move V of this hold: neither the resume nor a heartbeat.
+// A hold was revoked while its agent was away. Until the reconcile has told the agent so, nothing
+// may move the holder deadline of this hold: neither the resume nor a heartbeat.
 func TestRevokedWhileTheAgentRestarts(t *testing.T) {
 	for name, between := range map[string]func(*side, *app){
 		"at once":                    func(*side, *app) {},
@@ -402,10 +403,10 @@ func TestRevokedWhileTheAgentRestarts(t *testing.T) {
 				if at, moved := renewal(b.heard()); at >= 0 && name != "at once" && moved == 0 {
 					t.Fatal("unreadable lease")
 				}
-				s.pass(3 * time.Second) // past the V from before
+				s.pass(3 * time.Second) // past the deadline from before
 				s.h.Tick()
 				if at, why := gone(b.heard(), 2); at < 0 || why != api.Reason_REASON_LOST {
-					t.Error("the revoked hold outlived the V it had when it was revoked")
+					t.Error("the revoked hold outlived the deadline it had when it was revoked")
 				}
 			})
 		})
@@ -433,13 +434,13 @@ func TestListedHoldLastsAsLongAsBelieved(t *testing.T) {
 		for s.now() < v {
 			s.h.Tick()
 			if at, why := gone(b.heard(), 2); at >= 0 {
-				t.Fatalf("told gone (%v) %v before its V", why, v-s.now())
+				t.Fatalf("told gone (%v) %v before its deadline", why, v-s.now())
 			}
 			s.pass(time.Second)
 		}
 		s.h.Tick()
 		if at, why := gone(b.heard(), 2); at < 0 || why != api.Reason_REASON_LOST {
-			t.Fatalf("not told lost at its V: %v", why)
+			t.Fatalf("not told lost at its deadline: %v", why)
 		}
 	})
 }

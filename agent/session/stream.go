@@ -16,25 +16,25 @@ import (
 // more, and the agent stops vouching for its session.
 const streamQueueMax = 8192
 
-// What a response, or a lock in a list, needs in memory in addition to its encoded size.
+// The memory overhead of a response, and of a lock in a list, beyond the encoded size.
 const (
 	responseBytes = 256
 	standingBytes = 160
 	beliefBytes   = 96
 )
 
-// firstTimeout is how long a stream may exist without a first request. Until that request
-// comes, only the limit on connections bounds the number of streams.
+// firstTimeout is how long a stream may exist without a first request. Until that request comes,
+// only the limit on connections limits the number of streams.
 const firstTimeout = 5 * time.Second
 
 // Errors that end a stream.
 var (
-	// ErrFirst: the first request of a stream was no open, resume or join.
+	// ErrFirst: the first request of a stream was not an open, resume or join.
 	ErrFirst = errors.New("the first request must be open, resume or join")
 	// ErrClosed: the agent is stopping. The session lives on.
 	ErrClosed = errors.New("the agent is stopping")
-	// ErrHungUp is for Stream.Recv: the client closed a connection that the agent had not given up,
-	// and had promised to treat its locks as lost before it does that.
+	// ErrHungUp is returned by Stream.Recv when the client closed the connection, and its protocol
+	// requires it to treat its locks as lost before doing so.
 	ErrHungUp = errors.New("the client hung up")
 )
 
@@ -67,8 +67,8 @@ type Peer interface {
 	Identity() string
 	// Command returns the name that the kernel has for the process; empty: unknown.
 	Command() string
-	// Same reports whether both are certainly one process. Like all methods but Exited, it
-	// must still work after Release: the Host compares a new peer with an opener that has
+	// Same reports whether both peers are certainly the same process. Like all methods but Exited,
+	// it must still work after Release: the Host compares a new peer with an opener that has
 	// exited.
 	Same(Peer) bool
 	// Exited returns a channel that is closed when the process has exited; nil if that
@@ -109,7 +109,7 @@ func newStream(s Stream, p Peer) *stream {
 // send queues one response. If the queue is full, the stream breaks.
 func (s *stream) send(r *api.SessionResponse) { s.sendWithin(streamQueueMax, r) }
 
-// sendWithin is send for a queue of another length.
+// sendWithin is send with a different queue limit.
 func (s *stream) sendWithin(limit int, r *api.SessionResponse) {
 	size := responseBytes + proto.Size(r) + standingBytes*len(r.GetReconciled().GetStandings())
 	s.mu.Lock()
@@ -206,9 +206,9 @@ func (s *stream) sendAll(batch []*api.SessionResponse) error {
 	return nil
 }
 
-// sendUpdate sends an update of an acquire's standing. One event can change every lock of the
-// session, for example when all that it waits for is granted at once. So there is room for an
-// update of each.
+// sendUpdate sends an update of an acquire's status. One event can change every lock of the
+// session, for example when all that it waits for is granted at once. So the queue limit grows with
+// the number of entries.
 func (s *session) sendUpdate(st *api.Standing) {
 	if s.stream != nil {
 		s.stream.sendWithin(streamQueueMax+len(s.entries), &api.SessionResponse{Response: &api.SessionResponse_Update{Update: &api.Update{Standing: st}}})

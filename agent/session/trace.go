@@ -38,8 +38,7 @@ func contextOf(t *api.Trace) context.Context {
 	return trace.ContextWithRemoteSpanContext(context.Background(), tracing.Parse(t.GetTraceparent(), t.GetTracestate()))
 }
 
-// ends ends the spans of an entry that the session forgets because of an answer of the
-// cluster.
+// ends finishes the spans of an entry that the cluster's answer has ended.
 func (e *entry) ends(why api.Reason) {
 	switch why {
 	case api.Reason_REASON_OK, api.Reason_REASON_RELEASED:

@@ -50,7 +50,7 @@ func TestLargerTTLDiesWithASmallerOne(t *testing.T) {
 				a.acquire(4, "x")
 				s.applied(s.proposal(), held(4, "x", 5))
 				if v := told(a.heard()); v > s.now()+smaller {
-					t.Fatalf("V %v from now under a TTL of %v", v-s.now(), smaller)
+					t.Fatalf("deadline %v from now under a TTL of %v", v-s.now(), smaller)
 				}
 			})
 		})
@@ -70,7 +70,7 @@ func TestLargerTTLAllowsFewerHeartbeats(t *testing.T) {
 		s.applied(s.proposal(), held(2, "x", 5))
 		s.confirmed(s.beat())
 		if v := s.h.sessions[a.id].deadline; v < s.now()+9*time.Minute {
-			t.Fatalf("V %v from now under a TTL of 10 m", v-s.now())
+			t.Fatalf("deadline %v from now under a TTL of 10 m", v-s.now())
 		}
 	})
 }
@@ -99,15 +99,15 @@ func TestRefusedTTLIsOff(t *testing.T) {
 					t.Fatal("the hold was lost by a TTL that was refused")
 				}
 				if left := s.h.sessions[a.id].deadline - s.now(); left < 29*time.Second {
-					t.Fatalf("V only %v ahead under a TTL of 30 s", left)
+					t.Fatalf("deadline only %v ahead under a TTL of 30 s", left)
 				}
 			})
 		})
 	}
 }
 
-// A smaller TTL also brings V of a revoked hold nearer. A new leader computes the last
-// possible V of that hold from the TTL that it finds.
+// A smaller TTL also brings the holder deadline of a revoked hold nearer. A new leader computes the
+// last possible the holder deadline of that hold from the TTL that it finds.
 func TestSmallerTTLAndARevokedHold(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(60 * time.Second)
@@ -197,8 +197,8 @@ func TestDroppedSessionIsExcepted(t *testing.T) {
 	})
 }
 
-// An application gives up a change of TTL that is still on its way. The change may still
-// be applied, so V must not be computed from the old TTL.
+// An application gives up a change of TTL that is still on its way. The change may still be
+// applied, so the holder deadline must not be computed from the old TTL.
 func TestForgottenTTLStillCounts(t *testing.T) {
 	for name, forget := range map[string]func(*app){
 		"not on the list": func(a *app) { a.list(5, &api.Belief{Seq: 2, Token: 5, Lock: "x"}) },
@@ -221,7 +221,7 @@ func TestForgottenTTLStillCounts(t *testing.T) {
 				a.beat()
 				s.confirmed(s.beat())
 				if v := s.h.sessions[a.id].deadline; v > s.now()+2*time.Second {
-					t.Fatalf("V %v from now while a TTL of 2 s may be in force", v-s.now())
+					t.Fatalf("deadline %v from now while a TTL of 2 s may be in force", v-s.now())
 				}
 			})
 		})
@@ -242,14 +242,14 @@ func TestStaleTTLStaysSmall(t *testing.T) {
 		a.beat()
 		s.confirmed(s.beat())
 		if v := s.h.sessions[a.id].deadline; v > s.now()+2*time.Second {
-			t.Fatalf("V %v from now while a TTL of 2 s may be in force", v-s.now())
+			t.Fatalf("deadline %v from now while a TTL of 2 s may be in force", v-s.now())
 		}
 	})
 }
 
-// After a restart, the agent does not know the TTL of a session that is resumed. Its answer
-// names the TTL from which it computes V from then on. If it named a smaller one, the SDK
-// would subtract too little from a Lease that arrives while a smaller TTL is requested.
+// After a restart, the agent does not know the TTL of a session that is resumed. Its answer names
+// the TTL from which it computes the holder deadline from then on. If it named a smaller one, the
+// SDK would subtract too little from a Lease that arrives while a smaller TTL is requested.
 func TestResumeNamesTheTTLOfLaterLeases(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(time.Minute)
@@ -267,13 +267,13 @@ func TestResumeNamesTheTTLOfLaterLeases(t *testing.T) {
 		b.beat()
 		s.confirmed(s.beat())
 		if _, v := renewal(b.heard()); v > s.now()+named {
-			t.Fatalf("V %v from now, after the answer named a TTL of %v", v-s.now(), named)
+			t.Fatalf("deadline %v from now, after the answer named a TTL of %v", v-s.now(), named)
 		}
 	})
 }
 
-// An application that was resumed after a restart of its agent resumes again. The agent must
-// still give none of its holds back before the V that the application was told earlier.
+// An application that was resumed after a restart of its agent resumes again. The agent must still
+// give none of its holds back before the holder deadline that the application was told earlier.
 func TestSecondListKeepsTheEarlierV(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(time.Minute)
@@ -294,7 +294,7 @@ func TestSecondListKeepsTheEarlierV(t *testing.T) {
 		s.h.Tick()
 		for _, p := range s.proposals() {
 			if p.Command.GetRelease() != nil {
-				t.Fatalf("given back %v before its V", v-s.now())
+				t.Fatalf("given back %v before its deadline", v-s.now())
 			}
 		}
 	})

@@ -6,8 +6,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// limitTexts say for each limit its number, and what to do. The texts of the state machine
-// say less.
+// limitTexts has a message for each limit, with its value and advice. The state machine's own
+// messages are terser.
 var limitTexts = map[command.Limit]string{
 	command.Limit_LIMIT_SESSIONS: fmt.Sprintf(
 		"this user has %d sessions and plain locks on this host, which is the limit for one user: close some", command.SessionsMax),
@@ -21,16 +21,15 @@ var limitTexts = map[command.Limit]string{
 	command.Limit_LIMIT_PROCESSES: fmt.Sprintf(
 		"the session has %d processes, which is the limit: open another session", command.ProcessesMax),
 	command.Limit_LIMIT_ENDED: fmt.Sprintf(
-		"%d locks were given back, which is the limit for one step: repeat the request for the others", command.EndedMax),
+		"%d locks were released, which is the limit for one request: repeat it for the rest", command.EndedMax),
 }
 
 // QueueFull is the text for an acquire that was refused because the lock has too many
 // waiters.
 var QueueFull = fmt.Sprintf("%d requests wait for the lock already, which is the limit: try again later", command.WaitersMax)
 
-// Detail returns the text for people of an answer that the state machine gave. A leader of
-// an older release does not say which limit it means. Then the state machine's own text has
-// to do.
+// Detail returns the message for a result. A leader of an older release does not say which limit
+// was hit, so its own message is used.
 func Detail(r *command.Result) string {
 	if text, ok := limitTexts[r.Limit]; ok {
 		return text

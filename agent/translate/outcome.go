@@ -21,8 +21,8 @@ func Outcome(why api.Reason) string {
 	return measure.Failed
 }
 
-// OutcomeAt returns the outcome to count for an acquire that ended while the agent had this reach.
-// A caller that gives up because no leader answers has met a failure of the service.
+// OutcomeAt adjusts an acquire's outcome for metrics: if the caller gave up while no leader was
+// reachable, it counts as failed, not as cancelled.
 func OutcomeAt(outcome string, reach api.Reason) string {
 	if reach != api.Reason_REASON_OK && (outcome == measure.Cancelled || outcome == measure.Ended) {
 		return measure.Failed

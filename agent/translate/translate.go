@@ -1,6 +1,5 @@
-// Package reason tells applications why they got their answer. The state machine answers
-// with codes and short texts, which the log keeps for ever. This package translates them
-// into the reasons of the API, and into texts that say what to do next.
+// Package translate turns the state machine's result codes into the reasons of the API
+// (api/reasons), into messages that say what to do next, and into outcomes for metrics.
 package translate
 
 import (
@@ -70,5 +69,5 @@ func TooMany(what, limits string, later time.Duration) string {
 	if limits != "" {
 		text += ": " + limits
 	}
-	return fmt.Sprintf("%s; come back in %v", text, later.Round(time.Millisecond))
+	return fmt.Sprintf("%s; retry in %v", text, later.Round(time.Millisecond))
 }

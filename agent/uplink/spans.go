@@ -17,7 +17,7 @@ import (
 type Spans struct {
 	tracer       trace.Tracer
 	ctx          context.Context // the parent of forward and wait
-	serve        trace.Span      // nil: the caller has it
+	serve        trace.Span      // nil if the caller owns the span
 	forward      trace.Span      // nil: no answer is awaited
 	wait         trace.Span      // nil: it does not wait
 	forwardTrace *linkpb.Trace   // the context of forward, as links carry it
@@ -59,8 +59,8 @@ func (x *Spans) Context() context.Context {
 	return x.ctx
 }
 
-// WaitContext returns ctx with the wait span as parent, if there is one. Each time that a
-// plain wait asks the log again, this is part of the wait.
+// WaitContext returns ctx with the wait span as parent, if there is one. The renewals of a plain
+// wait then appear below its wait span.
 func (x *Spans) WaitContext(ctx context.Context) context.Context {
 	if x == nil || x.wait == nil {
 		return ctx

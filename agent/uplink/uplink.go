@@ -1,14 +1,13 @@
-// Package uplink carries what this agent asks the leader. The agent has one link to the
-// leader at a time, and two parts of it send requests over that link: package session for
-// the sessions of this host's processes, and package plain for requests without a session.
+// Package uplink is this agent's end of the link, its one connection to the leader. Two parts of
+// the agent share it: package session for the sessions of this host's processes, and package plain
+// for requests without a session.
 //
-// Package uplink numbers the requests, so that each answer finds the part that asked. It
-// does not send anything again by itself: when a new link begins, each part decides what
-// to send again.
+// Package uplink numbers the requests, so that each answer finds the part that asked. It does not
+// send anything again by itself: when a new link begins, each part decides what to send again.
 //
-// Locks: each part has a mutex of its own, and guards its [Requests] with it. A part may
-// send while it holds its mutex. The link then locks its queue, which is always the last
-// lock. No part calls another part while it holds its mutex.
+// Locks: each part has a mutex of its own, and guards its [Requests] with it. A part may send while
+// it holds its mutex. The link then locks its queue, which is always the last lock. No part calls
+// another part while it holds its mutex.
 package uplink
 
 import (
@@ -18,8 +17,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Sender takes frames for the leader. Send never blocks. If the link has ended, the frame
-// is lost, and a call of LinkDown follows.
+// Sender queues frames for the leader; agent/route/sender.go implements it. Send never blocks. If
+// the link has ended, the frame is lost, and a call of LinkDown follows.
 type Sender interface {
 	Send(*link.Up)
 }
@@ -27,8 +26,8 @@ type Sender interface {
 // Link is one link to the leader.
 type Link struct {
 	Sender
-	// LeaderID is the leader's server id. Hops is how many connections away the leader is
-	// (0: this agent leads). Both are for people who read traces.
+	// LeaderID is the leader's server id. Hops is how many connections away the leader is (0: this
+	// agent leads). Both are used only in traces.
 	LeaderID string
 	Hops     int
 
@@ -103,8 +102,8 @@ func (r *Requests[T]) add(note T) (id uint64) {
 	return id
 }
 
-// Answered returns the note that was left with a request, and forgets the request. False:
-// this part has no unanswered request with that number.
+// Answered returns the note that was left with a request, and forgets the request. It returns false
+// if this part has no unanswered request with that number.
 func (r *Requests[T]) Answered(id uint64) (note T, ok bool) {
 	note, ok = r.unanswered[id]
 	delete(r.unanswered, id)

@@ -1,13 +1,11 @@
-// Package watch tells programs of the changes of locks: each change once, in the order in
-// which they happened.
+// Package watch streams lock changes to programs: each change once, in order.
 //
-// Every replica keeps the newest changes in memory. A position names a change by its place in
-// Raft's log, so it means the same on every replica, and a watcher can go on at the next leader.
+// Every replica keeps the latest changes in memory. A position identifies a change by its place in
+// the Raft log, so it is valid on every replica, and a watcher can resume under the next leader.
 //
-// An agent has no replica, or an old one. So its [Hub] asks the leader for the changes, as
-// long as anybody on the host watches, and keeps them too. All watchers of the host read from
-// there, each at its own speed. The oldest changes are forgotten. A watcher that asks for one of
-// them is told so, and has to look again at what is held now.
+// An agent's own replica may be missing or behind, so its [Hub] long-polls the leader while anybody
+// on the host is watching, and buffers the changes. Each watcher reads that buffer at its own
+// speed. A watcher that falls behind the buffer is told so, and must list the current holds again.
 //
 // Goroutines: a Hub has one while anybody watches. Close ends it and waits for it.
 package watch

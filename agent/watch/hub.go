@@ -21,16 +21,16 @@ const (
 	retryPause = 200 * time.Millisecond
 )
 
-// ErrUnsupported means that the leader runs an older release, which does not tell changes.
-var ErrUnsupported = errors.New("the leader runs an older release, which does not tell changes")
+// ErrUnsupported means that the leader's release is too old for watches.
+var ErrUnsupported = errors.New("the leader runs an older release, which does not support watches")
 
 // ErrClosed means that the agent is stopping.
 var ErrClosed = errors.New("the agent is stopping")
 
-// frameLog has the changes that a leader has told.
+// frameLog buffers the changes received from the leader.
 type frameLog = changeLog[*linkpb.LockChange]
 
-// Hub has the changes that the leader tells, for all watchers of this host.
+// Hub fetches changes from the leader for all watchers of this host.
 type Hub struct {
 	ask     func(context.Context, *linkpb.Query) (*linkpb.QueryAnswer, error)
 	open    context.Context // ends with Close, and so does the wait of every watcher
@@ -140,7 +140,7 @@ func (h *Hub) follow(ctx context.Context, ready chan struct{}) {
 	}
 }
 
-// begin lets the first watchers go on, unless they have left already.
+// begin unblocks the first watchers, unless they have left already.
 func (h *Hub) begin(ready chan struct{}, log *frameLog, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -145,13 +145,13 @@ func (l *changeLog[C]) after(p Position, limit int) (out []placed[C]) {
 	return out
 }
 
-// has reports whether a change after p is such a one. known is false if the log does not have all changes
-// after p.
-func (l *changeLog[C]) has(p Position, such func(C) bool) (has, known bool) {
+// has reports whether any change after p matches. known is false if some changes after p were
+// already discarded.
+func (l *changeLog[C]) has(p Position, match func(C) bool) (has, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := l.firstAfter(p); i < len(l.changes) && !has; i++ {
-		has = such(l.at(i).change)
+		has = match(l.at(i).change)
 	}
 	return has, !p.Before(l.from)
 }

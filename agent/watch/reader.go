@@ -16,8 +16,8 @@ type Reader struct {
 	lost bool
 }
 
-// Reader returns a reader that begins after a position. If after is nil, it begins now. ctx
-// bounds only how long Reader waits for a leader. Close must follow.
+// Reader returns a reader that begins after a position. If after is nil, it begins now. ctx limits
+// only how long Reader waits for a leader. Close must follow.
 func (h *Hub) Reader(ctx context.Context, after *Position) (*Reader, error) {
 	now, err := h.changes(ctx, nil) // without a leader, this fails like any other read
 	if err != nil {
@@ -39,12 +39,12 @@ func (h *Hub) Reader(ctx context.Context, after *Position) (*Reader, error) {
 // Close lets the hub stop if nobody else watches.
 func (r *Reader) Close() { r.done() }
 
-// At returns the position up to which the reader has told everything.
+// At returns the position up to which the reader has returned all changes.
 func (r *Reader) At() Position { return r.at }
 
-// Next returns the next changes. It waits for some until ctx ends. If missed is true, some
-// changes are forgotten. The reader then goes on from now, and its watcher has to look at
-// what is held.
+// Next returns the next changes. It waits for some until ctx ends. If missed is true, some changes
+// were discarded. The reader then continues from the latest change, and its watcher must list the
+// current holds again.
 func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed bool, err error) {
 	if r.lost {
 		r.lost = false
@@ -67,7 +67,7 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 		changes = append(changes, c.change)
 	}
 	if !ok {
-		// This host began to watch later than that. The leader may still know.
+		// The hub's buffer does not go back that far, but the leader's may.
 		older, err := r.hub.changes(ctx, r.at.frame())
 		if err != nil {
 			return nil, false, err

@@ -42,14 +42,14 @@ func (r *Replica) Restored(index uint64) {
 	r.log.Restart(Position{Index: index + 1})
 }
 
-// Answer answers the question of another agent's hub.
+// Answer serves a hub's long poll.
 func (r *Replica) Answer(ctx context.Context, q *linkpb.WatchLocks) *linkpb.LockChanges {
 	if q.After == nil {
 		return &linkpb.LockChanges{Applied: r.applied.Load(), Position: r.log.Last().frame()}
 	}
 	if q.After.Index > r.applied.Load()+1 {
-		// The leader has every entry that counts. So this position is from a history that was
-		// given up: the cluster was recovered without its newest entries.
+		// The leader has every committed entry, so this position is from before a recovery that
+		// lost the newest entries.
 		return &linkpb.LockChanges{Position: r.log.Last().frame(), Missed: true}
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitMax)

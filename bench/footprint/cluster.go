@@ -36,7 +36,7 @@ func raftLock(name, path string) system {
 			"--bind", c.address(i), "--join", c.address(0), "--join", c.address(1),
 			"--data-dir", own, "--socket", own + ".sock", "--admin-socket", own + "-admin.sock",
 		}
-	}, regexp.MustCompile(`msg=linked`), regexp.MustCompile(`msg=leading|msg="serving as leader"|msg="agent failed"`)}
+	}, regexp.MustCompile(`msg=linked|msg="connected to leader"`), regexp.MustCompile(`msg=leading|msg="serving as leader"|msg="agent failed"`)}
 }
 
 func bareSerf(path string) system {

@@ -375,7 +375,7 @@ func TestLimitsOfAUser(t *testing.T) {
 		refused = a.post("acquire", `{"key":"limit","owner":"me","ttl":"5m"}`)
 	}
 	refused.is(t, 429, "RATE_LIMITED")
-	if refused.Error.Applied != "no" || !strings.Contains(refused.Error.Message, "come back in") {
+	if refused.Error.Applied != "no" || !strings.Contains(refused.Error.Message, "retry in") {
 		t.Error(refused.Raw)
 	}
 	a.post("release", `{"key":"limit","owner":"me"}`).is(t, release, reason)
