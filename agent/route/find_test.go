@@ -55,7 +55,7 @@ func TestVotersAreFoundInACrowd(t *testing.T) {
 // Agents that are still joining do not ask each other who leads.
 func TestJoiningAgentsAreNotAsked(t *testing.T) {
 	pool := crowd{{ServerID: "v", Address: "v", ClusterID: "c"}, {ServerID: "new", Address: "new"}}
-	if asked := New(Config{Gossip: pool, Raft: noRaft{}}).places(0); !slices.Equal(asked, []string{"v"}) {
+	if asked := New(Config{Gossip: pool, Raft: noRaft{}}).addresses(0); !slices.Equal(asked, []string{"v"}) {
 		t.Errorf("asks %v", asked)
 	}
 }
