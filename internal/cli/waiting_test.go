@@ -94,7 +94,7 @@ func TestRunGivesAdviceOnce(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"the policy does not allow it; ask for a rule": "the policy does not allow it; ask for a rule\n",
-		"the policy does not allow it":                 "the policy does not allow it; ask the administrator of this host's agent\n",
+		"the policy does not allow it":                 "the policy does not allow it; ask this host's administrator for access\n",
 	} {
 		a, socket := startAgent(t)
 		a.RefuseAcquires(raftlockv1.Reason_REASON_DENIED, text)
