@@ -12,13 +12,13 @@ GO     ?= go
 PYTHON ?= python3
 
 # Tools, virtual environments and their caches. The path is relative, because
-# make splits names at spaces and the folder of the clone may have one.
+# make splits names at spaces and the directory of the clone may have one.
 BIN := .bin
 
 HOST := GO='$(GO)' PYTHON='$(PYTHON)' tools/host.sh
 
 # Go, pip and "make run" keep files below HOME. If it is missing or read-only
-# (some containers and build users), a folder in the clone takes its place.
+# (some containers and build users), a directory in the clone takes its place.
 ifneq ($(shell test -w "$$HOME" && echo yes),yes)
 export HOME    := $(CURDIR)/.cache/home
 export GOFLAGS := $(GOFLAGS) -modcacherw
@@ -27,7 +27,7 @@ $(info There is no HOME that can be written to: using $(HOME))
 endif
 
 # Everything is compiled in one way, so that Go's cache has each package once: without
-# C, because the programs have to run on any host, and without the folder's name.
+# C, because the programs have to run on any host, and without the directory's name.
 # Only the race detector needs C.
 export CGO_ENABLED := 0
 export GOFLAGS     := $(GOFLAGS) -trimpath
@@ -38,15 +38,14 @@ ifneq ($(shell git status --porcelain Makefile >/dev/null 2>&1 && echo yes),yes)
 export GOFLAGS := $(GOFLAGS) -buildvcs=false
 endif
 
-# Bound on one package's tests. A package that comes near it is too slow.
+# Timeout for one package's tests. A package that comes near it is too slow.
 TEST_TIMEOUT ?= 20m
 
 # How many packages, or mutants, are tested at a time. Many tests mostly wait, for example
 # until a lease ends or a process gives up. So there are twice as many as cores.
 AT_ONCE ?= $(shell echo $$((2 * $$(nproc))))
 
-# The packages with goroutines: what they share is what the race detector is
-# for. The core (fsm, lease) has none.
+# The race detector runs only on packages with goroutines. The core (fsm, lease) has none.
 RACE_DIRS     ?= agent cmd consensus gossip link sdk/go sim trust uds
 RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
 
@@ -89,7 +88,7 @@ install: programs ## install programs, units and completions (PREFIX=/usr DESTDI
 	BIN=bin PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' deploy/install.sh
 
 .PHONY: run
-run: programs ## one host, to try it out: prints the socket and what to type next
+run: programs ## start one agent to try it out; prints its socket and what to type next
 	./bin/raftlock-sidecar --dev
 
 .PHONY: demo
@@ -113,7 +112,7 @@ test-all: build ## also the long tests: the whole simulation, upgrades, browsers
 	@$(TEST) all
 
 .PHONY: deploy-check
-deploy-check: ## run what is deployed: units, image, manifests (most of it as root)
+deploy-check: ## test the systemd units, the image and the manifests (mostly as root)
 	$(GO) test -count=1 -v -timeout $(TEST_TIMEOUT) ./deploy/...
 	$(GO) -C deploy/schematest test -count=1 -timeout $(TEST_TIMEOUT) ./...
 
@@ -128,7 +127,7 @@ adapters-test: ## test the lock for client-go, and tokens in SQLite and PostgreS
 
 .PHONY: race
 race: export CGO_ENABLED := 1
-race: host-race $(PYTHON_DEV)/$(MADE) ## run the tests of packages with goroutines under the race detector, the short way
+race: host-race $(PYTHON_DEV)/$(MADE) ## run the tests of packages with goroutines under the race detector, with -short
 	RAFTLOCK_SEED=1 RAPID_SEED=1 $(GO) test -race -short -skip '^TestSpeedOfAgents$$' -timeout $(TEST_TIMEOUT) $(RACE_PACKAGES) # it measures speed
 
 .PHONY: host-race
@@ -161,18 +160,18 @@ PYTHON_GENERATE := $(BIN)/python-generate
 
 PYTHON_SOURCES := sdk/python/pyproject.toml $(shell find sdk/python/src -name '*.py' -o -name '*.pyi')
 
-# An environment works only with the Python that made it, so another Python makes
-# it again: the file that says "made" has the version in its name.
+# A virtual environment works only with the Python that created it. So the name of its marker file has
+# the Python version, and another version recreates it.
 PYTHON_VERSION := $(shell $(PYTHON) -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null)
 MADE           := .made-$(PYTHON_VERSION)
 
 export PYTHONPYCACHEPREFIX := $(CURDIR)/$(BIN)/pycache
 export PIP_CACHE_DIR       := $(CURDIR)/$(BIN)/pip
-# A user's own settings of pip may ask for this, which no environment allows.
+# A user's pip settings may ask for --user, which fails in a virtual environment.
 export PIP_USER := 0
 
-# pip has an environment of its own, and installs into the others. To put pip into each of them
-# took 14 seconds. And a new pip finds packages in a third of the time of the one in Python 3.11.
+# pip has its own environment, and installs into the others. That is faster than a pip in each, and
+# allows a newer, faster pip than the one in Python 3.11.
 PYTHON_PIP := $(BIN)/python-pip
 
 $(PYTHON_PIP)/$(MADE):
@@ -182,7 +181,7 @@ $(PYTHON_PIP)/$(MADE):
 	$(PYTHON_PIP)/bin/python -m pip --quiet --disable-pip-version-check --no-input install --no-compile pip==26.3.1
 	@touch $@
 
-# PIP installs into the environment in whose folder the target is. Python compiles a module when
+# PIP installs into the environment in whose directory the target is. Python compiles a module when
 # it is first imported, and most of them never are.
 PIP = $(PYTHON_PIP)/bin/python -m pip --python $(@D)/bin/python --quiet --disable-pip-version-check --no-input install --no-compile
 
@@ -305,7 +304,7 @@ release: $(PYTHON_RELEASE)/$(MADE) ## build packages, archives, images and the P
 	rm -rf dist
 	$(RELEASE) $(VERSION) dist
 
-# The second build has to give the same bytes, although it is made in another folder, with
+# The second build has to give the same bytes, although it is made in another directory, with
 # another HOME, umask and time zone. It builds what is committed. The third is an older
 # version, to upgrade from.
 .PHONY: release-test
@@ -353,7 +352,7 @@ $(GENERATORS): tools/go.mod tools/go.sum
 	@touch $@
 
 .PHONY: generate
-generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## regenerate the Go and Python code of every .proto, the Kubernetes manifests, and what make reference does
+generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## regenerate the code of every .proto, the Kubernetes manifests and the reference pages
 	$(call go-generate,.)
 	$(call python-generate,sdk/python/src/raftlock/_proto)
 	@$(MAKE) reference
@@ -364,7 +363,7 @@ reference: ## regenerate docs/reference-*.md, from the help of the programs
 	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./internal/cli ./internal/sidecar
 
 .PHONY: verify
-verify: lint verify-generated verify-tidy verify-structure ## check all but behaviour; changes nothing
+verify: lint verify-generated verify-tidy verify-structure ## run linters, and check generated code, modules and structure; changes nothing
 
 # Generates into an empty directory and compares both ways, so that a stale
 # file is found, and one whose .proto is gone.
@@ -400,7 +399,7 @@ verify-structure:
 	$(GO) test ./tests/structure/... ./tests/mutant
 
 .PHONY: mutants
-mutants: ## take out each safety rule and show that a test notices (MUTANT=regexp)
+mutants: ## remove each safety rule and check that a test notices (MUTANT=regexp)
 	$(simulate) ./tests/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
 # docs/simulation.md. Seeds are random unless SEED says where to begin.
@@ -417,14 +416,14 @@ $(GO) run
 endef
 
 .PHONY: hunt
-hunt: ## take out each safety rule and look what random schedules notice (MUTANT=regexp SEEDS=100)
+hunt: ## remove each safety rule and check that random schedules notice (MUTANT=regexp SEEDS=100)
 	$(simulate) ./tests/mutant/cmd/mutants -run '$(MUTANT)' -seeds $(SEEDS)
 
 # Rules that nearly every seed notices: in twenty, all of them do.
 SOON := fsm-(exclusive|end-waits|free-promote|end-promote|order|mark-wait|reentry|token-reuse|snapshot-token|plain-satisfied)|agent-(ending|expire)
 
 .PHONY: hunt-soon
-hunt-soon: ## make hunt for a dozen rules that are noticed soon
+hunt-soon: ## make hunt for a dozen rules that are caught quickly
 	$(simulate) ./tests/mutant/cmd/mutants -run '^($(SOON))$$' -seeds 20
 
 .PHONY: sim
@@ -432,7 +431,7 @@ sim: ## run random schedules of faults on a simulated cluster (SEEDS=100 SEED=fi
 	$(simulate) ./sim/replay -seeds $(SEEDS) $(SEED:%=-first %)
 
 .PHONY: soak
-soak: ## the same for a long time (SOAK=8h SEED=first)
+soak: ## make sim for a long time (SOAK=8h SEED=first)
 	$(simulate) ./sim/replay -for $(SOAK) $(SEED:%=-first %)
 
 .PHONY: replay
@@ -445,13 +444,13 @@ minimise: ## leave faults out of a failing seed while it still fails (SEED=n)
 	$(if $(SEED),,$(error Say which seed to minimise: make minimise SEED=7))
 	$(simulate) ./sim/replay -seed $(SEED) -minimise
 
-# These find what nobody knew, which is hardly the fault of the change at hand. So
-# "make test" leaves them out, and "make search" runs them.
+# These look for unknown bugs, which are rarely caused by the current change. So "make test" omits
+# them, and "make search" runs them.
 SEARCHES := ^(TestSchedules|TestUnderFire)$$
-# These are tests too: there with fixed seeds, here with fresh ones.
+# These also run in the ordinary tests, with fixed seeds. Here they get fresh ones.
 DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances)$$
 
-# How long schedules are begun, such as 1m. If it is empty, RAFTLOCK_SCHEDULES of them run.
+# How long to keep starting schedules, such as 1m. If it is empty, RAFTLOCK_SCHEDULES of them run.
 SEARCH ?=
 
 .PHONY: search
@@ -463,11 +462,11 @@ search: programs $(PYTHON_DEV)/$(MADE) ## look for unknown bugs with fresh seeds
 		./agent/roles ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
-# How long, and optionally which faults: SEED=n. What a run that fails wrote stays
-# in .bin/fire until one passes.
+# FIRE is the duration, and SEED=n selects the faults. The files of a failed run stay in .bin/fire
+# until a run passes.
 FIRE ?= 10m
 .PHONY: fire
-fire: host-fire $(PYTHON_DEV)/$(MADE) ## torment real processes for FIRE (10m) and check what their clients saw
+fire: host-fire $(PYTHON_DEV)/$(MADE) ## inject faults into real processes for FIRE (10m), and check the clients' histories
 	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_KEEP='$(CURDIR)/$(BIN)/fire' RAFTLOCK_FIRE=$(FIRE) RAFTLOCK_SEED=$(SEED) $(GO) test -count=1 -timeout 0 -run 'TestUnderFire$$' -v ./sim/processes
 	rm -rf $(BIN)/fire
 

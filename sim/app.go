@@ -32,7 +32,7 @@ type App struct {
 
 	mu      sync.Mutex // guards the rest
 	session *raftlock.Session
-	opens   int           // also those of earlier processes with the same name
+	opens   int           // sessions opened, including by earlier processes with the same name
 	ttl     time.Duration // the longest TTL that was requested for this session
 	handles []*Handle
 	waiting int // Lock calls under way
@@ -49,7 +49,7 @@ type Handle struct {
 	App   *App
 	Lock  *raftlock.Lock
 	Name  string
-	Token uint64 // that of the grant; a conversion changes it
+	Token uint64 // the token at the grant; a conversion changes it
 
 	session  *raftlock.Session
 	mu       sync.Mutex // guards the rest
@@ -511,7 +511,7 @@ func (h *Handle) givenUp() bool {
 // it is false.
 func (h *Handle) Valid() bool { return !h.givenUp() && h.App.Alive() && h.Lock.Valid() }
 
-// Until returns the handle's deadline V, in true time.
+// Until returns the handle's holder deadline, in true time.
 func (h *Handle) Until() time.Duration { return h.App.m.Host.True(h.Lock.Deadline()) }
 
 // Alive reports whether the process lives. A stopped process lives too.

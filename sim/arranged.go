@@ -67,9 +67,9 @@ func (c *Cluster) wanted() int {
 	return cmp.Or(n, c.cfg.Voters)
 }
 
-// misarranged says what is wrong with the members of Raft, or "" if they are as they must be
-// once every agent that is left has worked in peace for a while: as many voters as the cluster
-// is to have, two standbys if there are agents for them, and Raft servers on these agents only.
+// misarranged returns what is wrong with the Raft configuration, or "". After a while without faults
+// it must have the wanted number of voters, two standbys if enough agents exist, and no Raft server on
+// any other agent.
 func (c *Cluster) misarranged() string {
 	servers := c.configuration()
 	if len(servers) == 0 {
@@ -85,7 +85,8 @@ func (c *Cluster) misarranged() string {
 		if m.node() == nil {
 			return m.Host.Name + " is a member of Raft, and runs no Raft server"
 		}
-		// As long as some do not know the newest voter, a majority that includes it may be too few.
+		// Every member must know the newest voter, or a majority that includes it may not be able to elect a
+		// leader.
 		if known, err := m.node().Servers(); err != nil || !slices.Equal(known, servers) {
 			return m.Host.Name + " does not know the newest members of Raft"
 		}
@@ -128,7 +129,7 @@ func (c *Cluster) arranged(within time.Duration) {
 	}
 }
 
-// outlook returns what the leader tells people about the members.
+// outlook returns the leader's planned membership changes, as raftlock status shows them.
 func (c *Cluster) outlook() []string {
 	if l := c.Leader(); l != nil {
 		return l.Agent().Raft().Members().GetOutlook()
@@ -139,7 +140,7 @@ func (c *Cluster) outlook() []string {
 // still waits until the members and the leader have not changed for the given time. The last
 // change may be that a voter moves to another zone. If changes go on, it ends the test.
 func (c *Cluster) still(long time.Duration) {
-	for end := c.W.Now() + mendedWithin; ; {
+	for end := c.W.Now() + repairedWithin; ; {
 		before, terms := fmt.Sprint(c.configuration()), c.W.Terms()
 		time.Sleep(long)
 		after := fmt.Sprint(c.configuration())

@@ -8,8 +8,8 @@ import (
 )
 
 // A session is opened with a TTL of 20 s, and then changes it to 600 ms. When its agent links
-// to the leader again, the reconcile must not move the session's deadline V to 20 s after the
-// open was sent: that would be far beyond the leader's deadline D.
+// to the leader again, the reconcile must not move the session's holder deadline to 20 s after the
+// open was sent: that would be far beyond the leader deadline.
 func TestBugReconcileMovesVByFormerTTL(t *testing.T) {
 	story(t, func(c *Cluster) {
 		a := c.open(c.Forwarders[0], "a", 20*time.Second)

@@ -24,8 +24,8 @@ func (c *calm) quiet(at time.Duration) time.Duration {
 	return at - c.since
 }
 
-// settled returns for how long the cluster has had no excuse for an error: the time without
-// a fault, less calmGrace.
+// settled returns the time since the last fault, minus calmGrace. During that time the cluster must
+// work normally.
 func (c *calm) settled(at time.Duration) time.Duration { return max(0, c.quiet(at)-calmGrace) }
 
 // spared reports whether a process and the cluster have been undisturbed for longer than
@@ -53,7 +53,7 @@ func (k *Checks) disturb(lasting int) {
 	k.calm.since = k.w.Now()
 }
 
-// calmFor returns for how long the cluster has had no excuse for an error (see settled).
+// calmFor returns how long the cluster has been expected to work normally (see settled).
 func (k *Checks) calmFor() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -15,7 +15,7 @@ type leakCheck struct {
 	calm    *calm
 	beliefs *beliefs
 	// When each session and each hold was first found without a believer. A renewal of a
-	// session starts its time anew.
+	// session resets its time.
 	sessions map[fsm.ID]time.Duration
 	holds    map[uint64]time.Duration
 	// When each session was first found to list a process that is gone, and when the process
@@ -63,7 +63,7 @@ func (c *leakCheck) look(at time.Duration, o census) string {
 			continue
 		}
 		if alone(c.holds, token, held[token], at) > c.patience(at, x.TTLNanos) {
-			return fmt.Sprintf("%s is held with token %d, TTL %v, and nobody believes so", x.Lock, token, time.Duration(x.TTLNanos))
+			return fmt.Sprintf("%s is held with token %d, TTL %v, but no process believes that it holds it", x.Lock, token, time.Duration(x.TTLNanos))
 		}
 	}
 	for _, s := range o.sessions {
@@ -93,10 +93,10 @@ func (c *leakCheck) look(at time.Duration, o census) string {
 			return fmt.Sprintf("session %x lists %d processes that are gone", s.ID[:4], o.gone[s.ID])
 		}
 		if s.Answers > answersKept {
-			return fmt.Sprintf("session %x keeps %d answers, though who asked has them", s.ID[:4], s.Answers)
+			return fmt.Sprintf("session %x keeps %d answers, although the client has received them", s.ID[:4], s.Answers)
 		}
 		if alone(c.sessions, s.ID, believed, at) > most {
-			return fmt.Sprintf("session %x (%s), TTL %v, lives, and no process that runs believes so", s.ID[:4], s.Owner+s.Agent, time.Duration(s.TTLNanos))
+			return fmt.Sprintf("session %x (%s), TTL %v, still exists, but no running process believes that it has it", s.ID[:4], s.Owner+s.Agent, time.Duration(s.TTLNanos))
 		}
 	}
 	return ""

@@ -10,13 +10,12 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// leaseCheck checks that the deadline V of a holder has passed, on the clock of its own
-// host, before anybody else is granted the lock (design sections 1 and 5). It looks at
-// the instant of the grant, and again and again after it, because V must not move forward
-// again either.
+// leaseCheck checks that a holder deadline has passed, on the holder's own clock, before anybody else
+// is granted the lock (design sections 1 and 5). It checks at the instant of the grant, and repeatedly
+// afterwards, because the deadline must not move forward again either.
 //
-// Those who share a lock have one token, and a permit excludes only holders of the same
-// permit. So nobody's deadline has to pass for them.
+// Holders of a shared lock have one token, and a permit excludes only holders of the same permit. No
+// deadline has to pass between them.
 type leaseCheck struct {
 	newest map[string]*newest
 	// permits says which permit a token is for.
@@ -59,7 +58,7 @@ type beliefs struct {
 // checked so often that it would have been found if it were still valid.
 const claimsMax = 32
 
-// overdueMax is how long after its deadline D a session must have been ended.
+// overdueMax is how soon after its leader deadline a session must be ended.
 const overdueMax = time.Second
 
 func newLeaseCheck() *leaseCheck {
@@ -162,7 +161,7 @@ func (c *leaseCheck) overtaken(lock string) string {
 	}
 	for _, x := range c.claims[lock] {
 		if !x.Valid() {
-			continue // as nearly all of them, so this comes first
+			continue // the common case, so it is checked first
 		}
 		if rival, token := c.rival(x); token < rival && c.valid(x) {
 			holder, _, _ := x.grant()
@@ -172,9 +171,8 @@ func (c *leaseCheck) overtaken(lock string) string {
 	return ""
 }
 
-// outlived returns an error if a holder's deadline V is later than the leader's deadline
-// D. Then the lock could be granted to somebody else before V, even if nobody asks for it
-// now.
+// outlived returns an error if the holder deadline is later than the leader deadline. The lock could
+// then be granted again too early, even if nobody is asking for it now.
 func (c *leaseCheck) outlived(o read) string {
 	if c.off || o.until == 0 {
 		return ""
@@ -191,7 +189,7 @@ func (c *leaseCheck) outlived(o read) string {
 	return ""
 }
 
-// until returns the latest V of each token of a lock.
+// until returns the latest holder deadline of each token of a lock.
 func (b *beliefs) until(lock string) map[uint64]time.Duration {
 	out := make(map[uint64]time.Duration)
 	for _, x := range b.claims[lock] {

@@ -11,7 +11,7 @@ import (
 // change. The log says when a part of it is over, and that must not be too early.
 type leastCheck struct {
 	begun map[uint64]begunHold // by token
-	// off switches it off: clocks are out of bounds, so a leader measures anything.
+	// off switches it off: clocks are out of bounds, so the leader's measurements are meaningless.
 	off bool
 }
 

@@ -76,7 +76,7 @@ func (c *linearCheck) see(at time.Duration, o any) string {
 		c.lock(o.lock).steps.Add(o.began, at, linear.Read, o.token)
 		return c.later(o, at)
 	case ended:
-		if !o.failed { // if the run has failed already, the search for an order could take for ever
+		if !o.failed { // if the run has failed already, the search for an order could take forever
 			return c.judge()
 		}
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // membersCheck checks the changes of Raft's members. No change may leave fewer voters that can
-// answer than a majority: such a cluster would stand still. And every member must know all
+// answer than a majority: such a cluster would be unavailable. And every member must know all
 // commands of the cluster's version.
 type membersCheck struct{ calm *calm }
 

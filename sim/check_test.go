@@ -422,7 +422,7 @@ func leaseUntil(clock, v time.Duration) *api.SessionResponse {
 	}}}
 }
 
-// fakeHold is a handle that believes for ever that it holds its lock.
+// fakeHold is a handle that believes forever that it holds its lock.
 type fakeHold struct {
 	holder, lock string
 	token        uint64

@@ -13,7 +13,7 @@ import (
 // the lock.
 type ttlCheck struct {
 	ends map[fsm.ID]time.Duration // the earliest end of each plain session
-	// off switches it off: clocks are out of bounds, so a leader measures anything.
+	// off switches it off: clocks are out of bounds, so the leader's measurements are meaningless.
 	off bool
 }
 

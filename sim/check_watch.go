@@ -38,7 +38,7 @@ type watched struct {
 	truth  picture
 	next   int // the first change of the history that is not in truth
 	last   *api.Position
-	// complete: everything was told that was held when the watch began.
+	// complete is true once the watcher has received the initial state.
 	complete bool
 }
 

@@ -14,7 +14,7 @@ import (
 // not look at the clock: the SDK looks at it too, which hides the mistake.
 type wordCheck struct {
 	streams map[any]*words
-	// off switches it off: clocks are out of bounds, so an agent's timers are late by them.
+	// off switches it off: clocks are out of bounds, so the agent's timers can be late.
 	off bool
 }
 
@@ -22,7 +22,7 @@ type wordCheck struct {
 type words struct {
 	to    string
 	clock func() time.Duration // of the host
-	// holds are the holds of which the application was told, with the latest V of each.
+	// holds are the holds of which the application was told, with the latest holder deadline of each.
 	holds map[uint64]time.Duration
 	// given are the holds that the application has given up. What the agent says about them
 	// later does not matter.
@@ -116,7 +116,7 @@ func (w *words) stands(st *api.Standing) string {
 	return ""
 }
 
-// renewed handles a newer V for all holds. It returns an error if the old V of a hold had
+// renewed handles a newer holder deadline for all holds. It returns an error if the old holder deadline of a hold had
 // passed already: the agent must first tell the application that this hold is lost.
 func (w *words) renewed(v, clock time.Duration) string {
 	for seq, was := range w.holds {
@@ -133,7 +133,7 @@ func (w *words) renewed(v, clock time.Duration) string {
 	return ""
 }
 
-// saidWithin is how long after V an agent may take to report a loss.
+// saidWithin is how long after the holder deadline an agent may take to report a loss.
 const saidWithin = 20 * time.Millisecond
 
 func (w *words) silent() string {

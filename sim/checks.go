@@ -210,7 +210,7 @@ func (k *Checks) converted(x claim) { k.tell(converted{x}) }
 // released notes that a release was acknowledged.
 func (k *Checks) released(lock string, token uint64) { k.tell(released{lock, token}) }
 
-// believed returns, in true time, the deadline V of each token of a lock of which
+// believed returns, in true time, the holder deadline of each token of a lock of which
 // somebody was told.
 func (k *Checks) believed(lock string) map[uint64]time.Duration {
 	k.mu.Lock()

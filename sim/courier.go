@@ -14,7 +14,7 @@ type courier struct {
 	timer   *time.Timer
 }
 
-// errand is something to do at a certain time. It must not wait.
+// errand is a scheduled function. It must not block.
 type errand struct {
 	at time.Duration
 	n  uint64 // if two errands have the same time, the one with the lower n runs first

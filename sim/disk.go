@@ -16,7 +16,7 @@ var (
 	ErrIO = errors.New("input/output error")
 )
 
-// The least and the most time that one durable write takes.
+// The minimum and maximum time that one durable write takes.
 const (
 	writeMin = 500 * time.Microsecond
 	writeMax = 4 * time.Millisecond

@@ -16,7 +16,7 @@ import (
 // fault is one way to break something.
 type fault struct {
 	name string
-	// often is how often the fault is drawn: one with 2 comes twice as often as one with 1.
+	// often is the fault's weight: a fault with 2 is drawn twice as often as one with 1.
 	often int
 	// spares is true if the fault harms only its target. The checkers then still require
 	// that everybody else notices nothing.
@@ -357,8 +357,8 @@ type aim struct {
 	kind   string // the beginning of the frame's kind, or a pattern for path.Match
 	action Action
 	spares bool // the same as in fault
-	// The fault happens at the left-th matching frame, and then again more times, each time
-	// at the second matching frame after the last. World.mu guards both.
+	// left counts the matching frames until the fault. It then repeats again more times, at every second
+	// matching frame. World.mu guards both.
 	left, again int
 }
 

@@ -27,7 +27,7 @@ type Wall struct {
 
 // Firewall blocks the connections for which stops returns true. stops must be quick, and must always
 // return the same for the same hosts.
-func (n *Net) Firewall(name string, how Wall, stops func(dialler, dialled *Host) bool) (mend func()) {
+func (n *Net) Firewall(name string, how Wall, stops func(dialler, dialled *Host) bool) (undo func()) {
 	f := &wall{stops, how}
 	n.change("firewall: "+name, func() {
 		n.walls = append(n.walls, f)
@@ -38,7 +38,7 @@ func (n *Net) Firewall(name string, how Wall, stops func(dialler, dialled *Host)
 		}
 	})
 	return func() {
-		n.change("mend: "+name, func() { n.walls = slices.DeleteFunc(n.walls, func(x *wall) bool { return x == f }) })
+		n.change("undo: "+name, func() { n.walls = slices.DeleteFunc(n.walls, func(x *wall) bool { return x == f }) })
 	}
 }
 

@@ -159,7 +159,7 @@ var frameStories = []frameStory{
 	{name: "lost and taken anew", least: 200, expires: true, voters: 5, sampled: true, draws: 200, prepare: func(s *stage) {
 		s.heldAndWaited()
 	}, tell: func(s *stage) {
-		// When a's agent comes back, the deadline V of a's session has passed. The session
+		// When a's agent comes back, the holder deadline of a's session has passed. The session
 		// usually still lives, because the new leader gave it a whole new lease.
 		s.crash(s.c.Leader(), 300*time.Millisecond)
 		s.crash(s.a.m, framesTTL+300*time.Millisecond)
@@ -418,8 +418,8 @@ func (s *stage) unlockAll() {
 		if !h.Valid() {
 			continue
 		}
-		// The faults may have lasted so long that the session's deadline V passes during this
-		// call, and then the leader's deadline D.
+		// The faults may have lasted so long that the session's holder deadline passes during this
+		// call, and then the leader deadline.
 		if err := h.Unlock(ctx); !errors.Is(err, raftlock.ErrLost) && !errors.Is(err, raftlock.ErrSessionEnded) {
 			s.c.must(h.App.Name+" unlocks "+h.Name, err)
 		}

@@ -30,9 +30,9 @@ const (
 	framesRecords  = 5
 	framesHitsMin  = 90 // percent of the runs in which the frame of the fault must occur
 	// A fault stops one agent at most, and three voters go on without one. Five take twice the
-	// processor time.
+	// CPU time.
 	framesVoters = 3
-	// Half of the processor time of a run is spent until the cluster has its first leader. So
+	// Half of the CPU time of a run is spent until the cluster has its first leader. So
 	// this many runs follow each other in one cluster, unless the story needs a new one (see
 	// frameStory.anew). After each run the cluster must be whole again, and without sessions.
 	framesTogether = 10
@@ -63,7 +63,7 @@ func TestFrames(t *testing.T) {
 		})
 	}
 	used = processorTime(t) - used
-	t.Logf("%d runs, %d of them missed their frame; %.0f virtual s in %.1f s of processor time",
+	t.Logf("%d runs, %d of them missed their frame; %.0f virtual s in %.1f s of CPU time",
 		sum.runs, sum.missed, sum.virtual.Seconds(), used.Seconds())
 	if sum.missed*100 > sum.runs*(100-framesHitsMin) {
 		t.Errorf("%d of %d runs missed their frame", sum.missed, sum.runs)

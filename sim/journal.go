@@ -8,7 +8,7 @@ import (
 
 const (
 	// journalHalf is the size of each half of a simulated journal. It has room for eight short
-	// records only. So entries are moved out of it all the time, and crashes fall into that.
+	// records only. So entries are moved out of it all the time, and crashes often hit such a move.
 	journalHalf = 8 * journalBlock
 	// journalBlock is how much of a journal the disk writes as a whole.
 	journalBlock = 4096

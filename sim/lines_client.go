@@ -14,13 +14,13 @@ import (
 	agentlines "github.com/raftlock/raftlock/agent/lines"
 )
 
-// lineClient is a session of an App that speaks JSON lines. It does the duties of docs/protocol.md,
-// whose numbers the comments have, and nothing more. Its clock has its own origin and rate.
+// lineClient is an App's session over the JSON-lines protocol. It implements exactly the duties of
+// docs/protocol.md; the numbers in the comments refer to them. Its clock has its own origin and rate.
 type lineClient struct {
 	owner
 	ttl   time.Duration
 	clock *Clock
-	rng   *rand.Rand // for connect alone
+	rng   *rand.Rand // used only by connect
 
 	// over ends when the session does, with the reason of bye as its cause.
 	over     context.Context
@@ -35,7 +35,7 @@ type lineClient struct {
 	out    chan line            // to the connection's writer; nil: there is no connection
 }
 
-// lineLock is one id. It implements claim.
+// lineLock is one lock request, identified by its id. It implements claim.
 type lineLock struct {
 	c        *lineClient
 	id       uint64
@@ -43,7 +43,7 @@ type lineLock struct {
 	token    uint64
 	frozen   int64
 	unlocked bool
-	reason   string // that of gone
+	reason   string // from the "gone" message
 	// decided is closed when the lock is held or gone, lost when it is not valid any more, and gone
 	// when the agent or the end of the session says so.
 	decided, lost, gone chan struct{}
@@ -235,7 +235,8 @@ func (c *lineClient) close() {
 	c.hangUp()
 }
 
-// lock asks for a lock with the fields of ask. An error is that of ctx, or has the reason of gone or bye as its text.
+// lock requests a lock with the fields of ask. The error is ctx's, or its text is the reason from a
+// "gone" or "bye" message.
 func (c *lineClient) lock(ctx context.Context, ask line) (*lineLock, error) {
 	a, checks := c.app, c.app.m.c.Checks
 	ctx, cancel := a.within(ctx)

@@ -14,7 +14,7 @@ func (s *Schedule) speaksLines(name string) bool {
 	return s.c.W.Rand("lines").IntN(4) == 0 && s.c.W.Rand("lines/"+name).IntN(2) == 0
 }
 
-// workByLines is work for such an application.
+// workByLines is the workload of an application that uses JSON lines.
 func (s *Schedule) workByLines(a *App, rng *rand.Rand) {
 	for s.stop.Err() == nil && a.Alive() {
 		ctx, cancel := context.WithTimeout(s.stop, 20*time.Second)
@@ -39,7 +39,7 @@ func (s *Schedule) workByLines(a *App, rng *rand.Rand) {
 	}
 }
 
-// stepByLines takes a lock in one of the ways that step and mix have, and releases it.
+// stepByLines acquires and releases a lock, with the same variety as step and mix.
 func (s *Schedule) stepByLines(c *lineClient, rng *rand.Rand) {
 	ask := line{Name: s.lockName(rng), Priority: rng.IntN(2)}
 	patience, holds := 100*time.Millisecond+s.pace*time.Duration(rng.Int64N(int64(8*time.Second))), time.Second

@@ -81,13 +81,13 @@ func (s *Schedule) live() {
 		}
 	}
 	over, end := context.WithCancel(context.Background())
-	var mends []func()
+	var undos []func()
 	for _, m := range broken {
 		rng := c.W.Rand("liveness/" + m.Host.Name) // one for each host, because some ways use it later too
 		way := one(rng, ways)
 		s.broken = append(s.broken, fmt.Sprintf("%s %s", m.Host, way.name))
-		if mend := way.do(over, m.Host, one(rng, healthy).Host, rng); mend != nil {
-			mends = append(mends, mend)
+		if undo := way.do(over, m.Host, one(rng, healthy).Host, rng); undo != nil {
+			undos = append(undos, undo)
 		}
 	}
 	c.W.Logf("broken from now on: %v", s.broken)
@@ -108,8 +108,8 @@ func (s *Schedule) live() {
 	cancel()
 	s.Served = c.W.Now() - began
 	end()
-	for _, mend := range mends {
-		mend()
+	for _, undo := range undos {
+		undo()
 	}
 	c.Checks.disturb(-1)
 }
@@ -141,11 +141,11 @@ func (s *Schedule) served(ctx context.Context, a *App, first int) error {
 	return nil
 }
 
-// way is one way in which a host can stay broken. mend repairs it. If mend is nil,
+// way is one way in which a host can stay broken. undo repairs it. If undo is nil,
 // Schedule.heal does that.
 type way struct {
 	name string
-	do   func(over context.Context, h, friend *Host, rng *rand.Rand) (mend func())
+	do   func(over context.Context, h, friend *Host, rng *rand.Rand) (undo func())
 }
 
 var ways = []way{

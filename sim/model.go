@@ -123,7 +123,7 @@ func (m *model) command(c *command.Command, r *command.Result, events []fsm.Even
 			m.sessions[e.Session] = &modelSession{attachment: e.Attachment, plain: e.Incarnation == 0, over: map[uint64]bool{}, single: map[uint64]bool{}}
 		case fsm.EventResumed:
 			if m.sessions[e.Session] == nil {
-				return "resumes a session that there is not"
+				return "resumes a session that does not exist"
 			}
 			m.sessions[e.Session].attachment = e.Attachment
 		}
@@ -226,7 +226,7 @@ func (m *model) take(c *command.Command, r *command.Result, events []fsm.Event) 
 	l := m.lock(x.lock)
 	if len(r.Standings) == 0 {
 		if r.Code == command.Code_CODE_HELD && m.sessions[x.session] == nil && l.open(x) {
-			return "is answered that it is held, and it could have it"
+			return "is refused as held, although the lock is available"
 		}
 		return ""
 	}
@@ -238,7 +238,7 @@ func (m *model) take(c *command.Command, r *command.Result, events []fsm.Event) 
 			return "is told that it is over, and it is not"
 		}
 		if r.Code == command.Code_CODE_HELD && !m.sessions[x.session].over[x.seq] && l.open(x) {
-			return "is refused, and it could have the lock"
+			return "is refused, although the lock is available"
 		}
 		m.sessions[x.session].over[x.seq] = true
 	case known != nil:
@@ -318,7 +318,7 @@ func (m *model) event(c *command.Command, e fsm.Event) string {
 	switch e.Kind {
 	case fsm.EventEnded:
 		if m.sessions[e.Session] == nil {
-			return "ends a session that there is not"
+			return "ends a session that does not exist"
 		}
 		keeps := always
 		if e.Reason == command.EndReason_END_REASON_FORCED || c.GetPlainCancel() != nil {
@@ -369,7 +369,7 @@ func (l *modelLock) next() (first *modelClaim) {
 }
 
 // idle removes locks that nobody holds or waits for. If the next waiter could have a lock,
-// that is an error: the command that makes place must also grant the lock.
+// that is an error: the command that makes room must also grant the lock.
 func (m *model) idle() string {
 	for _, x := range m.changes {
 		l := m.locks[x.lock]
@@ -377,7 +377,7 @@ func (m *model) idle() string {
 			continue
 		}
 		if next := l.next(); next != nil && l.fits(next) {
-			return fmt.Sprintf("%s has place for the next one, and %d wait", x.lock, len(l.queue))
+			return fmt.Sprintf("%s has room for the next waiter, but %d still wait", x.lock, len(l.queue))
 		}
 		if len(l.holds) == 0 {
 			delete(m.locks, x.lock)

@@ -30,7 +30,7 @@ func (x *modelClaim) named(token uint64) bool {
 	return token == x.token || token != 0 && token == x.former
 }
 
-// fits reports whether the lock has place for one more claim beside the present holds.
+// fits reports whether the lock has room for one more claim beside the present holds.
 func (l *modelLock) fits(x *modelClaim) bool {
 	if len(l.holds) == 0 {
 		return true

@@ -37,7 +37,7 @@ type Net struct {
 	repeat             time.Duration
 }
 
-// The least and the most delay of a message, unless SetDelay has changed them.
+// The minimum and maximum delay of a message, unless SetDelay has changed them.
 const (
 	DelayLeast = 200 * time.Microsecond
 	DelayMost  = 3 * time.Millisecond
@@ -113,24 +113,24 @@ func (n *Net) change(note string, f func()) {
 	n.w.kick()
 }
 
-// sever makes a cut. mend ends this cut, and no other.
-func (n *Net) sever(name string, stops func(from, to *Host, heartbeat bool) bool) (mend func()) {
+// sever makes a cut. undo ends this cut, and no other.
+func (n *Net) sever(name string, stops func(from, to *Host, heartbeat bool) bool) (undo func()) {
 	c := &cut{stops}
 	n.change(name, func() { n.cuts = append(n.cuts, c) })
 	return func() {
-		n.change("mend: "+name, func() { n.cuts = slices.DeleteFunc(n.cuts, func(x *cut) bool { return x == c }) })
+		n.change("undo: "+name, func() { n.cuts = slices.DeleteFunc(n.cuts, func(x *cut) bool { return x == c }) })
 	}
 }
 
 // Sever stops all messages between two hosts for which cut returns true. cut must be
 // quick, and must always return the same for the same hosts.
-func (n *Net) Sever(name string, cut func(from, to *Host) bool) (mend func()) {
+func (n *Net) Sever(name string, cut func(from, to *Host) bool) (undo func()) {
 	return n.sever(name, func(from, to *Host, _ bool) bool { return cut(from, to) })
 }
 
 // Partition splits the hosts into groups. Hosts in different groups cannot reach each
 // other. Hosts that are in none of the given groups form one more group.
-func (n *Net) Partition(groups ...[]*Host) (mend func()) {
+func (n *Net) Partition(groups ...[]*Host) (undo func()) {
 	group := make(map[*Host]int)
 	for i, hosts := range groups {
 		for _, h := range hosts {
@@ -141,28 +141,28 @@ func (n *Net) Partition(groups ...[]*Host) (mend func()) {
 }
 
 // Isolate cuts a host off from all others, both ways.
-func (n *Net) Isolate(h *Host) (mend func()) {
+func (n *Net) Isolate(h *Host) (undo func()) {
 	return n.Sever("isolate "+h.Name, func(from, to *Host) bool { return from == h || to == h })
 }
 
 // Cut cuts one direction: nothing that a sends reaches b.
-func (n *Net) Cut(a, b *Host) (mend func()) {
+func (n *Net) Cut(a, b *Host) (undo func()) {
 	return n.Sever(fmt.Sprintf("cut %s->%s", a, b), func(from, to *Host) bool { return from == a && to == b })
 }
 
 // Mute stops everything that the host sends to others. It still receives.
-func (n *Net) Mute(h *Host) (mend func()) {
+func (n *Net) Mute(h *Host) (undo func()) {
 	return n.Sever("mute "+h.Name, func(from, _ *Host) bool { return from == h })
 }
 
 // Deafen stops everything that others send to the host. It can still send.
-func (n *Net) Deafen(h *Host) (mend func()) {
+func (n *Net) Deafen(h *Host) (undo func()) {
 	return n.Sever("deafen "+h.Name, func(_, to *Host) bool { return to == h })
 }
 
 // HeartbeatsOnly stops everything that others send to the host, except raft's empty
 // heartbeats. The host can still send.
-func (n *Net) HeartbeatsOnly(h *Host) (mend func()) {
+func (n *Net) HeartbeatsOnly(h *Host) (undo func()) {
 	return n.sever("heartbeats only to "+h.Name, func(_, to *Host, heartbeat bool) bool { return to == h && !heartbeat })
 }
 
@@ -188,7 +188,7 @@ func (n *Net) SetLoss(p float64) {
 	n.change(fmt.Sprintf("loss %v", p), func() { n.loss = p })
 }
 
-// SetDelay sets the least and the most delay of a message in one direction.
+// SetDelay sets the minimum and maximum delay of a message in one direction.
 func (n *Net) SetDelay(least, most time.Duration) {
 	n.change(fmt.Sprintf("delay %v to %v", least, most), func() { n.minDelay, n.maxDelay = least, most })
 }

@@ -33,7 +33,7 @@ func TestReach(t *testing.T) {
 		{"one way", func(n *Net, a, b, _ *Host) { n.Cut(a, b) }, false, false, true, true},
 		{"isolate", func(n *Net, a, _, _ *Host) { n.Isolate(a) }, false, false, false, true},
 		{"mute", func(n *Net, _, b, _ *Host) { n.Mute(b) }, false, false, true, false},
-		{"mended", func(n *Net, a, b, _ *Host) { n.Mute(b); n.Isolate(a)() }, false, false, true, false},
+		{"undone", func(n *Net, a, b, _ *Host) { n.Mute(b); n.Isolate(a)() }, false, false, true, false},
 		{"heartbeats only", func(n *Net, _, b, _ *Host) { n.HeartbeatsOnly(b) }, false, false, true, false},
 		{"all lost", func(n *Net, _, _, _ *Host) { n.SetLoss(1) }, false, false, false, false},
 		{"healed", func(n *Net, a, b, c *Host) {

@@ -63,8 +63,8 @@ type confirmed struct {
 	asked time.Duration
 }
 
-// rearranged means that a leader is about to change the members of Raft. After that there are
-// so many voters, of which so many can answer the leader now.
+// rearranged means that a leader is about to change the Raft configuration. voters is the number of
+// voters after the change, and answer how many of them can reach the leader now.
 type rearranged struct {
 	leader         *Host
 	change         string
@@ -114,7 +114,7 @@ type claim interface {
 	// Valid reports whether the holder would see a valid lock now, on the clock of its
 	// own host.
 	Valid() bool
-	// Until returns the deadline V, in true time.
+	// Until returns the holder deadline, in true time.
 	Until() time.Duration
 }
 
@@ -179,9 +179,8 @@ type read struct {
 	// token is that of the lock's holder, or 0 if nobody holds the lock. index is the log
 	// index of the state from which the read was answered.
 	token, index uint64
-	// believed is the holder's deadline V when the read began. until is the leader's
-	// deadline D, and over says whether D has passed. If D is not known, all three are
-	// zero.
+	// believed is the holder deadline when the read began. until is the leader deadline, and over is true
+	// if it has passed. If the leader deadline is unknown, all three are zero.
 	believed, until time.Duration
 	over            bool
 }

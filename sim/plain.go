@@ -62,8 +62,8 @@ func (p *plainHold) extend(sent time.Duration, r *command.Result) bool {
 // several callers use the same id, at different agents, and also after it was answered.
 const plainIDs = 3
 
-// plainly is a caller without a session, like curl in a loop. It sends plain requests,
-// mostly to the same agent, until the schedule halts.
+// plainly runs a caller without a session, like curl in a loop. It sends plain requests, mostly to the
+// same agent, until the schedule halts.
 func (s *Schedule) plainly(owner string, n int) {
 	rng := s.c.W.Rand(fmt.Sprintf("plain/%s/%d", owner, n))
 	members := s.c.Members()

@@ -20,8 +20,8 @@ type Pool struct {
 	hidden  map[[2]string]bool // by the names of the viewer and of the hidden member
 	changed chan struct{}
 	reads   int // how often an agent has read the whole list
-	// islands is nil while the join targets work. After that, an agent sees only those that have the
-	// same island: the name and incarnation of one of them. The keys are the names of the hosts.
+	// islands maps each host name to its gossip island, named after one agent and its incarnation. Agents
+	// see only their own island. It is nil while the join targets work.
 	islands map[string]string
 	// addresses: members have gossip addresses although there are no islands.
 	addresses bool

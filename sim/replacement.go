@@ -20,10 +20,10 @@ const (
 	// awayMax is how long a host may be away before it comes back. In half that time, another
 	// host has its place.
 	awayMax = 2 * time.Minute
-	// mendedWithin is how long the cluster may take to have all its voters and standbys. The
+	// repairedWithin is how long the cluster may take to have all its voters and standbys. The
 	// longest wait is for a standby that is away: the leader gives it a minute. Several such
 	// waits can follow one another.
-	mendedWithin = 5 * time.Minute
+	repairedWithin = 5 * time.Minute
 	// stillFor is how long nothing may change after that. It is longer than all times after
 	// which a leader makes changes.
 	stillFor = 2 * time.Minute
@@ -106,8 +106,7 @@ var hostFaults = []fault{
 	{"finish the upgrade", 4, true, func(x *strike) { x.on = append(x.on, fmt.Sprint(x.s.c.finishUpgrade())) }},
 }
 
-// watchMajority reports a fault for as long as so many voters are away that the others are no
-// majority.
+// watchMajority reports a fault to the checkers while the remaining voters are not a majority.
 func (s *Schedule) watchMajority() {
 	for s.stop.Err() == nil {
 		voters, up := 0, 0
@@ -127,9 +126,9 @@ func (s *Schedule) watchMajority() {
 	}
 }
 
-// newestServers returns the members of Raft, as the server knows them that has the most of the
-// log. It is empty if no server runs. What the last leader said is no help: it may have changed
-// the members in its last moment.
+// newestServers returns the Raft configuration of the server with the longest log, or nothing if no
+// server runs. The last leader's view is not enough: it may have changed the configuration just before
+// it failed.
 func (c *Cluster) newestServers() (newest []consensus.Server) {
 	var most consensus.LogEnd
 	for _, m := range c.present() {
@@ -179,7 +178,7 @@ func (s *Schedule) mayLose(m *Member) bool {
 	return left > voters/2
 }
 
-// awaitMayLose waits until a member may lose its disk, but not for ever.
+// awaitMayLose waits until a member may lose its disk, but not forever.
 func (x *strike) awaitMayLose(m *Member) bool {
 	for end := x.s.c.W.Now() + time.Minute; x.s.c.W.Now() < end; time.Sleep(50 * time.Millisecond) {
 		if m.Host.Lost() {
@@ -270,8 +269,8 @@ func (x *strike) drain(m *Member) {
 	})
 }
 
-// setVoters is what an administrator does who wants more voters, or fewer. He does it only
-// while all is well.
+// setVoters changes the number of voters, as an administrator would: only while the cluster is
+// healthy.
 func (x *strike) setVoters() {
 	c, n := x.s.c, one(x.rng, []uint32{3, 5})
 	if c.misarranged() != "" || len(c.present()) < 1+int(n) {
@@ -295,6 +294,6 @@ func (s *Schedule) finish() {
 			c.Fatal("the cluster's version is %d, and all agents are new", version)
 		}
 	}
-	c.arranged(mendedWithin)
+	c.arranged(repairedWithin)
 	c.still(stillFor)
 }

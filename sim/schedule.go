@@ -30,8 +30,7 @@ type Schedule struct {
 	// Faults counts the injected faults, by name.
 	Faults map[string]int
 	broken []string // the hosts that stay broken while the majority is healthy, and how
-	// pace makes the schedule slower: all rests, and the times between faults, are so
-	// many times as long.
+	// pace slows the schedule down: it multiplies all rests, and the times between faults.
 	pace   time.Duration
 	ttls   []time.Duration
 	hellos atomic.Int64
@@ -99,7 +98,7 @@ func RunSchedule(c *Cluster) *Schedule {
 }
 
 // RunLife runs a schedule at the pace of a real cluster. Holders keep a lock for a while,
-// and there are minutes between faults. One hour of it needs as much processor time as
+// and there are minutes between faults. One hour of it needs as much CPU time as
 // some minutes of RunSchedule.
 func RunLife(c *Cluster) *Schedule { return run(c, safety, lifePace, lifeTTLs, nil) }
 
@@ -222,7 +221,7 @@ func (s *Schedule) heal() {
 		}
 	}
 	s.c.Checks.disturb(0)
-	s.c.arranged(mendedWithin)
+	s.c.arranged(repairedWithin)
 }
 
 // alive returns the living applications of a member's host, or of all hosts if of is nil.
@@ -375,7 +374,7 @@ func (s *Schedule) accompany(a *App, rng *rand.Rand) {
 	joins.Kill()
 }
 
-// close ends the application's session. It does not wait for ever: if the cluster cannot
+// close ends the application's session. It does not wait forever: if the cluster cannot
 // be reached, the session ends with its lease.
 func (s *Schedule) close(a *App) {
 	if err := a.Session().Err(); err != nil && a.Alive() {
@@ -481,7 +480,7 @@ func (s *Schedule) giveUp(h *Handle) {
 	}
 }
 
-// rest does the same as pause, but for as many times as long as the schedule's pace says.
+// rest is like pause, multiplied by the schedule's pace.
 func (s *Schedule) rest(rng *rand.Rand, most time.Duration) { s.pause(rng, s.pace*most) }
 
 func (s *Schedule) pause(rng *rand.Rand, most time.Duration) {

@@ -32,7 +32,7 @@ func working(t *testing.T, virtual time.Duration) {
 }
 
 // TestSpeedOfAgents prints how many seconds of a cluster's life are simulated in one second of
-// processor time. It fails if that number falls by an order of magnitude.
+// CPU time. It fails if that number falls by an order of magnitude.
 func TestSpeedOfAgents(t *testing.T) {
 	needs.Long(t)
 	const virtual = 200 * time.Second

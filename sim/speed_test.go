@@ -23,7 +23,7 @@ func quiet(t *testing.T, virtual time.Duration) {
 }
 
 // TestSpeed fails if the simulation becomes slower by an order of magnitude. It counts
-// processor time, because the machine may be busy with other work.
+// CPU time, because the machine may be busy with other work.
 func TestSpeed(t *testing.T) {
 	const virtual = 200 * time.Second
 	began, used := time.Now(), processorTime(t)

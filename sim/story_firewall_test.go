@@ -128,9 +128,9 @@ func TestStoryFirewallDeposesNobody(t *testing.T) {
 		}
 		for _, stops := range []func(_, _ *Host) bool{into(others[0]), outOf(others[0]), half} {
 			for _, how := range []Wall{{}, {Reject: true}} {
-				mend := c.W.Net.Firewall("at some", how, stops)
+				undo := c.W.Net.Firewall("at some", how, stops)
 				time.Sleep(4 * time.Second)
-				mend()
+				undo()
 				c.settledLeader()
 				c.mustStillLead(leader, term)
 			}
@@ -178,7 +178,7 @@ func TestStoryPortClosedEverywhere(t *testing.T) {
 func TestStorySuccessorsFailToo(t *testing.T) {
 	story(t, func(c *Cluster) {
 		leader, term, _ := c.settledLeader()
-		mend := c.W.Net.Firewall("into the leader", Wall{}, into(leader))
+		undo := c.W.Net.Firewall("into the leader", Wall{}, into(leader))
 		closed, next := leader, leader
 		for over := c.W.Now() + time.Minute; c.W.Now() < over; time.Sleep(time.Millisecond) {
 			for _, m := range c.Voters {
@@ -187,8 +187,8 @@ func TestStorySuccessorsFailToo(t *testing.T) {
 				}
 			}
 			if next != closed {
-				mend()
-				closed, mend = next, c.W.Net.Firewall("into the leader", Wall{}, into(next))
+				undo()
+				closed, undo = next, c.W.Net.Firewall("into the leader", Wall{}, into(next))
 			}
 		}
 		// Each of the three can give up after 0, 5, 15 and 35 s.

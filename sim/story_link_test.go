@@ -158,7 +158,7 @@ func TestStoryReplacedLink(t *testing.T) {
 	})
 }
 
-// The leader waits long for a confirm, and a session's deadline D passes in that time. A
+// The leader waits long for a confirm, and a session's leader deadline passes in that time. A
 // heartbeat that arrives meanwhile saves the session, and is answered.
 func TestStorySlowConfirm(t *testing.T) {
 	story(t, func(c *Cluster) {
@@ -168,7 +168,7 @@ func TestStorySlowConfirm(t *testing.T) {
 		agent.Beat()
 		time.Sleep(time.Second)
 		heal := c.slowConfirms()
-		time.Sleep(1400 * time.Millisecond) // D passed 0.4 s ago; the sweep waits for its confirm
+		time.Sleep(1400 * time.Millisecond) // the leader deadline passed 0.4 s ago; the sweep waits for its confirm
 		saves := agent.Beat()
 		time.Sleep(100 * time.Millisecond)
 		heal()

@@ -29,7 +29,7 @@ func TestStoryManyLocks(t *testing.T) {
 		}
 		taken.Wait()
 		held := func(when string) {
-			time.Sleep(12 * time.Second) // longer than V without a renewal
+			time.Sleep(12 * time.Second) // longer than the holder deadline without a renewal
 			for _, h := range handles {
 				if !h.Valid() {
 					c.Fatal("%s: lost %s", when, h.Name)

@@ -20,12 +20,12 @@ func TestStoryMistakenClusterIsGone(t *testing.T) {
 		cut := c.otherThan(c.Leader())
 		c.caughtUp(cut)
 		time.Sleep(2 * time.Second)
-		mend := c.W.Net.Isolate(cut.Host)
+		undo := c.W.Net.Isolate(cut.Host)
 		c.Wait(time.Minute, "host that knows that it is cut off", func() bool { return cut.Agent().Reach() != api.Reason_REASON_OK })
 		result, err := cut.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
 		c.must("recover", err)
 		c.Wait(time.Minute, "second cluster", func() bool { return cut.Agent().ClusterID() == result.ClusterID && cut.Agent().Leading() })
-		mend()
+		undo()
 		for _, m := range c.Voters { // each of them sees the new cluster before it reaches its leader
 			if m != cut {
 				m.Host.Restart()

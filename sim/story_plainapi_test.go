@@ -47,7 +47,7 @@ func TestStoryPlainAPI(t *testing.T) {
 		c.must("acquire", err)
 		token := r.Lock.Token
 		if v := time.Duration(r.Lock.DeadlineNanos); v < before+ttl*98/100 || v > f1.Host.Clock()()+ttl*98/100 {
-			c.Fatal("V is %v after the request", v-before)
+			c.Fatal("the holder deadline is %v after the request", v-before)
 		}
 		r2, err := b.Acquire(ctx, plainFor("o", ttl/2, 0))
 		c.must("acquire elsewhere, for less", err)
@@ -193,7 +193,7 @@ func TestStoryPlainRevoked(t *testing.T) {
 		next, err := c.plainAPI(c.Forwarders[1]).Acquire(ctx, plainFor("p", ttl, time.Minute))
 		c.must("acquire after it", err)
 		if now := m.Host.Clock()(); now < time.Duration(r.Lock.DeadlineNanos) || next.Lock.Token <= r.Lock.Token {
-			c.Fatal("granted %v before V, with token %d after %d", time.Duration(r.Lock.DeadlineNanos)-now, next.Lock.Token, r.Lock.Token)
+			c.Fatal("granted %v before the holder deadline, with token %d after %d", time.Duration(r.Lock.DeadlineNanos)-now, next.Lock.Token, r.Lock.Token)
 		}
 	})
 }

@@ -47,12 +47,12 @@ func TestStoryPlainReleaseComesAgain(t *testing.T) {
 			released <- err
 		}()
 		<-lost
-		mend := c.W.Net.Isolate(fa.Host)
+		undo := c.W.Net.Isolate(fa.Host)
 		c.W.OnFrame(nil)
 		if again := c.sharePlain(b, "o"); again.Token != first.Token {
 			c.Fatal("shared with token %d, and then with %d", first.Token, again.Token)
 		}
-		mend()
+		undo()
 		c.must("release", <-released)
 		if i, _ := c.info("x"); i.Holders != 2 {
 			c.Fatal("%d share the lock, not 2: the release was applied twice", i.Holders)
@@ -70,7 +70,7 @@ func TestStoryPlainReleaseComesLate(t *testing.T) {
 		c.sharePlain(b, "other")
 		q := &api.ReleaseRequest{Lock: "x", Owner: "o", Token: c.sharePlain(a, "o").Token}
 		sent := c.W.FrameCounts()["link-up/propose/plain_release"]
-		mend := c.W.Net.Cut(fa.Host, c.Leader().Host)
+		undo := c.W.Net.Cut(fa.Host, c.Leader().Host)
 		ctx, giveUp := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer giveUp()
 		_, err := a.Release(ctx, q)
@@ -82,7 +82,7 @@ func TestStoryPlainReleaseComesLate(t *testing.T) {
 		if again := c.sharePlain(b, "o"); again.Token != q.Token {
 			c.Fatal("shared with token %d, and then with %d", q.Token, again.Token)
 		}
-		mend()
+		undo()
 		c.sharePlain(a, "third") // comes after the release, on the same link
 		time.Sleep(time.Second)  // the agent could send the release once more
 		if i, _ := c.info("x"); i.Holders != 3 {

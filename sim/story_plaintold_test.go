@@ -10,11 +10,11 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// toldUntilV checks the lock's previous owner, which the agent of m had told a deadline V.
-// It fails the run if the lock was granted to the next owner before V.
+// toldUntilV checks the lock's previous owner, which the agent of m had told a holder deadline.
+// It fails the run if the lock was granted to the next owner before the holder deadline.
 func (c *Cluster) toldUntilV(m *Member, told, next *api.PlainLock) {
 	if now, v := m.Host.Clock()(), time.Duration(told.DeadlineNanos); now < v {
-		c.Fatal("token %d is granted %v before V of token %d, which its owner was told", next.Token, v-now, told.Token)
+		c.Fatal("token %d is granted %v before the holder deadline of token %d, which its owner was told", next.Token, v-now, told.Token)
 	}
 }
 

@@ -74,7 +74,7 @@ func TestStoryPlainWaitGetsItsLease(t *testing.T) {
 			got, err := a.Acquire(ctx, plainFor("cron", ttl, waits+time.Second))
 			c.must("acquire of cron", err)
 			if left := time.Duration(got.Lock.DeadlineNanos) - m.Host.Clock()(); time.Duration(got.Lock.TtlNanos) != ttl || left < ttl*97/100 {
-				c.Fatal("told %v, %v before V", got.Lock, left)
+				c.Fatal("told %v, %v before the holder deadline", got.Lock, left)
 			}
 			read, err := b.Get(ctx, &api.GetRequest{Lock: "x"})
 			c.must("get", err)

@@ -11,7 +11,7 @@ import (
 )
 
 // There is no quorum for longer than the TTL. Each holder is told that its hold is lost
-// before it is told a newer deadline V. Afterwards every lock is free or granted again,
+// before it is told a newer holder deadline. Afterwards every lock is free or granted again,
 // although the sessions live on.
 func TestStoryQuorumGone(t *testing.T) {
 	story(t, func(c *Cluster) {
@@ -50,7 +50,7 @@ func TestStoryQuorumGone(t *testing.T) {
 			}
 		}
 		if lostAt < 0 || leaseAt >= 0 && leaseAt < lostAt {
-			c.Fatal("told lost at %d, newer V at %d", lostAt, leaseAt)
+			c.Fatal("told lost at %d, newer holder deadline at %d", lostAt, leaseAt)
 		}
 		c.Settled(time.Minute)
 	})

@@ -146,7 +146,7 @@ func TestStorySecondRecovery(t *testing.T) {
 		c.caughtUp(left)
 		time.Sleep(2 * time.Second) // the last entry is known to be committed everywhere
 		c.hideFrom(second, append(c.Forwarders, left)...)
-		mend := c.W.Net.Isolate(second.Host)
+		undo := c.W.Net.Isolate(second.Host)
 		for _, m := range c.Voters {
 			if m != left && m != second {
 				m.Host.PowerOff()
@@ -156,7 +156,7 @@ func TestStorySecondRecovery(t *testing.T) {
 		result, err := left.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
 		c.must("recover", err)
 		c.Wait(time.Minute, "leader of the new cluster", func() bool { return left.Agent().Leading() })
-		mend()
+		undo()
 		_, err = second.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
 		if refusal, ok := errors.AsType[recovery.Refusal](err); !ok || !strings.Contains(refusal.Error(), result.ClusterID) {
 			c.Fatal("the cluster is recovered twice: %v", err)
@@ -175,7 +175,7 @@ func TestStoryRecoveryWaitsForTheLastLease(t *testing.T) {
 		left := c.otherThan(leader)
 		c.caughtUp(left)
 		time.Sleep(2 * time.Second)
-		mend := c.W.Net.Isolate(left.Host)
+		undo := c.W.Net.Isolate(left.Host)
 		held := c.lock(holder, "x")
 		index := leader.node().LastIndex()
 		for _, m := range c.Voters {
@@ -183,7 +183,7 @@ func TestStoryRecoveryWaitsForTheLastLease(t *testing.T) {
 				m.Host.PowerOff()
 			}
 		}
-		mend()
+		undo()
 		c.W.Net.Isolate(c.Forwarders[0].Host)
 		c.leaderless()
 		if !held.Valid() {
@@ -224,7 +224,7 @@ func TestStoryLeaderWhileTheRecoveryWaits(t *testing.T) {
 			}
 		}
 		time.Sleep(20 * time.Second) // they have a leader, and left has its entries
-		mend := c.W.Net.Isolate(left.Host)
+		undo := c.W.Net.Isolate(left.Host)
 		time.Sleep(5 * time.Second) // left does not lead any more, if it did
 		held := c.lock(holder, "x")
 		for _, m := range c.Voters {
@@ -233,7 +233,7 @@ func TestStoryLeaderWhileTheRecoveryWaits(t *testing.T) {
 			}
 		}
 		c.W.Net.Isolate(c.Forwarders[0].Host)
-		mend()
+		undo()
 		c.must("recover", <-recovered)
 		c.WaitLeader(time.Minute)
 		c.lock(c.open(c.Forwarders[1], "next", time.Minute), "x")
@@ -251,7 +251,7 @@ func TestStoryRecoveryOfHostsThatWereCutOff(t *testing.T) {
 		holder := c.open(c.Forwarders[0], "holder", time.Minute)
 		left := c.otherThan(c.Leader())
 		c.caughtUp(left)
-		mend := c.W.Net.Partition([]*Host{left.Host, c.Forwarders[1].Host})
+		undo := c.W.Net.Partition([]*Host{left.Host, c.Forwarders[1].Host})
 		time.Sleep(2 * time.Minute) // longer than every lease
 		held := c.lock(holder, "x")
 		for _, m := range c.Voters {
@@ -260,7 +260,7 @@ func TestStoryRecoveryOfHostsThatWereCutOff(t *testing.T) {
 			}
 		}
 		c.W.Net.Isolate(c.Forwarders[0].Host)
-		mend()
+		undo()
 		c.leaderless()
 		_, err := left.Agent().Recovery().Recover(context.Background(), recovery.Options{})
 		c.must("recover", err)
@@ -283,7 +283,7 @@ func TestStoryRestoreWhereTheLocksAreOld(t *testing.T) {
 		time.Sleep(2 * time.Second) // the last entry is known to be committed everywhere
 		var backup bytes.Buffer
 		c.must("back up", left.node().StaleView().Snapshot(&backup))
-		mend := c.W.Net.Isolate(left.Host)
+		undo := c.W.Net.Isolate(left.Host)
 		held := c.lock(c.open(c.Forwarders[0], "holder", 3*time.Minute), "x")
 		for _, m := range c.Voters {
 			if m != left && m != newer {
@@ -292,7 +292,7 @@ func TestStoryRestoreWhereTheLocksAreOld(t *testing.T) {
 		}
 		c.W.Net.Isolate(c.Forwarders[0].Host)
 		c.Wait(time.Minute, "leader that gives up", func() bool { return !newer.Agent().Leading() }) // it would send its log
-		mend()
+		undo()
 		c.leaderless()
 		_, err := left.Agent().Recovery().Restore(context.Background(), &backup, recovery.Options{})
 		c.must("restore", err)
@@ -313,12 +313,12 @@ func TestStoryRecoveryThatWasAMistake(t *testing.T) {
 		cut := c.otherThan(c.Leader())
 		c.caughtUp(cut)
 		time.Sleep(2 * time.Second)
-		mend := c.W.Net.Isolate(cut.Host)
+		undo := c.W.Net.Isolate(cut.Host)
 		c.Wait(time.Minute, "host that knows that it is cut off", func() bool { return cut.Agent().Reach() != api.Reason_REASON_OK })
 		result, err := cut.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
 		c.must("recover", err)
 		c.Wait(time.Minute, "second cluster", func() bool { return cut.Agent().ClusterID() == result.ClusterID && cut.Agent().Leading() })
-		mend()
+		undo()
 		old := c.Forwarders[0].Agent().ClusterID()
 		for _, m := range c.Voters {
 			if m == cut {

@@ -72,14 +72,14 @@ func TestStoryAgentSeesNobody(t *testing.T) {
 		id, m := c.Leader().Agent().ClusterID(), c.Forwarders[0]
 		c.served(id, c.Members()...)
 		c.loseJoinTargets()
-		mend := c.W.Net.Isolate(m.Host)
+		undo := c.W.Net.Isolate(m.Host)
 		m.Host.Restart()
 		c.Wait(time.Minute, "agent that says that it sees nobody", func() bool { return strings.HasPrefix(m.Agent().Doing(), "sees no other agent") })
 		_, err := m.Agent().Recovery().Look(context.Background(), recovery.Options{})
 		if _, ok := errors.AsType[recovery.Refusal](err); !ok || strings.Contains(err.Error()+m.Agent().Doing(), "admin recover") {
 			c.Fatal("a recovery is answered with %q, and the status is %q", err, m.Agent().Doing())
 		}
-		mend()
+		undo()
 		c.served(id, m)
 		if doing := m.Agent().Doing(); doing != "" {
 			c.Fatal("it still says %q", doing)

@@ -187,7 +187,7 @@ func TestStoryPausedHost(t *testing.T) {
 	})
 }
 
-// A hold is revoked. The next waiter gets the lock when the holder's deadline V has passed.
+// A hold is revoked. The next waiter gets the lock when the holder deadline has passed.
 // It gets the lock at once only if the revocation asks for that.
 func TestStoryForceRelease(t *testing.T) {
 	story(t, func(c *Cluster) {
@@ -239,7 +239,7 @@ func (c *Cluster) revoke(lock string, now bool) {
 }
 
 // A hold is revoked while its agent is being restarted. The resume brings the session back,
-// but must not move the deadline V of the revoked hold.
+// but must not move the holder deadline of the revoked hold.
 func TestStoryRevokedDuringRestart(t *testing.T) {
 	story(t, func(c *Cluster) {
 		const ttl = 10 * time.Second
@@ -257,7 +257,7 @@ func TestStoryRevokedDuringRestart(t *testing.T) {
 		f1.Host.Restart()
 		h2 := c.take(got, 2*ttl)
 		if late := f1.Host.Clock()() - v; late > time.Second {
-			c.Fatal("granted %v after the V from before the restart", late)
+			c.Fatal("granted %v after the holder deadline from before the restart", late)
 		}
 		if h.Valid() || !h2.Valid() || !keeps.Valid() {
 			c.Fatal("valid: revoked %v, next %v, other %v", h.Valid(), h2.Valid(), keeps.Valid())

@@ -148,7 +148,7 @@ type rpc struct {
 	command   any
 	data      []byte
 	heartbeat bool
-	slow      time.Duration // how many times as long as usual the time-out is; 0 means 1
+	slow      time.Duration // multiplies the timeout; 0 means 1
 }
 
 // ask sends a request and waits for the response, which it copies into r.

@@ -28,7 +28,7 @@ func (c *Cluster) plainAPI(m *Member) *service.API {
 type watcher struct {
 	c      *Cluster
 	prefix string
-	after  *api.Position // nil until everything was told that is held
+	after  *api.Position // nil until the initial state has been received
 }
 
 // follow watches through m's agent until ctx ends or the agent does.

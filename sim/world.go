@@ -191,7 +191,7 @@ func (w *World) breakAll() {
 }
 
 // awaitIdle waits until all goroutines of the world have ended. It polls, and does not
-// use a WaitGroup. If a handler never ends, a WaitGroup would hang for ever when there is
+// use a WaitGroup. If a handler never ends, a WaitGroup would hang forever when there is
 // also a ticker that keeps virtual time moving. This way the test fails, with the
 // handler's stack.
 func (w *World) awaitIdle() {

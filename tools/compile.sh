@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compiles packages and says how far it is. With empty caches that takes minutes, in
+# Compiles packages and shows the progress. With empty caches that takes minutes, in
 # which go build itself prints nothing. It links no programs: "go build -o" does that.
 #
 #   tools/compile.sh PACKAGE...

@@ -23,8 +23,8 @@ const (
 type system struct {
 	name, path string
 	args       func(c *cluster, i int) []string
-	// An agent prints joined when it is a part of the cluster. trouble is a line that a cluster without faults
-	// does not print after its start.
+	// joined matches the log line of an agent that has joined. trouble matches lines that a healthy
+	// cluster does not log after its start.
 	joined, trouble *regexp.Regexp
 }
 
@@ -111,7 +111,7 @@ func (c *cluster) count(what *regexp.Regexp) (n int) {
 	return n
 }
 
-// usage returns that of each agent.
+// usage returns the resource usage of each agent.
 func (c *cluster) usage() ([]usage, error) {
 	all := make([]usage, len(c.agents))
 	for i, cmd := range c.agents {

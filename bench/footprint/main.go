@@ -40,7 +40,7 @@ type bench struct {
 }
 
 func main() {
-	runtime.LockOSThread() // the agents are killed when the thread ends that has started them
+	runtime.LockOSThread() // the agents are killed when the thread that started them ends
 	b := bench{table: table{values: make(map[[2]string][]float64)}}
 	flag.IntVar(&b.agents, "agents", 20, "agents in each cluster, at least 15")
 	flag.IntVar(&b.rounds, "rounds", 3, "how often to measure, each time with new clusters")

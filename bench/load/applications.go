@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// leaderBound is how long the question for the leader may take.
-	leaderBound = 2 * time.Second
-	// openBound is how long opening the applications may take.
-	openBound = 30 * time.Second
+	// leaderTimeout limits the request for the leader.
+	leaderTimeout = 2 * time.Second
+	// openTimeout is how long opening the applications may take.
+	openTimeout = 30 * time.Second
 	// atOnce is how many applications are opened or closed at a time.
 	atOnce = 32
 )
 
-// applications has those of one request. Worker w uses the one with the index w/share.
+// applications holds the applications of one request. Worker w uses the one at index w/share.
 type applications struct {
 	list  []Application
 	share int
@@ -29,7 +29,7 @@ type applications struct {
 }
 
 func (p Program) open(ctx context.Context, q Request) (*applications, error) {
-	ctx, cancel := context.WithTimeout(ctx, openBound)
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	a := &applications{share: max(1, q.Share)}
 	a.list = make([]Application, (max(1, q.Workers)+a.share-1)/a.share)

@@ -14,8 +14,8 @@ const (
 	warmShare = 5
 	// retryPause is how long a persistent worker waits after an error.
 	retryPause = 10 * time.Millisecond
-	// graceBound is how long persistent workers may go on after the measurement until they succeed.
-	graceBound = time.Minute
+	// graceTimeout is how long persistent workers may go on after the measurement until they succeed.
+	graceTimeout = time.Minute
 )
 
 // Sample is the result of one measurement.
@@ -24,8 +24,8 @@ type Sample struct {
 	Elapsed time.Duration `json:"elapsed"`
 	P50     time.Duration `json:"p50"`
 	P99     time.Duration `json:"p99"`
-	// For each worker, the longest time in which it completed nothing is its pause. These are the
-	// median and the longest of all workers.
+	// A worker's pause is its longest time without a completed operation: its failover time. These are the
+	// median and the maximum over all workers.
 	Pause        time.Duration `json:"pause"`
 	LongestPause time.Duration `json:"longest_pause"`
 	// CPU is the CPU time of the cluster's processes, and Clients that of this process.
@@ -84,7 +84,7 @@ func (l load) run(ctx context.Context) (Sample, error) {
 		return Sample{}, err
 	}
 	t.stopped.Store(true)
-	late := time.AfterFunc(graceBound, func() { fail(context.DeadlineExceeded) })
+	late := time.AfterFunc(graceTimeout, func() { fail(context.DeadlineExceeded) })
 	defer late.Stop()
 	all.Wait()
 	if ctx.Err() != nil {

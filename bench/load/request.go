@@ -101,7 +101,7 @@ func (p Program) answer(q Request) (a Answer) {
 	ctx := context.Background() // to cancel a request, the caller ends this process
 	var err error
 	if q.Run == Nothing {
-		ctx, cancel := context.WithTimeout(ctx, leaderBound)
+		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 		defer cancel()
 		a.Leader, a.Term, err = p.Leader(ctx, q.Servers)
 	} else {

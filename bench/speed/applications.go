@@ -10,8 +10,8 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// closeBound is how long closing a session may take.
-const closeBound = 30 * time.Second
+// closeTimeout is how long closing a session may take.
+const closeTimeout = 30 * time.Second
 
 // raftlockProgram is the driver for agents. The servers are their sockets.
 var raftlockProgram = load.Program{Leader: leaderOf, Open: openApplication}
@@ -90,7 +90,7 @@ func (a *application) Read(ctx context.Context, name string, stale bool) error {
 }
 
 func (a *application) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), closeBound) // a cleanup, bounded
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout) // a cleanup, bounded
 	defer cancel()
 	return errors.Join(a.session.Close(ctx), a.client.Close())
 }

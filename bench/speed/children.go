@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// stopBound is how long a process may take to stop after SIGTERM, before SIGKILL.
-const stopBound = 10 * time.Second
+// stopTimeout is how long a process may take to stop after SIGTERM, before SIGKILL.
+const stopTimeout = 10 * time.Second
 
 // children has the processes that this program has started.
 type children struct {
@@ -101,8 +101,8 @@ func (p *child) stop(signal syscall.Signal) error {
 	select {
 	case <-p.ended:
 		return nil
-	case <-time.After(stopBound):
-		return fmt.Errorf("stop %s: it is still there after %v", p.name, stopBound)
+	case <-time.After(stopTimeout):
+		return fmt.Errorf("stop %s: it is still there after %v", p.name, stopTimeout)
 	}
 }
 
@@ -111,7 +111,7 @@ func (c *children) stop() {
 	for _, p := range c.all {
 		_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	}
-	bound := time.After(stopBound)
+	bound := time.After(stopTimeout)
 	late := false
 	for _, p := range c.all {
 		for gone := false; !gone; {

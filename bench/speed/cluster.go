@@ -10,8 +10,8 @@ import (
 
 const (
 	votersCount = 5
-	// startBound is how long a cluster has to form, and to recover after a fault.
-	startBound = time.Minute
+	// startTimeout is how long a cluster has to form, and to recover after a fault.
+	startTimeout = time.Minute
 )
 
 // errLeaderChanged: the leader changed during the measurement, or there was none.
@@ -46,7 +46,7 @@ type cluster struct {
 // server is a process of a cluster. The voters come first.
 type server struct {
 	*child
-	// id is how the driver calls this server if it leads.
+	// id is the name by which the driver reports this server as leader.
 	id string
 	// address is what applications connect to.
 	address string
@@ -81,7 +81,7 @@ func (c *cluster) leader(ctx context.Context) (leadership, error) {
 
 // waitReady waits until the cluster has a leader that every server knows.
 func (c *cluster) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startBound)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return waitUntil(ctx, "wait for a leader of "+c.name, c.processes(), func() (bool, error) {
 		_, err := c.leader(ctx)
@@ -89,8 +89,8 @@ func (c *cluster) waitReady(ctx context.Context) error {
 	})
 }
 
-// addresses returns those that an application at a place connects to. The leader comes last: its own
-// clients save a round trip, so a single client must not be there.
+// addresses returns the addresses that applications at a place connect to. The leader comes last: its
+// clients save a round trip, so a single client must not use it.
 func (c *cluster) addresses(p place, leader *server) (out []string) {
 	var last []string
 	for i, s := range c.servers {

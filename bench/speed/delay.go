@@ -116,7 +116,7 @@ func roundTrip() (time.Duration, error) {
 		return 0, err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(startBound)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(startTimeout)); err != nil {
 		return 0, err
 	}
 	var took []time.Duration

@@ -53,7 +53,7 @@ func (d *driver) ask(ctx context.Context, q load.Request) (load.Answer, error) {
 	case a, ok := <-d.answers:
 		switch {
 		case !ok:
-			return a, fmt.Errorf("%s says no more", d.name)
+			return a, fmt.Errorf("%s has closed its output", d.name)
 		case a.Error != "":
 			return a, fmt.Errorf("%s: %s", d.name, a.Error)
 		}

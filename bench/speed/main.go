@@ -98,8 +98,8 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	places := f.String("at", string(everywhere), "agents that the clients use: "+join(allPlaces)+" (voter: one that does not lead)")
 	beside := f.String("beside", besideEtcd, "what to compare with: "+join(besides)+"; or none (redlock needs the program "+redisServer+")")
 	f.BoolVar(&opt.keys, "keys", false, "compare agents that have a key file with agents in plaintext, at forwarders, and with nothing else")
-	f.StringVar(&opt.sidecar, "sidecar", "", "the agents' binary (default: built from this tree)")
-	f.StringVar(&opt.before, "before", "", "another agents' binary to compare with, like that of an earlier version")
+	f.StringVar(&opt.sidecar, "sidecar", "", "agent executable (default: built from this tree)")
+	f.StringVar(&opt.before, "before", "", "another agent executable to compare with, such as an earlier version")
 	f.StringVar(&opt.programs, "programs", "", "directory that keeps etcd and bench/others, so that they are built faster (default: a temporary one)")
 	f.StringVar(&opt.dir, "dir", "", "directory for data, on a real disk (default: a temporary one)")
 	if err := f.Parse(args); err != nil {
@@ -124,7 +124,7 @@ func numbers(flag, list string) (out []int, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 || n > clientsMax {
-			return nil, fmt.Errorf("-%s %q: give numbers from 1 to %d, separated by commas", flag, list, clientsMax)
+			return nil, fmt.Errorf("-%s must be comma-separated numbers from 1 to %d, got %q", flag, clientsMax, list)
 		}
 		out = append(out, n)
 	}
@@ -134,10 +134,10 @@ func numbers(flag, list string) (out []int, err error) {
 func choose[T ~string](flag, list string, from []T) (out []T, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		if !slices.Contains(from, T(text)) {
-			return nil, fmt.Errorf("-%s %q: give some of %s, separated by commas", flag, list, join(from))
+			return nil, fmt.Errorf("-%s must be a comma-separated list of %s, got %q", flag, join(from), list)
 		}
 		if slices.Contains(out, T(text)) {
-			return nil, fmt.Errorf("-%s %q: give each name once", flag, list)
+			return nil, fmt.Errorf("-%s must not repeat a name, got %q", flag, list)
 		}
 		out = append(out, T(text))
 	}
@@ -157,13 +157,13 @@ func (o *options) validate(rest []string) error {
 	case len(rest) > 0:
 		return fmt.Errorf("%q is not a flag", rest[0])
 	case o.duration <= 0:
-		return fmt.Errorf("-duration %v: must be positive", o.duration)
+		return fmt.Errorf("-duration must be positive, got %v", o.duration)
 	case o.rtt < 0 || o.rtt > rttMax:
-		return fmt.Errorf("-rtt %v: give 0 to %v", o.rtt, rttMax)
+		return fmt.Errorf("-rtt must be between 0 and %v, got %v", rttMax, o.rtt)
 	case o.share < 1:
-		return fmt.Errorf("-share %d: give at least 1", o.share)
+		return fmt.Errorf("-share must be at least 1, got %d", o.share)
 	case o.rounds < 1:
-		return fmt.Errorf("-rounds %d: give at least 1", o.rounds)
+		return fmt.Errorf("-rounds must be at least 1, got %d", o.rounds)
 	}
 	if _, err := exec.LookPath(redisServer); err != nil && o.compares(besideRedlock) {
 		return fmt.Errorf("-beside %s needs %s on your PATH: install Redis", besideRedlock, redisServer)

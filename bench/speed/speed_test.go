@@ -158,14 +158,14 @@ func processesOf(t *testing.T, dir string) (out []string) {
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	late := time.After(startBound)
+	late := time.After(startTimeout)
 	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()
 	for !done() {
 		select {
 		case <-again.C:
 		case <-late:
-			t.Fatalf("not in %v: %s", startBound, what)
+			t.Fatalf("not in %v: %s", startTimeout, what)
 		}
 	}
 }

@@ -25,7 +25,7 @@ const (
 type drain struct {
 	*admin
 	cancel      bool
-	wait        time.Duration // negative: for ever
+	wait        time.Duration // negative: forever
 	revokeAfter time.Duration // negative: never
 	printed     string        // the last report
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // Each case is a story: its lines are typed one after the other, with the same agent.
-func TestPlainVerbs(t *testing.T) {
+func TestPlainCommands(t *testing.T) {
 	type line struct {
 		args string
 		code int
@@ -80,7 +80,7 @@ func TestPlainVerbs(t *testing.T) {
 	}
 }
 
-func TestPlainVerbsAsJSON(t *testing.T) {
+func TestPlainCommandsAsJSON(t *testing.T) {
 	_, socket := startAgent(t)
 	for _, verb := range []string{"acquire", "renew", "release"} {
 		code, out, errs := typed(verb, "a", "--owner", "me", "--json", "--socket", socket)
@@ -222,7 +222,7 @@ func (mute) Release(ctx context.Context, _ *raftlockv1.ReleaseRequest) (*raftloc
 
 // If it is not known whether the request was applied, the user is told so, and what to do
 // next.
-func TestUnansweredVerbsSayWhatMayBe(t *testing.T) {
+func TestUnansweredCommandsSayWhatMayBe(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
@@ -249,7 +249,7 @@ func TestUnansweredVerbsSayWhatMayBe(t *testing.T) {
 }
 
 // The examples in the help must work in a shell as they are written.
-func TestPlainVerbsInAScript(t *testing.T) {
+func TestPlainCommandsInAScript(t *testing.T) {
 	_, socket := startAgent(t)
 	self, err := os.Executable()
 	if err != nil {

@@ -368,7 +368,7 @@ func TestEveryCommandHasHelp(t *testing.T) {
 	}
 }
 
-func TestAVerbMisspelt(t *testing.T) {
+func TestMisspeltCommand(t *testing.T) {
 	const want = `raftlock: unknown command "statsu" for "raftlock"; did you mean raftlock status?` + "\n"
 	if code, _, errs := typed("statsu"); code != 64 || errs != want {
 		t.Errorf("%d, %q", code, errs)

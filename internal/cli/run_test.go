@@ -327,9 +327,9 @@ func TestRunStopsBeforeV(t *testing.T) {
 	})
 }
 
-// beforeV fails if in every try the command runs past V, or does not run until shortly before the holder deadline.
+// beforeV fails if in every try the command runs past the holder deadline, or does not run until shortly before the holder deadline.
 // In a single try that may happen: a kill takes as long as any wake-up, and a host can be busy for
-// longer than the margin before the holder deadline, or stand still until V. But if the program itself is too late
+// longer than the margin before the holder deadline, or stand still until the holder deadline. But if the program itself is too late
 // or too early, it is so every time.
 func beforeV(t *testing.T, shortly time.Duration, try func() (v, last time.Duration)) {
 	t.Helper()

@@ -29,7 +29,7 @@ func inPath(t *testing.T) string {
 }
 
 // A command under a lock starts another raftlock run, which wants the same lock. That run
-// would wait for ever, because the lock is only released when the command ends. So it must
+// would wait forever, because the lock is only released when the command ends. So it must
 // fail at once.
 func TestRunInsideItself(t *testing.T) {
 	t.Parallel()

@@ -76,7 +76,7 @@ func typeIn(t *testing.T, socket, script string) *terminal {
 func (tt *terminal) until(words string) {
 	tt.t.Helper()
 	if err := tt.keys.SetReadDeadline(time.Now().Add(patience)); err != nil {
-		tt.t.Log(err) // the read then ends with the shell's own time-out
+		tt.t.Log(err) // the read then ends with the shell's own timeout
 	}
 	var seen strings.Builder
 	for {

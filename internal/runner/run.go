@@ -213,7 +213,7 @@ func startWarden(cfg *Config) (*wardenProcess, error) {
 		return nil, errors.Join(err, w.line.file.Close(), w.alarm.Close())
 	}
 	w.process, _ = os.FindProcess(pid) // it never fails on Linux
-	_ = far.Close()                    // otherwise send could block for ever if the warden has died
+	_ = far.Close()                    // otherwise send could block forever if the warden has died
 	w.line.send(cfg)
 	return w, nil
 }

@@ -61,7 +61,7 @@ type Config struct {
 	Reach time.Duration
 	// Answer is the timeout of the first try, even if Wait is shorter.
 	Answer time.Duration
-	// Wait limits the wait for the lock. A negative value means to wait for ever.
+	// Wait limits the wait for the lock. A negative value means to wait forever.
 	Wait     time.Duration
 	Priority int32
 	// Terms say how the lock is held.

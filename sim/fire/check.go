@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// Bounds says how long after a client's death its locks may still be read as held, while
+// Bounds limits how long after a client's death its locks may still be read as held, while
 // there are no faults.
 type Bounds struct {
-	// Watched is the bound if an agent watched the process, and it died in a quiet time.
+	// Watched is the limit if an agent watched the process, and it died in a quiet time.
 	Watched time.Duration
-	// Slack is added to the bound of all others, which is 1.35 TTL, because the machine
+	// Slack is added to the limit for all other processes, which is 1.35 TTL, because the machine
 	// may be busy.
 	Slack time.Duration
 }
@@ -72,7 +72,7 @@ func (e evidence) after(lock string, token uint64) proof {
 }
 
 // exclusion checks that a holder no longer believes that it holds the lock when the lock
-// is granted again. By then its deadline V has passed on the host's clock, or it has
+// is granted again. By then its holder deadline has passed on the host's clock, or it has
 // released the lock, or it is dead.
 func (e evidence) exclusion(h *History) (out []Violation) {
 	for _, a := range h.Acquires {
@@ -162,7 +162,7 @@ func Order(h *History, before uint64) (out []Violation) {
 	return out
 }
 
-// Ends checks that what a dead client held is not read as held for longer than the bounds
+// Ends checks that what a dead client held is not read as held for longer than the limits
 // allow. The time is counted from the client's death or from the last fault, whichever
 // was later.
 func Ends(h *History, b Bounds) (out []Violation) {
@@ -187,7 +187,7 @@ func Ends(h *History, b Bounds) (out []Violation) {
 		}
 		if late := r.Asked - since; late > bound {
 			out = append(out, Violation{"ends", a.Lock, r.Asked, fmt.Sprintf(
-				"%s died at %v, and was read as its holder with token %d at %v, %v after that or the last fault; the bound is %v",
+				"%s died at %v, and was read as its holder with token %d at %v, %v after that or the last fault; the limit is %v",
 				a.ID, a.Died, r.Token, r.Asked, late, bound)})
 		}
 	}

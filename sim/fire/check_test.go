@@ -74,8 +74,8 @@ func TestLies(t *testing.T) {
 		}},
 		{"order", "a token is read as another's", func(h *History) { h.Reads[1].Holder = "first" }},
 		{"order", "a read of what was granted for another lock", func(h *History) { h.Reads[1].Lock = "y" }},
-		{"exclusion", "V reaches beyond the next grant", func(h *History) { h.acquire("stopped").Hold.Deadline = 11 * second }},
-		{"exclusion", "V reaches beyond a grant that only a read told of", func(h *History) {
+		{"exclusion", "the holder deadline reaches beyond the next grant", func(h *History) { h.acquire("stopped").Hold.Deadline = 11 * second }},
+		{"exclusion", "the holder deadline reaches beyond a grant that only a read told of", func(h *History) {
 			h.acquire("stopped").Hold.Deadline = 11 * second
 			h.acquire("last").Told = 15 * second
 		}},

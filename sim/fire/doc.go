@@ -18,9 +18,9 @@
 // # The checks
 //
 //   - Order: tokens are unique, and rise in true time over all locks.
-//   - Exclusion: the deadline V of a holder has passed before the next grant of its lock.
+//   - Exclusion: the holder deadline of a holder has passed before the next grant of its lock.
 //   - Loss: after the next grant, the former holder's handle says "lost" at every look.
-//   - Ends: what a dead client held is free again within a bound.
+//   - Ends: what a dead client held is free again within a time limit.
 //   - Linear: the reads, grants, refusals and releases of each lock can be put into an
 //     order that a single lock could have produced (porcupine).
 //

@@ -54,7 +54,7 @@ type Acquire struct {
 // Hold is what a holder believed about its lock, and what it did with it. A look is one
 // check of the handle.
 type Hold struct {
-	// Deadline is the latest deadline V that the handle had.
+	// Deadline is the latest holder deadline that the handle had.
 	Deadline time.Duration
 	// LastValid is when the last look began that said "valid". FirstLost is when the
 	// first look began that said "lost", or Never. Again is how many looks said "valid"

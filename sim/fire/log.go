@@ -94,7 +94,7 @@ func (h *History) Add(client string, log []byte, died time.Duration) error {
 		}
 		a := acquires[l.Op]
 		if a == nil {
-			return fmt.Errorf("log of %s, line %d: %s of what was never asked for", client, number, l.Do)
+			return fmt.Errorf("log of %s, line %d: %s for an unknown request", client, number, l.Do)
 		}
 		switch l.Do {
 		case DoAcquired:
@@ -108,7 +108,7 @@ func (h *History) Add(client string, log []byte, died time.Duration) error {
 		case DoReleased:
 			a.Hold.Released, a.Hold.Release = l.At, l.Outcome
 		default:
-			return fmt.Errorf("log of %s, line %d: no such thing to do: %q", client, number, l.Do)
+			return fmt.Errorf("log of %s, line %d: unknown event %q", client, number, l.Do)
 		}
 	}
 }

@@ -37,7 +37,7 @@ type load struct {
 	// Pause is the mean time between two turns of a worker.
 	Pause time.Duration
 	Seed  uint64
-	// Tool is the path of the command-line tool. Only toolClient needs it.
+	// Tool is the path of the CLI. Only toolClient needs it.
 	Tool string
 	// Store is the socket of the store that the locks protect.
 	Store string

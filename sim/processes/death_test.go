@@ -44,8 +44,8 @@ func killHolder(c *cluster, name string, how spawn, kept bool) time.Duration {
 	next := r.voters[0].application().open(ttl)
 	first := holder.lock(name)
 	if kept {
-		keeper := holder.must(order{Do: "keep"}).PID
-		t.Cleanup(func() { _ = unix.Kill(keeper, unix.SIGKILL) })
+		child := holder.must(order{Do: "keep"}).PID
+		t.Cleanup(func() { _ = unix.Kill(child, unix.SIGKILL) })
 	}
 	granted := next.wait(name, 1)
 	killed := clock()

@@ -96,7 +96,7 @@ func (c *client) http(ctx context.Context, method, path string, body any) (r rep
 // toolTurn uses the command "raftlock run" to do some work under a lock.
 func (c *client) toolTurn(ctx context.Context, random *rand.Rand) {
 	defer idle(random, 5*c.Pause)
-	// The tool is killed when the thread that started it ends. So it also dies with this
+	// The CLI is killed when the thread that started it ends. So it also dies with this
 	// process.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -252,7 +252,7 @@ func build(dir string) error {
 }
 
 const (
-	root         = "../.." // the module's folder
+	root         = "../.." // the module's directory
 	agentProgram = "raftlock-sidecar"
 	toolProgram  = "raftlock"
 	release1     = "46062b7"  // 0.1.0

@@ -239,7 +239,7 @@ func plainThroughTwo(c *cluster, one, other *agent) {
 		c.play(s)
 	}
 	// The first agent does not hear of the release, so it counts the hold until its
-	// deadline V.
+	// holder deadline.
 	until(c.t, 20*time.Second, "no plain hold is counted any more", func() error {
 		if n := c.scrape().sum(active); n != 0 {
 			return fmt.Errorf("%v holds", n)

@@ -78,7 +78,7 @@ type watchLog struct {
 	FirstLost time.Duration `json:"first_lost"`
 	// Again is how many looks saw a valid handle after one had seen a lost one.
 	Again int `json:"again"`
-	// Deadline is the latest deadline V that any look saw.
+	// Deadline is the latest holder deadline that any look saw.
 	Deadline time.Duration `json:"deadline"`
 	// Gap is the longest time between two looks.
 	Gap time.Duration `json:"gap"`

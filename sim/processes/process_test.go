@@ -145,7 +145,7 @@ func (h *thread) start(t testing.TB, s spawn) *process {
 }
 
 // environment returns the variables of this process, except those that would change
-// settings of an agent or of the command-line tool without the test's knowledge.
+// settings of an agent or of the CLI without the test's knowledge.
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")

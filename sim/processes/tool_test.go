@@ -15,7 +15,7 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// typed is a running command of the command-line tool.
+// typed is a running command of the CLI.
 type typed struct {
 	t      testing.TB
 	args   []string
@@ -24,7 +24,7 @@ type typed struct {
 	errors bytes.Buffer
 }
 
-// types starts the command-line tool, which uses the agent's socket.
+// types starts the CLI, which uses the agent's socket.
 func (a *agent) types(t testing.TB, args ...string) *typed {
 	t.Helper()
 	p := &typed{t: t, args: args, cmd: exec.Command(program(t, toolProgram), args...)}

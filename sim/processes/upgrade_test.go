@@ -193,7 +193,7 @@ func (w *witnesses) change(a *agent, old bool) time.Duration {
 }
 
 // change stops an agent, starts it again with the program of the last release or with
-// today's, and waits until the command-line tool says that the cluster is healthy.
+// today's, and waits until the CLI says that the cluster is healthy.
 func (a *agent) change(old bool) {
 	t := a.c.t
 	t.Helper()
@@ -216,7 +216,7 @@ func (a *agent) shares(refusal string) {
 	})
 }
 
-// tries runs the command-line tool, and returns an error with its output if it fails.
+// tries runs the CLI, and returns an error with its output if it fails.
 func (a *agent) tries(t testing.TB, args ...string) error {
 	t.Helper()
 	p := a.types(t, args...)

@@ -21,7 +21,7 @@ type plan struct {
 // up a whole night: many seeds can fail because of it, and minimising each takes long.
 const minimisedMost = 3
 
-// explore runs the seeds of a plan, as many at the same time as there are processors. It
+// explore runs the seeds of a plan, as many at the same time as there are CPUs. It
 // reports whether all have passed.
 func explore(ctx context.Context, out io.Writer, p program, todo plan) bool {
 	begun := time.Now()

@@ -20,9 +20,9 @@ import (
 func main() {
 	var todo plan
 	flag.Uint64Var(&todo.first, "first", rand.Uint64N(1<<40), "the first `seed`; random if not given")
-	flag.Uint64Var(&todo.count, "seeds", 0, "how many seeds to run, or 0: no bound")
-	flag.DurationVar(&todo.most, "for", 0, "how long to go on, or 0: no bound")
-	seed := flag.Uint64("seed", 0, "run this seed alone, and print what it says")
+	flag.Uint64Var(&todo.count, "seeds", 0, "number of seeds to run (0: no limit)")
+	flag.DurationVar(&todo.most, "for", 0, "how long to run (0: no limit)")
+	seed := flag.Uint64("seed", 0, "run only this seed, and print its output")
 	least := flag.Bool("minimise", false, "with -seed: leave faults out while it still fails")
 	var omit list
 	flag.Var(&omit, "omit", "with -seed: leave out these faults, as in `3,5,7`")
@@ -38,7 +38,7 @@ func main() {
 	case *seed != 0:
 		ok, err = again(ctx, os.Stdout, p, *seed, *least)
 	case todo.count == 0 && todo.most == 0:
-		err = errors.New("say how many -seeds, or -for how long")
+		err = errors.New("-seeds or -for is required")
 	default:
 		ok = explore(ctx, os.Stdout, p, todo)
 	}

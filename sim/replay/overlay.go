@@ -64,7 +64,7 @@ func change(src string) (map[string]string, error) {
 			text = string(b)
 		}
 		if n := strings.Count(text, p.from); n != max(p.times, 1) {
-			return nil, fmt.Errorf("another Go than patches.go was written for: %s has %d places, not %d, like\n%s",
+			return nil, fmt.Errorf("patches.go does not fit this Go version: %s has %d places, not %d, like\n%s",
 				p.file, n, max(p.times, 1), p.from)
 		}
 		changed[p.file] = strings.ReplaceAll(text, p.from, p.to)

@@ -24,7 +24,7 @@ var bubbled string
 var patches = []patch{
 	{
 		file: "runtime/synctest.go",
-		why:  "a bubble begins as in every other process of the seed",
+		why:  "a bubble starts in the same state in every run of a seed",
 		from: `
 	bubble.now = synctestBaseTime
 `, to: `
@@ -35,7 +35,7 @@ var patches = []patch{
 	// Which goroutine runs next.
 	{
 		file: "runtime/proc.go",
-		why:  "bubbles have a run queue of their own, so that no other goroutine has a say in their order",
+		why:  "bubbles have a run queue of their own, so that other goroutines cannot affect their order",
 		from: `
 func runqput(pp *p, gp *g, next bool) {
 `, to: `
@@ -46,7 +46,7 @@ func runqput(pp *p, gp *g, next bool) {
 	}
 `}, {
 		file: "runtime/proc.go",
-		why:  "the same for those that give way",
+		why:  "the same for goroutines that yield",
 		from: `
 	assertLockHeld(&sched.lock)
 
@@ -61,7 +61,7 @@ func runqput(pp *p, gp *g, next bool) {
 	sched.runq.pushBack(gp)
 `}, {
 		file: "runtime/proc.go",
-		why:  "others go first: a test's time-out must come through",
+		why:  "goroutines outside bubbles go first, so that the test's timeout can fire",
 		from: `
 		if t == h {
 			return nil, false
@@ -78,12 +78,12 @@ func runqput(pp *p, gp *g, next bool) {
 			return gp, false
 `}, {
 		file: "runtime/proc.go",
-		why:  "what is in the bubbles' queue is work",
+		why:  "the scheduler counts the bubbles' queue as pending work",
 		from: `return head == tail && runnext == 0
 `, to: `return head == tail && runnext == 0 && bubbled.n == 0
 `}, {
 		file: "runtime/proc.go",
-		why:  "whom the runtime interrupts goes on as if nothing had been",
+		why:  "a preempted goroutine resumes without losing its turn",
 		from: `
 	dropg()
 	if preempted && sched.gcwaiting.Load() {
@@ -100,7 +100,7 @@ func runqput(pp *p, gp *g, next bool) {
 		to:   `const haveSysmon = false`,
 	}, {
 		file: "runtime/sema.go",
-		why:  "a mutex is handed over in another way to who waited for a millisecond",
+		why:  "a mutex enters starvation mode after a millisecond of real time",
 		from: `
 func internal_sync_nanotime() int64 {
 `, to: `
@@ -110,7 +110,7 @@ func internal_sync_nanotime() int64 {
 	}
 `}, {
 		file: "runtime/time.go",
-		why:  "which stopped timers are cleared away is not to hang on who wants the processor",
+		why:  "the removal of stopped timers must not depend on preemption",
 		from: `
 		if gp.preemptStop {
 			return

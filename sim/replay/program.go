@@ -15,7 +15,7 @@ import (
 
 // program is the simulator, built so that each seed always gives the same run.
 type program struct {
-	dir  string // the folder of the program, and of the files that its runs write
+	dir  string // the directory of the program, and of the files that its runs write
 	path string
 	omit list // the faults that are left out
 }
@@ -51,7 +51,7 @@ type outcome struct {
 	omit   list
 	failed bool
 	output string
-	dir    string // the folder with the following two files
+	dir    string // the directory with the following two files
 	said   string // the path of the file with the output
 	events string // the path of the file with all events
 }

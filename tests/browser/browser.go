@@ -20,8 +20,8 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// patience is how long a page may take to show what a test waits for.
-const patience = 30 * time.Second
+// waitTimeout is how long a page may take to show what a test waits for.
+const waitTimeout = 30 * time.Second
 
 // Page is a page in a browser of its own. Its methods fail the test if something does not work.
 type Page struct {
@@ -171,7 +171,7 @@ func (p *Page) do(method string, parameters fields, result any) {
 		case result != nil:
 			must(p.t, json.Unmarshal(a.Result, result))
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		p.t.Fatalf("%s: chromium does not answer", method)
 	}
 }
@@ -195,7 +195,7 @@ func (p *Page) Read(expression string, into any) {
 // Until waits until an expression is true.
 func (p *Page) Until(expression string) {
 	p.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		var is bool
 		p.Read("Boolean("+expression+")", &is)
 		if is {
@@ -204,7 +204,7 @@ func (p *Page) Until(expression string) {
 		if time.Now().After(end) {
 			var text string
 			p.Read("document.body.innerText", &text)
-			p.t.Fatalf("not within %s: %s. The page says\n%s", patience, expression, text)
+			p.t.Fatalf("not within %s: %s. The page says\n%s", waitTimeout, expression, text)
 		}
 	}
 }
@@ -277,7 +277,7 @@ func (p *Page) Picture(width, height int, dark bool) []byte {
 	}
 	p.do("Emulation.setEmulatedMedia", fields{"features": []fields{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 	p.do("Emulation.setDeviceMetricsOverride", fields{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
-	p.Read(`new Promise((done) => setTimeout(done, 1000))`, new(any)) // what moves has arrived
+	p.Read(`new Promise((done) => setTimeout(done, 1000))`, new(any)) // let animations finish
 	var shot struct{ Data []byte }
 	p.do("Page.captureScreenshot", fields{"format": "png"}, &shot)
 	return shot.Data

@@ -2,7 +2,7 @@
 // and an agent on one host ("make run"). With it, the tests of the examples and of the
 // documentation can type the same commands that the documentation tells people to type.
 //
-// Agents of different tests never meet, because each has its own folder and address.
+// Agents of different tests never meet, because each has its own directory and address.
 // Nothing is left behind: an agent ends with its test. If the process of the tests ends
 // in any other way, even by a crash, the agent is killed too.
 //
@@ -27,7 +27,7 @@ import (
 // itself.
 const readyWithin = time.Minute
 
-// Build builds the agent and the command-line tool into dir. root is the module's folder.
+// Build builds the agent and the CLI into dir. root is the module's directory.
 func Build(root, dir string) error {
 	return errors.Join(
 		build(root, filepath.Join(dir, "raftlock-sidecar"), "./cmd/sidecar"),
@@ -36,7 +36,7 @@ func Build(root, dir string) error {
 }
 
 func build(root, out string, packages ...string) error {
-	// Nobody debugs these programs, and without the tables for that they are linked faster.
+	// Nobody debugs these programs, and they link faster without debug information.
 	cmd := exec.Command("go", append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", out}, packages...)...)
 	cmd.Dir = root
 	if text, err := cmd.CombinedOutput(); err != nil {
@@ -45,11 +45,11 @@ func build(root, out string, packages ...string) error {
 	return nil
 }
 
-// programsVariable names the folder with the programs of this tree. "make test" sets it, so
+// programsVariable names the directory with the programs of this tree. "make test" sets it, so
 // that they are linked once, and not for each package that runs them.
 const programsVariable = "RAFTLOCK_PROGRAMS"
 
-// Programs puts the agent and the command-line tool of this tree into dir. It builds them,
+// Programs puts the agent and the CLI of this tree into dir. It builds them,
 // unless somebody has done that already.
 func Programs(root, dir string) error {
 	made := os.Getenv(programsVariable)
@@ -62,13 +62,13 @@ func Programs(root, dir string) error {
 	)
 }
 
-// Main puts the programs into a temporary folder, stores that folder in bin, and runs the
+// Main puts the programs into a temporary directory, stores that directory in bin, and runs the
 // tests. TestMain must exit with the status that Main returns.
 //
-// packages are further programs of this module, as paths from its root folder, such as
-// "./examples/fencing". Each program is named after its folder.
+// packages are further programs of this module, as paths from its root directory, such as
+// "./examples/fencing". Each program is named after its directory.
 func Main(m *testing.M, root string, bin *string, packages ...string) (status int) {
-	dir, err := os.MkdirTemp("", "rl") // short: a socket's path has a bound
+	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
 	if err == nil {
 		defer func() { _ = os.RemoveAll(dir) }()
 		*bin, err = dir, Programs(root, dir)
@@ -85,7 +85,7 @@ func Main(m *testing.M, root string, bin *string, packages ...string) (status in
 
 // An Agent is one running sidecar.
 type Agent struct {
-	// Bin is the folder with the programs. Home is the agent's home folder, so that its
+	// Bin is the directory with the programs. Home is the agent's home directory, so that its
 	// state and its sockets have the same places in it as with "make run".
 	Bin, Home string
 	// Socket and AdminSocket are the paths of the agent's sockets. HTTP is the
@@ -97,7 +97,7 @@ type Agent struct {
 // until the test ends. Start returns when a shared lock could be taken and released.
 func Start(t testing.TB, bin string, flags ...string) *Agent {
 	t.Helper()
-	home, err := os.MkdirTemp("", "rl") // short: a socket's path has a bound
+	home, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Released returns the folder with the programs of a released version, such as
+// Released returns the directory with the programs of a released version, such as
 // "46062b7". They have the same names as today's: raftlock-sidecar and raftlock. The
 // first call compiles them from the source in tests/released/testdata, and keeps them
-// under .cache. That needs the Go modules of that version. root is this module's folder.
+// under .cache. That needs the Go modules of that version. root is this module's directory.
 func Released(root, version string) (bin string, err error) {
 	dir, err := filepath.Abs(filepath.Join(root, ".cache", "released", version))
 	if err != nil {
@@ -29,8 +29,8 @@ func Released(root, version string) (bin string, err error) {
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
-	// The folder of the source is always the same, because Go's build cache finds
-	// compiled packages by their folder.
+	// The directory of the source is always the same, because Go's build cache finds
+	// compiled packages by their directory.
 	source, unfinished := filepath.Join(dir, "source"), filepath.Join(dir, "unfinished")
 	if err = Unpack(SourceOf(root, version), source); err == nil {
 		err = Build(source, unfinished)
@@ -46,7 +46,7 @@ func SourceOf(root, version string) string {
 	return filepath.Join(root, "tests", "released", "testdata", version, "source.tar.gz")
 }
 
-// Unpack unpacks a .tar.gz file into a folder.
+// Unpack unpacks a .tar.gz file into a directory.
 func Unpack(archive, to string) error {
 	file, err := os.Open(archive)
 	if err != nil {
@@ -82,9 +82,9 @@ func Unpack(archive, to string) error {
 	}
 }
 
-// lock waits until no other process makes the folder dir, by locking a file beside it.
+// lock waits until no other process makes the directory dir, by locking a file beside it.
 // The tests of several packages run in several processes at the same time, so one of
-// them makes the folder and the others wait.
+// them makes the directory and the others wait.
 func lock(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return nil, err

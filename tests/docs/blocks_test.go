@@ -154,7 +154,7 @@ func TestTestsThatPagesNameExist(t *testing.T) {
 	}
 }
 
-// A block that is checked but not run must name only verbs, folders and make targets
+// A block that is checked but not run must name only commands, directories and make targets
 // that exist.
 func TestCheckedBlocksNameWhatIsThere(t *testing.T) {
 	makefile, verbs, n := read(t, "Makefile"), make(map[string]bool), 0

@@ -25,7 +25,7 @@
 //	<!-- in the background -->     a "raftlock run" that goes on until its page ends
 //	<!-- exits with 75 -->         the exit status that the block must have
 //
-// The blocks of a page run in their order, in the module's folder. Each page has an
-// agent and a home folder of its own. What one block exports, the later blocks of the
+// The blocks of a page run in their order, in the module's directory. Each page has an
+// agent and a home directory of its own. What one block exports, the later blocks of the
 // page can use.
 package docs

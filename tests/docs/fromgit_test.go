@@ -28,7 +28,7 @@ func main() { println(raftlock.ErrLost.Error()) }
 
 // docs/install.md says how to install the programs and the SDKs from a git server, with
 // "go install", "go get" and pip. This test types the same, as a user with an empty home
-// folder. Its git server is a repository in a temporary folder, with the files of this
+// directory. Its git server is a repository in a temporary directory, with the files of this
 // tree.
 func TestInstallFromGitServer(t *testing.T) {
 	needs.Long(t)

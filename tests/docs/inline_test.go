@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A command in the middle of a sentence is not run. But its verb, its folder or its
+// A command in the middle of a sentence is not run. But its command, its directory or its
 // make target must exist.
 func TestInlineCommandsExist(t *testing.T) {
 	makefile, verbs := read(t, "Makefile"), make(map[string]bool)
@@ -39,8 +39,8 @@ var (
 	ourTarget = regexp.MustCompile(`^make ([a-z][a-z-]+)`)
 )
 
-// wrong returns what is wrong with a command, or "" if nothing is. verbs remembers
-// which verbs exist.
+// wrong returns what is wrong with a command, or "" if nothing is. commands remembers
+// which commands exist.
 func wrong(command, makefile string, verbs map[string]bool) string {
 	if m := ourTarget.FindStringSubmatch(command); m != nil && !strings.Contains(makefile, "\n"+m[1]+":") {
 		return "the Makefile has no such target"
@@ -54,8 +54,8 @@ func wrong(command, makefile string, verbs map[string]bool) string {
 	if m == nil {
 		return ""
 	}
-	// A word after the verb may be an argument or a verb below it. If there is no such
-	// verb below, --help shows the help of the verb itself.
+	// A word after the command may be an argument or a command below it. If there is no such
+	// command below, --help shows the help of the command itself.
 	key := m[1] + m[2]
 	if _, asked := verbs[key]; !asked {
 		words := strings.Fields(m[2])

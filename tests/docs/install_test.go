@@ -32,7 +32,7 @@ func shown(t *testing.T) (all []string) {
 var unitName = regexp.MustCompile(`raftlock[\w-]*\.(?:service|socket)`)
 
 // docs/install.md tells root to run deploy/install.sh. The script must put everything
-// in its place, which is below a folder in this test. It must also install the units
+// in its place, which is below a directory in this test. It must also install the units
 // that the page tells people to enable.
 func TestInstallScript(t *testing.T) {
 	to := t.TempDir()
@@ -46,7 +46,7 @@ func TestInstallScript(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// Operators are told to write a settings file, which needs its folder, and to read
+	// Operators are told to write a settings file, which needs its directory, and to read
 	// a page, which must be there.
 	if d, err := os.Stat(filepath.Join(to, "etc/raftlock")); err != nil || d.Mode() != fs.ModeDir|0o755 {
 		t.Errorf("/etc/raftlock: %v, %v", d, err)

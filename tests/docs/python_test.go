@@ -10,7 +10,7 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// pip can install the SDK from its folder. Its dependencies are in the environment
+// pip can install the SDK from its directory. Its dependencies are in the environment
 // already, and are not installed again.
 func TestPythonFromTheFolder(t *testing.T) {
 	needs.Long(t)
@@ -24,7 +24,7 @@ func TestPythonFromTheFolder(t *testing.T) {
 	importable(t, python, to)
 }
 
-// importable checks that the package that pip installed into a folder can be imported,
+// importable checks that the package that pip installed into a directory can be imported,
 // and has its types.
 func importable(t *testing.T, python, folder string) {
 	t.Helper()

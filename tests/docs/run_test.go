@@ -74,7 +74,7 @@ func newReader(t *testing.T) *reader {
 	t.Helper()
 	r := &reader{agent: devagent.Start(t, bin)}
 	r.env = append(r.agent.Env(), "HOME="+r.agent.Home)
-	// The reader's home folder is empty. These variables keep Go from fetching the
+	// The reader's home directory is empty. These variables keep Go from fetching the
 	// module's packages again.
 	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOPATH", "GOFLAGS", "GOPROXY"} {
 		out, err := exec.Command("go", "env", name).Output()

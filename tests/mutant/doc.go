@@ -1,7 +1,7 @@
 // Package mutant takes safety rules out of the product, one at a time, so that tests can
 // show that they notice. The product knows nothing of this.
 //
-// For each rule there is a file testdata/mutants/RULE.diff, in the folder of the package
+// For each rule there is a file testdata/mutants/RULE.diff, in the directory of the package
 // whose test notices. For example, fsm/testdata/mutants/fsm-term.diff:
 //
 //	An entry made under another term than the log's is void (design section 4, I8).

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// root is the folder with this module's go.mod.
+// root is the directory with this module's go.mod.
 const root = "../.."
 
 // names is the form of a rule's name: words and hyphens. Such a name can be written into an

@@ -23,7 +23,7 @@ type place struct {
 }
 
 // Files returns the new text of every source file that the mutants change, by its path. The
-// folder root has the module's go.mod.
+// directory root has the module's go.mod.
 func Files(root string, mutants []Mutant) (map[string]string, error) {
 	places := make(map[string][]place)
 	sources := make(map[string][]string)

@@ -14,7 +14,7 @@ type Mutant struct {
 	Name string
 	// Rule says in one sentence what is true as long as the rule is there.
 	Rule string
-	// Package is the folder of the package whose test notices, relative to the module's.
+	// Package is the directory of the package whose test notices, relative to the module's.
 	Package string
 	// Test is a pattern for the name of that test, as "go test -run" takes it.
 	Test  string
@@ -34,8 +34,8 @@ type line struct {
 	text string
 }
 
-// Read returns all mutants of the module whose go.mod is in the folder root, sorted by
-// folder and name.
+// Read returns all mutants of the module whose go.mod is in the directory root, sorted by
+// directory and name.
 func Read(root string) ([]Mutant, error) {
 	var all []Mutant
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {

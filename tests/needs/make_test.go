@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A clone is a folder with the files that the Makefile reads. Its name has a space. Its
+// A clone is a directory with the files that the Makefile reads. Its name has a space. Its
 // PATH has only a few real programs, and fakes of others.
 type clone struct {
 	t         *testing.T

@@ -16,7 +16,7 @@ import (
 // Calls runs an example in a shell and returns the arguments of each call of the
 // program. The shell does not run the program: a function with the program's name only
 // writes its arguments down. No other program can be found in that shell. dir is the
-// folder in which it runs, and where the notes are.
+// directory in which it runs, and where the notes are.
 func Calls(dir, program, example string) (calls [][]string, err error) {
 	notes := filepath.Join(dir, "notes")
 	cmd := exec.Command("/bin/bash", "-c", program+` () { printf '%s\0' "$@" $'\n' >> "$NOTES"; echo 7; }`+"\n"+example)
@@ -35,7 +35,7 @@ func Calls(dir, program, example string) (calls [][]string, err error) {
 	return calls, os.Remove(notes)
 }
 
-// Examples checks the examples of a program and of all its verbs, and reports a test
+// Examples checks the examples of a program and of all its commands, and reports a test
 // error for each call that the program would refuse. It returns the number of calls.
 // root must make a new command line each time, because each check changes the one that
 // it uses.
@@ -74,7 +74,7 @@ func Taken(root *cobra.Command, args []string) error {
 		return err
 	}
 	if !cmd.Runnable() {
-		return errors.New("this verb does nothing by itself")
+		return errors.New("this command needs a subcommand")
 	}
 	for _, err := range []error{cmd.ValidateArgs(cmd.Flags().Args()), cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups()} {
 		if err != nil {

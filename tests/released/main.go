@@ -1,6 +1,6 @@
 // Command released lists what a version of RaftLock offers to programs, scripts and
 // settings files. Whatever a released version offered has to stay. So the tests of this
-// folder compare the listing of each released version with what today's tree offers.
+// directory compare the listing of each released version with what today's tree offers.
 //
 // To add a version, list a work tree of its commit:
 //
@@ -8,11 +8,11 @@
 //	go run ./tests/released /tmp/released > tests/released/testdata/COMMIT.txt
 //
 // This needs a Python interpreter that has the dependencies of that commit's SDK. The
-// variable RAFTLOCK_PYTHON names it. Beside the listing, the folder testdata/COMMIT has
+// variable RAFTLOCK_PYTHON names it. Beside the listing, the directory testdata/COMMIT has
 // programs that were written for the release, and data that the release stored. The
 // tests run the programs unchanged against today's agent, and open the data with it.
 //
-// The folder also has the source of the released agent, so that package sim/processes
+// The directory also has the source of the released agent, so that package sim/processes
 // can run old and new agents in one cluster. A clone may lack old commits, so the source
 // is in an archive, without tests:
 //
@@ -151,7 +151,7 @@ func rows(root, page string) ([]row, error) {
 	return found, nil
 }
 
-// commands returns the verbs of both programs, and their flags with types, defaults and
+// commands returns the commands of both programs, and their flags with types, defaults and
 // environment variables.
 func commands(root string) ([]offer, error) {
 	var all []offer
@@ -168,7 +168,7 @@ func commands(root string) ([]offer, error) {
 			return nil, err
 		}
 		for _, r := range table {
-			// The config verbs take the flags of the agent, which are listed there.
+			// The config commands take the flags of the agent, which are listed there.
 			if strings.HasPrefix(r.cells[0], "--") && !strings.HasPrefix(r.heading, "raftlock-sidecar ") {
 				given := slices.DeleteFunc(r.cells[:len(r.cells)-1], func(c string) bool { return c == "" })
 				all = append(all, offer{"flags of " + r.heading, strings.Join(given, ", ")})
@@ -179,7 +179,7 @@ func commands(root string) ([]offer, error) {
 	return all, nil
 }
 
-// variables returns the environment variables that the command-line tool and the SDKs
+// variables returns the environment variables that the CLI and the SDKs
 // use. Those of the agent's flags are listed with the flags.
 func variables(root string) ([]offer, error) {
 	name := regexp.MustCompile(`\bRAFTLOCK_[A-Z_]*[A-Z]\b`)

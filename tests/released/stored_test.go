@@ -19,7 +19,7 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// bin is the folder with today's programs.
+// bin is the directory with today's programs.
 var bin string
 
 func TestMain(m *testing.M) {
@@ -78,8 +78,8 @@ func TestStoredDataOpens(t *testing.T) {
 	for _, c := range []struct {
 		archive string
 		locks   []raftlock.LockInfo
-		// args is the command that starts all agents. The folder with their data is
-		// appended to it. socket is a file in that folder.
+		// args is the command that starts all agents. The directory with their data is
+		// appended to it. socket is a file in that directory.
 		args   []string
 		socket string
 	}{
@@ -152,7 +152,7 @@ func checkStored(t *testing.T, socket string, want []raftlock.LockInfo, name str
 }
 
 // oneAtATime waits until no other test on this host uses stored clusters. Their agents
-// have fixed addresses, which are in their data. The lock is on the temporary folder
+// have fixed addresses, which are in their data. The lock is on the temporary directory
 // itself, because users cannot open each other's files in it.
 func oneAtATime(t *testing.T) {
 	t.Helper()
@@ -166,7 +166,7 @@ func oneAtATime(t *testing.T) {
 	}
 }
 
-// unpack unpacks an archive of testdata, and returns the folder that was in it.
+// unpack unpacks an archive of testdata, and returns the directory that was in it.
 func unpack(t *testing.T, archive string) string {
 	t.Helper()
 	to, err := os.MkdirTemp("", "rl") // short: a socket's path has a bound

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// People on macOS and Windows use the Go SDK and the command-line tool. To compile these for
+// People on macOS and Windows use the Go SDK and the CLI. To compile these for
 // another system takes a minute, so this test only checks the types, which takes seconds.
 // "make release" compiles them.
 func TestClientsAreForOtherSystems(t *testing.T) {

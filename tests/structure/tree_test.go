@@ -68,7 +68,7 @@ var files = sync.OnceValues(func() ([]string, error) {
 				"sdk/node/node_modules", "sdk/node/dist", "sdk/node/build", "sdk/java/target"}, rel) {
 				return fs.SkipDir
 			}
-			// Python's tools leave these in any folder.
+			// Python's tools leave these in any directory.
 			if slices.Contains([]string{"__pycache__", ".venv", ".mypy_cache", ".pytest_cache", ".ruff_cache"}, entry.Name()) {
 				return fs.SkipDir
 			}
@@ -85,7 +85,7 @@ var files = sync.OnceValues(func() ([]string, error) {
 var fset = token.NewFileSet()
 
 // goFiles parses the Go files of this module, whatever their build tags. It leaves out
-// nested modules, testdata, and folders that Go ignores.
+// nested modules, testdata, and directories that Go ignores.
 var goFiles = sync.OnceValues(func() ([]*goFile, error) {
 	all, err := files()
 	if err != nil {
@@ -131,8 +131,8 @@ func within(dir, top string) bool {
 	return dir == top || strings.HasPrefix(dir, top+"/")
 }
 
-// matches reports whether dir fits the pattern. A pattern is a folder, or a folder with
-// "/..." for the folder and all below it, or "..." for everything.
+// matches reports whether dir fits the pattern. A pattern is a directory, or a directory with
+// "/..." for the directory and all below it, or "..." for everything.
 func matches(dir, pattern string) bool {
 	if pattern == "..." {
 		return true
@@ -147,7 +147,7 @@ func matchesAny(dir string, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return matches(dir, p) })
 }
 
-// ours returns the folder of an import path if it is one of this module.
+// ours returns the directory of an import path if it is one of this module.
 func ours(importPath string) (dir string, ok bool) {
 	return strings.CutPrefix(importPath, module+"/")
 }
@@ -174,7 +174,7 @@ func mustGoFiles(t *testing.T) []*goFile {
 }
 
 // dependencies returns all direct and indirect imports of each package of an ordinary
-// build. The keys are the folders of the packages.
+// build. The keys are the directories of the packages.
 func dependencies(t *testing.T) map[string][]string {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Deps", "./...")

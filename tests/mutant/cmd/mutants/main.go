@@ -31,9 +31,9 @@ import (
 
 func main() {
 	run := flag.String("run", ".", "take out only the rules whose names match this regular `expression`")
-	timeout := flag.Duration("timeout", 2*time.Minute, "bound on one run of one test")
+	timeout := flag.Duration("timeout", 2*time.Minute, "timeout for one run of one test")
 	jobs := flag.Int("jobs", runtime.NumCPU(), "how many tests to run at a time")
-	seeds := flag.Int("seeds", 0, "run no stories, but up to so many random schedules of the simulator for each rule")
+	seeds := flag.Int("seeds", 0, "run up to this many random simulator schedules for each rule, instead of its test")
 	verbose := flag.Bool("v", false, "print what each test printed")
 	flag.Parse()
 

@@ -20,11 +20,11 @@ import (
 
 // A runner takes rules out and finds out whether their tests notice.
 type runner struct {
-	// root is the folder with the module's go.mod, module is the module's path, and mutants are
+	// root is the directory with the module's go.mod, module is the module's path, and mutants are
 	// all that it has.
 	root, module string
 	mutants      []mutant.Mutant
-	// dir is a folder of the module under test. Empty means the current folder.
+	// dir is a directory of the module under test. Empty means the current directory.
 	dir string
 	// timeout is how long one run of one test may take.
 	timeout time.Duration
@@ -41,7 +41,7 @@ type story struct{ pkg, test string }
 // A binary is a package's tests, compiled with all mutants.
 type binary struct {
 	path string
-	// dir is the package's folder. The tests run there, as with go test.
+	// dir is the package's directory. The tests run there, as with go test.
 	dir string
 }
 
@@ -77,7 +77,7 @@ func (r *runner) run(ctx context.Context, rules []mutant.Mutant) (bool, error) {
 	survivors := r.hunt(ctx, rules, binaries)
 	fmt.Fprintf(r.out, "%d mutants, %d caught, %s\n", len(rules), len(rules)-len(survivors), since(began))
 	if len(survivors) > 0 {
-		// The last line tells it again, because a long log is often read from its end.
+		// The last line repeats the survivors, because a long log is often read from its end.
 		fmt.Fprintf(r.out, "survived: %s\n", strings.Join(survivors, ", "))
 	}
 	return len(survivors) == 0, ctx.Err()
@@ -107,7 +107,7 @@ func (r *runner) compile(ctx context.Context, rules []mutant.Mutant, scratch str
 		if err != nil {
 			return nil, err
 		}
-		// Nobody debugs these binaries, and without the tables for that they are linked faster.
+		// Nobody debugs these binaries, and they link faster without debug information.
 		args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", folder + "/"}
 		names := make(map[string]bool)
 		var later []string

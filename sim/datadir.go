@@ -9,7 +9,7 @@ import (
 )
 
 // dataDir is a host's disk as the data directory of its agent. Raft's files in it are those
-// that the disk's Logs, Stable and Snapshots return. Other folders can have Raft's files
+// that the disk's Logs, Stable and Snapshots return. Other directories can have Raft's files
 // too.
 type dataDir struct{ *KV }
 
@@ -24,7 +24,7 @@ func (d dataDir) Load(key string) ([]byte, error) {
 	return v, err
 }
 
-// Move renames a file or a folder.
+// Move renames a file or a directory.
 func (d dataDir) Move(from, to string) error {
 	return d.v.write(&write{parts: 1, apply: func(v *volume, _ int) { v.move(from, to) }})
 }
@@ -50,7 +50,7 @@ func (v *volume) move(from, to string) {
 	}
 }
 
-// NewRaft makes empty Raft stores in a folder.
+// NewRaft makes empty Raft stores in a directory.
 func (d dataDir) NewRaft(folder string) (*hraft.Stores, error) {
 	made := newVolume(d.v.d)
 	made.inc = d.v.inc

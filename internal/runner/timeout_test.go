@@ -14,7 +14,7 @@ import (
 // them as often as for 10 s. The agent may go away right before a heartbeat.
 const beatsATTL = 9
 
-// left returns how much time is left, at least, until the deadline V of a lock when an
+// left returns how much time is left, at least, until the holder deadline of a lock when an
 // agent or a leader goes away.
 func left(ttl time.Duration) time.Duration {
 	return ttl/100*98 - min(ttl, 10*time.Second)/beatsATTL
