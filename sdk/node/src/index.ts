@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { clock } from './clock.js';
 import { RaftLockError } from './error.js';
-import { type ClientOptions, check, checkOptions, clientRules, type LockOptions, lockRules, text } from './options.js';
+import { type ClientOptions, check, checkRequest, checkTimeout, type LockOptions } from './options.js';
 import { PATIENCE_MS, Request, Session, within } from './session.js';
 
 export { type ClientOptions, type LockOptions, RaftLockError };
@@ -14,17 +14,20 @@ export class Client implements AsyncDisposable {
   #closing?: Promise<void>;
 
   constructor(options: ClientOptions = {}) {
-    checkOptions(options, clientRules);
+    const { socket = process.env.RAFTLOCK_SOCKET || undefined, ttlMs = 10_000, ...unknown } = options;
+    const isKnown = typeof options === 'object' && Object.keys(unknown).length === 0;
+    check(isKnown, 'the options of a client are socket and ttlMs', options);
+    check(ttlMs >= 200 && ttlMs <= 86_400_000, 'ttlMs must be from 200 to 86400000', ttlMs);
     clock(); // fail here, and not in a timer, if the host has no /proc
-    const socket = options.socket ?? (process.env.RAFTLOCK_SOCKET || undefined);
-    this.#session = new Session(socket?.replace(/^unix:(\/\/)?/, ''), options.ttlMs ?? 10_000);
+    this.#session = new Session(socket?.replace(/^unix:(\/\/)?/, ''), ttlMs);
   }
 
   /** Waits until the agent has opened a session. Call it if the program should not start without one. */
   async connect(timeoutMs = PATIENCE_MS): Promise<void> {
-    check('timeoutMs', timeoutMs, lockRules.timeoutMs);
+    checkTimeout(timeoutMs);
     const probe = new Request('', {});
-    await within(timeoutMs, this.#ask(probe));
+    this.#session.ask(probe);
+    await within(timeoutMs, probe.decided);
     this.#session.release(probe, 'TIMEOUT', `no session in ${timeoutMs} ms: ${this.#session.trouble}`);
     if (probe.error?.reason !== 'OK') throw probe.error;
   }
@@ -55,18 +58,16 @@ export class Client implements AsyncDisposable {
   }
 
   async #acquire(name: string, options: LockOptions, once: boolean): Promise<Lock> {
-    check('the name of a lock', name, text);
-    checkOptions(options, lockRules);
-    const { signal, timeoutMs = once ? PATIENCE_MS : 0, holdAtLeastMs, holdAtMostMs, metadata, ...same } = options;
+    checkRequest(name, options);
+    const { signal, timeoutMs = once ? PATIENCE_MS : 0, holdAtLeastMs, ...same } = options;
     signal?.throwIfAborted();
     const session = this.#session;
-    const fields = { ...same, try: once, hold_at_least_ms: holdAtLeastMs, metadata: metadata && { ...metadata } };
-    const request = new Request(name, fields, holdAtMostMs);
+    const request = new Request(name, { try: once, hold_at_least_ms: holdAtLeastMs, ...structuredClone(same) });
 
     const giveUp = (reason: string, what: string) => request.token || session.release(request, reason, what);
     const abort = () => giveUp('CANCELLED', 'the wait was aborted');
-    const obstacle = () => session.trouble || (request.queued ? 'it is taken' : 'the agent has not answered');
-    const timeOut = () => giveUp('TIMEOUT', `not granted in ${timeoutMs} ms: ${obstacle()}`);
+    const timeOut = () =>
+      giveUp('TIMEOUT', `not granted in ${timeoutMs} ms${session.trouble && `: ${session.trouble}`}`);
     let warned = false;
     const warnOnce = () => {
       if (session.trouble && !warned) warn(`still waiting for "${name}": ${session.trouble}`);
@@ -75,7 +76,8 @@ export class Client implements AsyncDisposable {
     // This timer also keeps the process alive.
     const timer = timeoutMs ? setTimeout(timeOut, timeoutMs) : setInterval(warnOnce, PATIENCE_MS);
     signal?.addEventListener('abort', abort);
-    await this.#ask(request);
+    session.ask(request);
+    await request.decided;
     clearTimeout(timer);
     signal?.removeEventListener('abort', abort);
 
@@ -83,29 +85,22 @@ export class Client implements AsyncDisposable {
     signal?.throwIfAborted();
     throw request.error;
   }
-
-  #ask(request: Request): Promise<void> {
-    return new Promise((resolve) => {
-      request.onDecided = resolve;
-      this.#session.ask(request);
-    });
-  }
 }
 
 /** One grant of a lock. Once it is lost or unlocked, it never becomes valid again. */
 class Lock implements AsyncDisposable {
-  readonly name: string;
-  /** Which of the lock's permits this is, from 0. */
-  readonly permit: number;
   readonly #session: Session;
   readonly #hold: Request;
 
   /** @internal */
   constructor(session: Session, hold: Request) {
-    this.name = hold.name;
-    this.permit = hold.permit;
     this.#session = session;
     this.#hold = hold;
+  }
+
+  /** Which of the lock's permits this is, from 0. */
+  get permit(): number {
+    return this.#hold.permit;
   }
 
   /** Reports whether the lock is held now. It reads the clock, so it is right after a blocked event loop too. */
@@ -143,7 +138,7 @@ class Lock implements AsyncDisposable {
     const hold = this.#hold;
     if (this.valid()) this.#session.release(hold, 'RELEASED', 'it was unlocked');
     if (hold.error?.reason !== 'RELEASED') throw hold.error;
-    if (!(await within(PATIENCE_MS, hold.gone))) warn(`the release of lock "${this.name}" is not confirmed yet`);
+    if (!(await within(PATIENCE_MS, hold.gone))) warn(`the release of lock "${hold.name}" is not confirmed yet`);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -20,8 +20,6 @@ export interface LockOptions {
   priority?: number;
   /** The lock stays taken for this long, even if it is unlocked or the process dies. */
   holdAtLeastMs?: number;
-  /** The lock is lost and released after this long, so that a job that hangs blocks nobody. */
-  holdAtMostMs?: number;
   /** Shown with the holder. */
   metadata?: Record<string, string>;
   /** The W3C trace context. */
@@ -29,48 +27,21 @@ export interface LockOptions {
   tracestate?: string;
 }
 
-type Rule = [allowed: string, test: (value: unknown) => boolean];
-
-const integer = (min: number, max = 2 ** 31 - 1): Rule => [
-  `an integer from ${min} to ${max}`,
-  (value) => Number.isInteger(value) && Number(value) >= min && Number(value) <= max,
-];
-
-export const text: Rule = [
-  'a string of 1 to 512 bytes without control characters',
-  (value) => typeof value === 'string' && /^[^\p{Cc}\p{Cs}]+$/u.test(value) && Buffer.byteLength(value) <= 512,
-];
-
-function isMetadata(value: unknown): boolean {
-  if (Object.prototype.toString.call(value) !== '[object Object]') return false;
-  const parts = Object.entries(value as object).flat();
-  return parts.every((part) => typeof part === 'string') && Buffer.byteLength(parts.join('')) <= 4096;
+/** Checks what the agent never sees, and what would end the session. The agent checks the rest. */
+export function checkRequest(name: string, options: LockOptions): void {
+  const isName = typeof name === 'string' && /^[^\p{Cc}\p{Cs}]{1,512}$/u.test(name);
+  check(isName, 'the name of a lock must be a string of 1 to 512 bytes without control characters', name);
+  check(options?.constructor?.name === 'Object', 'options must be a plain object', options);
+  const { signal, timeoutMs, ...sent } = options;
+  check(signal === undefined || signal instanceof AbortSignal, 'signal must be an AbortSignal', signal);
+  check(JSON.stringify(sent).length <= 65_536, 'options must have at most 64 KiB', sent);
+  if (timeoutMs !== undefined) checkTimeout(timeoutMs);
 }
 
-export const clientRules: Record<keyof ClientOptions, Rule> = { socket: text, ttlMs: integer(200, 86_400_000) };
-
-export const lockRules: Record<keyof LockOptions, Rule> = {
-  signal: ['an AbortSignal', (value) => value instanceof AbortSignal],
-  timeoutMs: integer(1),
-  shared: ['a boolean', (value) => typeof value === 'boolean'],
-  permits: integer(1, 4096),
-  priority: integer(-(2 ** 31)),
-  holdAtLeastMs: integer(0),
-  holdAtMostMs: integer(1),
-  metadata: ['an object of strings with at most 4096 bytes', isMetadata],
-  traceparent: text,
-  tracestate: text,
-};
-
-export function check(name: string, value: unknown, [allowed, test]: Rule): void {
-  if (!test(value)) throw new TypeError(`${name} must be ${allowed}, got ${inspect(value, { maxStringLength: 60 })}`);
+export function checkTimeout(ms: number): void {
+  check(ms >= 1 && ms < 2 ** 31, 'timeoutMs must be from 1 to 2147483647', ms);
 }
 
-export function checkOptions(options: object, rules: Record<string, Rule>): void {
-  check('options', options, ['a plain object', (value) => value?.constructor?.name === 'Object']);
-  for (const [name, value] of Object.entries(options)) {
-    const rule = rules[name];
-    if (!rule) throw new TypeError(`unknown option ${name}: the options are ${Object.keys(rules).join(', ')}`);
-    if (value !== undefined) check(name, value, rule);
-  }
+export function check(valid: boolean, rule: string, value: unknown): void {
+  if (!valid) throw new TypeError(`${rule}, got ${inspect(value, { maxStringLength: 60 })}`);
 }

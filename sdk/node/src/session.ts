@@ -8,6 +8,7 @@ import { RaftLockError } from './error.js';
 /** How long to wait for an answer that needs no queue. An election takes less. */
 export const PATIENCE_MS = 5000;
 const MAX_REQUESTS = 4096;
+const REVOKED = 'an administrator revoked it';
 const SOCKETS = ['/run/raftlock.sock', '/run/raftlock/raftlock.sock'] as const;
 
 type Message =
@@ -16,7 +17,7 @@ type Message =
   | { op: 'reach' | 'bye'; reason: string; message?: string }
   | { op: 'held'; id: number; token: number; permit?: number }
   | { op: 'asked'; id: number; by?: string; why?: string }
-  | { op: 'waiting' | 'revoked'; id: number }
+  | { op: 'revoked'; id: number }
   | { op: 'gone'; id: number; reason: string; message?: string };
 
 /** One call for a lock, and then its hold. One without a name only waits for the session, and ends with OK. */
@@ -25,15 +26,16 @@ export class Request {
   /** 0 until the application has the lock (duty 7). */
   token = 0;
   permit = 0;
-  /** No renewal extends the hold beyond this time. */
-  limit = Infinity;
-  limitCause = 'holdAtMostMs has passed';
-  queued = false;
+  /** The deadline at the time of a revocation (duty 5). */
+  frozen = Infinity;
   unlockSent = false;
   /** Why the wait or the hold is over. It is set once. */
   error?: RaftLockError;
-  /** Called when the lock is granted or the request is over. */
-  onDecided = () => {};
+  markDecided = () => {};
+  /** Resolves when the lock is granted or the request is over. */
+  readonly decided = new Promise<void>((resolve) => {
+    this.markDecided = resolve;
+  });
   readonly over = new AbortController();
   readonly revoked = new AbortController();
   readonly asked = new AbortController();
@@ -45,7 +47,6 @@ export class Request {
   constructor(
     readonly name: string,
     readonly fields: object,
-    readonly holdAtMostMs = Infinity,
   ) {}
 
   failure(reason: string, what: string): RaftLockError {
@@ -56,7 +57,7 @@ export class Request {
   end(reason: string, what: string): void {
     if (this.error) return;
     this.error = this.failure(reason, what);
-    this.onDecided();
+    this.markDecided();
     notify(this.over, this.error);
   }
 }
@@ -99,7 +100,7 @@ export class Session {
       request.id = ++this.#lastId;
       request.unlockSent = false;
       this.#requests.set(request.id, request);
-      this.#send({ op: 'lock', id: request.id, name: request.name, ...request.fields });
+      this.#send({ ...request.fields, op: 'lock', id: request.id, name: request.name });
     } else {
       this.#unsent.add(request);
       if (!this.#dialing) this.#dial();
@@ -115,10 +116,10 @@ export class Session {
 
   /** Returns how long a hold is still safe. One whose deadline has passed is lost (duties 3 and 4). */
   remainingMs(hold: Request, now = clock()): number {
-    const remaining = Math.min(this.#until, hold.limit) - now;
+    const remaining = Math.min(this.#until, hold.frozen) - now;
     if (remaining <= 0 && !hold.error) {
-      const cause = now < hold.limit ? `it was not renewed within the TTL of ${this.ttlMs} ms` : hold.limitCause;
-      this.release(hold, 'LOST', `lost: ${cause}`);
+      const late = `it was not renewed within the TTL of ${this.ttlMs} ms`;
+      this.release(hold, 'LOST', `lost: ${now < hold.frozen ? late : REVOKED}`);
     }
     return hold.error ? 0 : remaining;
   }
@@ -189,45 +190,36 @@ export class Session {
 
   #receive(line: string, socket: net.Socket): void {
     const message = parse(line);
-    switch (message.op) {
-      case 'welcome':
-        this.#opened = this.#ready = true;
-        this.trouble = '';
-        for (const request of this.#unsent) {
-          this.#unsent.delete(request);
-          this.ask(request);
-        }
-        break;
-      case 'valid':
-        this.#tick(); // a deadline that has passed does not move (duty 4)
-        this.#until = Math.max(this.#until, message.until);
-        break;
-      case 'reach':
-        this.trouble = message.reason === 'OK' ? '' : message.message || message.reason;
-        break;
-      case 'bye':
-        this.#end(message.reason, message.message || `the session ended (${message.reason})`);
-        socket.destroy();
-        break;
-      default: {
-        const request = this.#requests.get(message.id);
-        if (request) this.#update(request, message);
+    if (message.op === 'welcome') {
+      this.#opened = this.#ready = true;
+      this.trouble = '';
+      for (const request of this.#unsent) {
+        this.#unsent.delete(request);
+        this.ask(request);
       }
+    } else if (message.op === 'valid') {
+      this.#tick(); // a deadline that has passed does not move (duty 4)
+      this.#until = Math.max(this.#until, message.until);
+    } else if (message.op === 'reach') {
+      this.trouble = message.reason === 'OK' ? '' : message.message || message.reason;
+    } else if (message.op === 'bye') {
+      this.#end(message.reason, message.message || `the session ended (${message.reason})`);
+      socket.destroy();
+    } else if ('id' in message) {
+      const request = this.#requests.get(message.id);
+      if (request) this.#update(request, message);
     }
   }
 
   #update(request: Request, message: Message): void {
     if (message.op === 'held' && !request.unlockSent && !request.token) {
       this.#grant(request, message.token, message.permit ?? 0);
-    } else if (message.op === 'waiting') {
-      request.queued = true;
     } else if (message.op === 'asked') {
       const why = message.why ? `: ${message.why}` : '';
       notify(request.asked, request.failure('ASKED', `${message.by || 'somebody'} asks for it${why}`));
     } else if (message.op === 'revoked') {
-      request.limit = Math.min(request.limit, this.#until); // duty 5
-      request.limitCause = 'an administrator revoked it';
-      notify(request.revoked, request.failure('REVOKED', request.limitCause));
+      request.frozen = Math.min(request.frozen, this.#until);
+      notify(request.revoked, request.failure('REVOKED', REVOKED));
     } else if (message.op === 'gone') {
       this.#requests.delete(request.id);
       this.#retryOrFail(request, request.unlockSent || message.reason === 'AGAIN', message.reason, message.message);
@@ -235,16 +227,14 @@ export class Session {
   }
 
   #grant(request: Request, token: number, permit: number): void {
-    const now = clock();
-    if (now >= this.#until) {
+    if (clock() >= this.#until) {
       this.#unlock(request); // too late to be safe: ask again when it is gone (duty 4)
       return;
     }
     request.token = token;
     request.permit = permit;
-    request.limit = now + request.holdAtMostMs;
-    request.onDecided();
-    if (Math.min(this.#until, request.limit) < this.#nextPing) this.#tick();
+    request.markDecided();
+    if (this.#until < this.#nextPing) this.#tick();
   }
 
   // Duty 8.

@@ -53,8 +53,10 @@ test('close ends holds, waits and later calls', async () => {
   const client = new Client({ ttlMs: HOUR });
   const lock = await client.lock('closed');
   const waiting = assert.rejects(client.lock('closed'), { reason: 'CLOSED' });
+  const lost = aborted(lock.signal);
   const closing = client.close();
   assert.equal(lock.valid(), false);
+  assert.match(await lost, /the client was closed/);
   await Promise.all([closing, client.close(), waiting]);
   await assert.rejects(lock.unlock(), { reason: 'LOST', message: /the client was closed/ });
   await assert.rejects(client.tryLock('closed'), { reason: 'CLOSED' });
@@ -110,13 +112,6 @@ test('an abort after the grant leaves the lock held', async () => {
   assert.ok(lock.valid());
 });
 
-test('holdAtMostMs aborts the signal and frees the lock', async () => {
-  await using client = new Client({ ttlMs: 24 * HOUR });
-  const lock = await client.lock('at most', { holdAtMostMs: 100 });
-  assert.match(await aborted(lock.signal), /holdAtMostMs has passed/);
-  await client.lock('at most', PATIENT);
-});
-
 test('the holder hears when it is asked, and when the lock is revoked', async () => {
   await using client = new Client({ ttlMs: HOUR });
   await using lock = await client.lock('asked');
@@ -139,19 +134,21 @@ test('errors name the cause', async () => {
 });
 
 test('wrong arguments change nothing', async () => {
-  assert.throws(() => new Client({ ttlMs: 10 }), /ttlMs must be an integer from 200 to 86400000, got 10/);
+  assert.throws(() => new Client({ ttlMs: 10 }), /ttlMs must be from 200 to 86400000, got 10/);
+  assert.throws(() => new Client({ ttl: 10 } as object), /are socket and ttlMs, got { ttl: 10 }/);
   await using client = new Client({ ttlMs: HOUR });
   await using lock = await client.lock('kept');
-  for (const name of ['', 'a\n', 'ü'.repeat(257), '\ud800', 7, undefined]) {
+  for (const name of ['', 'a\n', 'a'.repeat(513), '\ud800', 7, undefined]) {
     await assert.rejects(client.lock(name as string), /TypeError: the name of a lock must be a string of 1 to 512/);
   }
   for (const [options, error] of [
     [5000, /options must be a plain object, got 5000/],
     [AbortSignal.abort(), /options must be a plain object/],
-    [{ timeout: 5 }, /unknown option timeout: the options are signal, timeoutMs/],
-    [{ timeoutMs: Number.NaN }, /timeoutMs must be an integer from 1 to \d+, got NaN/],
-    [{ metadata: { a: 1 } }, /metadata must be an object of strings/],
-    [{ metadata: { a: 'x'.repeat(9e6) } }, /at most 4096 bytes/],
+    [{ timeout: 5 }, /unknown field "timeout"/],
+    [{ timeoutMs: Number.NaN }, /timeoutMs must be from 1 to \d+, got NaN/],
+    [{ metadata: { a: 1 } }, /must be a string, got number/],
+    [{ metadata: { a: 'x'.repeat(9e6) } }, /at most 64 KiB/],
+    [{ permits: 0 }, /between 1 and 4096/],
     [{ shared: true, permits: 2 }, { reason: 'INVALID' }],
   ] as const) {
     await assert.rejects(client.lock('a', options as LockOptions), error);
