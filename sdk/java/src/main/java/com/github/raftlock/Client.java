@@ -1,20 +1,17 @@
 package com.github.raftlock;
 
-import java.io.File;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.util.HashMap;
-import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
+import java.util.regex.Pattern;
 
 /**
  * A client of the agent on this host. One is enough for all threads of a process. It connects when
  * it is first used, and does not keep the JVM alive.
  */
 public final class Client implements AutoCloseable {
-  private static final String HOST_SOCKET = "/run/raftlock.sock";
-  private static final String POD_SOCKET = "/run/raftlock/raftlock.sock";
+  private static final Pattern NAME = Pattern.compile("[^\\p{Cc}\\p{Cs}]{1,512}");
 
   private final Session session;
 
@@ -33,28 +30,12 @@ public final class Client implements AutoCloseable {
     String path = socket != null ? socket : System.getenv().getOrDefault("RAFTLOCK_SOCKET", "");
     long ttlMs = LockOptions.millis("the TTL", ttl, 200, Duration.ofHours(24));
     Clock.millis(); // fail here, and not in a thread, if the host has no /proc
-    session = new Session(() -> resolve(path), ttlMs);
-  }
-
-  private static String resolve(String socket) {
-    boolean inPod = !new File(HOST_SOCKET).exists() && new File(POD_SOCKET).exists();
-    String usual = inPod ? POD_SOCKET : HOST_SOCKET;
-    return socket.isEmpty() ? usual : socket.replaceFirst("^unix:(//)?", "");
+    session = new Session(path.replaceFirst("^unix:(//)?", ""), ttlMs);
   }
 
   /** Waits until the agent has opened a session. Call it if the program needs one to start. */
   public void connect(Duration timeout) throws InterruptedException {
-    long waitMs = new LockOptions().timeout(timeout).timeoutMs;
-    Lock probe = new Lock(session, "", Map.of(), 0);
-    session.ask(probe);
-    try {
-      probe.decided.await(waitMs, TimeUnit.MILLISECONDS);
-    } finally {
-      session.giveUp(probe, "TIMEOUT", "no session in " + waitMs + " ms");
-    }
-    if (!probe.endReason.equals("OK")) {
-      throw probe.failure();
-    }
+    acquire("", new LockOptions().timeout(timeout), false);
   }
 
   /** Waits for the lock, and if necessary for the agent and a leader. Locks are not reentrant. */
@@ -64,7 +45,7 @@ public final class Client implements AutoCloseable {
 
   /** Waits for the lock. A wait that is interrupted or times out leaves nothing behind. */
   public Lock lock(String name, LockOptions options) throws InterruptedException {
-    return acquire(name, options, false).orElseThrow();
+    return acquire(checked(name), options, false).orElseThrow();
   }
 
   /** Takes the lock if it is free. */
@@ -74,7 +55,7 @@ public final class Client implements AutoCloseable {
 
   /** Takes the lock if it is free. If the cluster does not answer, it throws TIMEOUT. */
   public Optional<Lock> tryLock(String name, LockOptions options) throws InterruptedException {
-    return acquire(name, options, true);
+    return acquire(checked(name), options, true);
   }
 
   /** Releases all locks and ends all waits. Without an agent, the locks end with their TTL. */
@@ -87,12 +68,16 @@ public final class Client implements AutoCloseable {
     }
   }
 
+  private static String checked(String name) {
+    String rule = "the name of a lock must have 1 to 512 bytes without control characters";
+    LockOptions.require(name != null && NAME.matcher(name).matches(), rule, name);
+    return name;
+  }
+
+  // A request without a name only waits for the session, and ends with OK.
   private Optional<Lock> acquire(String name, LockOptions options, boolean once)
       throws InterruptedException {
-    Map<String, Object> fields = new HashMap<>(options.fields);
-    fields.put("name", LockOptions.text("the name of a lock", name));
-    fields.put("try", once);
-    Lock lock = new Lock(session, name, fields, options.holdAtMostMs);
+    Lock lock = new Lock(session, name, options, once);
     long waitMs = options.timeoutMs > 0 ? options.timeoutMs : Session.PATIENCE_MS;
     if (Thread.interrupted()) {
       throw new InterruptedException();
@@ -112,7 +97,7 @@ public final class Client implements AutoCloseable {
       }
       Thread.currentThread().interrupt(); // the grant came first
     }
-    if (lock.token == 0 && !(once && lock.endReason.equals("HELD"))) {
+    if (lock.token == 0 && !lock.endReason.equals(once ? "HELD" : "OK")) {
       throw lock.failure();
     }
     return lock.token == 0 ? Optional.empty() : Optional.of(lock);

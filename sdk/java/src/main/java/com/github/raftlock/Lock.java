@@ -1,6 +1,7 @@
 package com.github.raftlock;
 
 import java.lang.System.Logger.Level;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
@@ -12,7 +13,7 @@ import java.util.concurrent.TimeUnit;
  */
 public final class Lock implements AutoCloseable {
   final String name;
-  final Map<String, Object> fields;
+  final Map<String, Object> fields = new HashMap<>();
   final long holdAtMostMs;
   final CountDownLatch decided = new CountDownLatch(1);
   final CountDownLatch gone = new CountDownLatch(1);
@@ -27,16 +28,16 @@ public final class Lock implements AutoCloseable {
   int permit;
   long limit = Long.MAX_VALUE; // no renewal extends the hold beyond this time
   String limitCause = "holdAtMost has passed";
-  boolean queued;
   boolean unlockSent;
   String endReason; // null until the wait or the hold is over
   private String endMessage;
 
-  Lock(Session session, String name, Map<String, Object> fields, long holdAtMostMs) {
+  Lock(Session session, String name, LockOptions options, boolean once) {
     this.session = session;
     this.name = name;
-    this.fields = fields;
-    this.holdAtMostMs = holdAtMostMs;
+    holdAtMostMs = options.holdAtMostMs;
+    fields.putAll(options.fields);
+    fields.putAll(Map.of("op", "lock", "name", name, "try", once));
   }
 
   /** Reports whether the lock is held now. It reads the clock, so it is right after a pause too. */
@@ -95,9 +96,9 @@ public final class Lock implements AutoCloseable {
   void end(String reason, String what) {
     if (endReason == null) {
       boolean isLoss = token != 0 && !reason.equals("RELEASED");
-      String subject = "lock \"" + name + (token == 0 ? "\"" : "\" with token " + token);
+      String subject = name.isEmpty() ? "session" : "lock \"" + name + "\"";
       endReason = isLoss ? "LOST" : reason;
-      endMessage = name.isEmpty() ? what : subject + (isLoss ? ": lost: " : ": ") + what;
+      endMessage = subject + (isLoss ? " with token " + token + ": lost: " : ": ") + what;
       decided.countDown();
       if (isLoss) {
         announce(lost, endMessage);

@@ -1,15 +1,11 @@
 package com.github.raftlock;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
-import java.util.regex.Pattern;
 
-/** How to take a lock. Each method changes this object and returns it. */
+/** How to take a lock. Each method changes this object and returns it. The agent checks values. */
 public final class LockOptions {
-  private static final Pattern PRINTABLE = Pattern.compile("[^\\p{Cc}\\p{Cs}]+");
   private static final Duration LONGEST = Duration.ofDays(36_500);
 
   final Map<String, Object> fields = new HashMap<>();
@@ -29,7 +25,6 @@ public final class LockOptions {
 
   /** Lets this many hold the lock at a time: 1 to 4,096. */
   public LockOptions permits(int permits) {
-    require(permits >= 1 && permits <= 4096, "permits must be from 1 to 4096", permits);
     return with("permits", permits);
   }
 
@@ -51,25 +46,19 @@ public final class LockOptions {
 
   /** Shown with the holder. */
   public LockOptions metadata(Map<String, String> metadata) {
-    int size = bytes(String.join("", metadata.keySet()) + String.join("", metadata.values()));
-    require(size <= 4096, "metadata must have at most 4096 bytes", size);
     return with("metadata", Map.copyOf(metadata));
   }
 
   /** The W3C trace context. */
   public LockOptions traceparent(String traceparent) {
-    return with("traceparent", text("traceparent", traceparent));
+    return with("traceparent", traceparent);
   }
 
   private LockOptions with(String field, Object value) {
+    // A line that is far too long would end the session.
+    require(Json.encode(value).length() <= 65_536, field + " must have at most 64 KiB", value);
     fields.put(field, value);
     return this;
-  }
-
-  static String text(String name, String value) {
-    boolean valid = value != null && bytes(value) <= 512 && PRINTABLE.matcher(value).matches();
-    require(valid, name + " must have 1 to 512 bytes without control characters", value);
-    return value;
   }
 
   static long millis(String name, Duration value, long minMs, Duration max) {
@@ -79,11 +68,7 @@ public final class LockOptions {
     return value.toMillis();
   }
 
-  private static int bytes(String text) {
-    return text.getBytes(UTF_8).length;
-  }
-
-  private static void require(boolean valid, String rule, Object value) {
+  static void require(boolean valid, String rule, Object value) {
     if (!valid) {
       throw new IllegalArgumentException(String.format("%s, got \"%.60s\"", rule, value));
     }

@@ -3,6 +3,7 @@ package com.github.raftlock;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.BufferedReader;
+import java.io.File;
 import java.io.IOException;
 import java.net.BindException;
 import java.net.UnixDomainSocketAddress;
@@ -18,7 +19,6 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
-import java.util.function.Supplier;
 
 /**
  * The client's side of docs/protocol.md; "duty" refers to the list on that page. It opens a session
@@ -31,11 +31,14 @@ final class Session {
 
   static final System.Logger LOG = System.getLogger("com.github.raftlock");
   private static final int MAX_LOCKS = 4096;
+  private static final Set<String> LOCK_OPS = Set.of("held", "asked", "revoked", "gone");
+  private static final String HOST_SOCKET = "/run/raftlock.sock";
+  private static final String POD_SOCKET = "/run/raftlock/raftlock.sock";
 
   /** Why the agent cannot serve us now, or empty if it can. */
   volatile String trouble = "the agent has not answered";
 
-  private final Supplier<String> socket;
+  private final String socket; // empty: the default
   private final long ttlMs;
   private final Thread reader = daemon(() -> runOrStop(this::connect));
   // Callers do not write themselves, because an interrupt would close the channel (duty 9).
@@ -51,7 +54,7 @@ final class Session {
   private boolean ready; // this connection was welcomed
   private boolean closed;
 
-  Session(Supplier<String> socket, long ttlMs) {
+  Session(String socket, long ttlMs) {
     this.socket = socket;
     this.ttlMs = ttlMs;
     reader.start();
@@ -69,7 +72,7 @@ final class Session {
       lock.id = ++lastId;
       lock.unlockSent = false;
       locks.put(lock.id, lock);
-      lock.fields.putAll(Map.of("op", "lock", "id", lock.id));
+      lock.fields.put("id", lock.id);
       send(lock.fields);
     } else {
       unsent.add(lock);
@@ -80,8 +83,7 @@ final class Session {
   /** Ends a wait. Returns false if the lock was granted first. */
   synchronized boolean giveUp(Lock lock, String reason, String what) {
     if (lock.token == 0) {
-      String obstacle = lock.queued ? "it is taken" : "the agent has not answered";
-      release(lock, reason, what + ": " + (trouble.isEmpty() ? obstacle : trouble));
+      release(lock, reason, trouble.isEmpty() ? what : what + ": " + trouble);
     }
     return lock.token == 0;
   }
@@ -118,27 +120,24 @@ final class Session {
 
   private void connect() throws InterruptedException {
     while (awaitDemand()) {
-      String path = socket.get();
+      boolean inPod = !new File(HOST_SOCKET).exists() && new File(POD_SOCKET).exists();
+      String path = socket.isEmpty() ? (inPod ? POD_SOCKET : HOST_SOCKET) : socket;
+      boolean denied = false;
       try (SocketChannel connection = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
-        read(connection);
+        runOrStop(() -> read(connection)); // a failure loses all holds before the close (duty 9)
       } catch (IOException e) {
         trouble = "cannot reach the agent at " + path + ": " + e.getMessage();
-        if (e instanceof BindException) { // this is how Java reports EACCES
-          denied(path);
-        }
+        denied = e instanceof BindException; // this is how Java reports EACCES
       }
-      pauseAfterBreak();
+      pauseAfterBreak(denied);
     }
   }
 
   private void read(SocketChannel connection) throws IOException {
-    try {
-      BufferedReader lines = new BufferedReader(Channels.newReader(connection, UTF_8));
-      for (boolean open = hello(connection); open; ) {
-        open = receive(lines.readLine());
-      }
-    } catch (RuntimeException | Error e) {
-      fail(e); // before the caller closes the connection (duty 9)
+    BufferedReader lines = new BufferedReader(Channels.newReader(connection, UTF_8));
+    for (boolean open = hello(connection); open; ) {
+      String line = lines.readLine();
+      open = line != null && receive(line);
     }
   }
 
@@ -149,13 +148,10 @@ final class Session {
     return !closed;
   }
 
-  private synchronized void denied(String path) {
-    if (!opened) {
-      end("DENIED", "this user may not open " + path);
+  private synchronized void pauseAfterBreak(boolean denied) throws InterruptedException {
+    if (denied && !opened) {
+      end("DENIED", trouble);
     }
-  }
-
-  private synchronized void pauseAfterBreak() throws InterruptedException {
     channel = null;
     ready = false;
     wait(closed ? 1 : 10 + (long) (Math.random() * Math.min(240, ttlMs / 9)));
@@ -196,17 +192,18 @@ final class Session {
     return holds.mapToLong(this::remainingMs).filter(ms -> ms > 0).min().orElse(ttlMs);
   }
 
-  // Returns false at the end of the connection.
+  // Returns false if the server speaks another protocol.
   private synchronized boolean receive(String line) {
-    if (line != null && !line.startsWith("{")) {
+    if (!line.startsWith("{")) {
       end("UNSUPPORTED", "the server on the socket is not a RaftLock agent of 0.3.0 or later");
       return false;
     }
-    Map<String, String> message = line == null ? Map.of() : Json.decode(line);
+    Map<String, String> message = Json.decode(line);
     String reason = message.getOrDefault("reason", "");
     String what = message.getOrDefault("message", reason);
     Lock lock = locks.get(number(message, "id"));
-    switch (message.getOrDefault("op", "")) {
+    String op = message.getOrDefault("op", "");
+    switch (lock == null && LOCK_OPS.contains(op) ? "" : op) {
       case "welcome" -> {
         opened = ready = true;
         trouble = "";
@@ -220,14 +217,6 @@ final class Session {
       }
       case "reach" -> trouble = reason.equals("OK") ? "" : what;
       case "bye" -> end(reason, what); // the agent closes the connection next
-      default -> update(lock, message, reason, what);
-    }
-    return line != null;
-  }
-
-  private void update(Lock lock, Map<String, String> message, String reason, String what) {
-    switch (lock == null ? "" : message.getOrDefault("op", "")) {
-      case "waiting" -> lock.queued = true;
       case "held" -> grant(lock, number(message, "token"), (int) number(message, "permit"));
       case "asked" -> {
         String why = message.containsKey("why") ? ": " + message.get("why") : "";
@@ -246,6 +235,7 @@ final class Session {
         // A later version may send more.
       }
     }
+    return true;
   }
 
   private static long number(Map<String, String> message, String field) {
@@ -308,37 +298,33 @@ final class Session {
   private void send(Map<String, ?> message) {
     SocketChannel target = channel;
     if (target != null) {
-      String line = Json.encode(message) + "\n";
-      writer.execute(() -> runOrStop(() -> write(target, UTF_8.encode(line))));
+      ByteBuffer line = UTF_8.encode(Json.encode(message) + "\n");
+      writer.execute(() -> runOrStop(() -> write(target, line)));
     }
   }
 
-  private static void write(SocketChannel target, ByteBuffer line) {
-    try {
-      while (line.hasRemaining()) {
-        target.write(line);
-      }
-    } catch (IOException expected) {
-      // The reader sees the break too.
+  private static void write(SocketChannel target, ByteBuffer line) throws IOException {
+    while (line.hasRemaining()) {
+      target.write(line);
     }
   }
 
-  private interface Loop {
-    void run() throws InterruptedException;
+  private interface Task {
+    void run() throws IOException, InterruptedException;
   }
 
   // If a thread fails, nobody may be left waiting for it.
-  private void runOrStop(Loop loop) {
+  private void runOrStop(Task task) {
     try {
-      loop.run();
+      task.run();
+    } catch (IOException expected) {
+      // The connection broke, and the reader connects again.
     } catch (InterruptedException | RuntimeException | Error e) {
-      fail(e);
+      synchronized (this) {
+        until = 0; // no hold is valid now, even if there is no memory for the rest
+        stop("the client has failed: " + e);
+      }
     }
-  }
-
-  private synchronized void fail(Throwable cause) {
-    until = 0; // no hold is valid now, even if there is no memory for the rest
-    stop("the client has failed: " + cause);
   }
 
   static Thread daemon(Runnable task) {

@@ -16,7 +16,6 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
@@ -196,22 +195,26 @@ class ClientTest {
   @Test
   void outOfMemoryInTheReaderLosesHoldsBeforeItHangsUp() throws Exception {
     String socket = System.getenv("RAFTLOCK_SOCKET") + ".memory";
-    Session session = new Session(() -> socket, HOUR.toMillis());
-    Map<String, Object> fields =
-        new HashMap<>() {
+    Session session = new Session(socket, HOUR.toMillis());
+    Lock hold = new Lock(session, "held", options(), false);
+    Lock other = new Lock(session, "other", options(), false);
+    other.fields.put(
+        "priority",
+        new Object() {
+          private int uses;
+
           @Override
-          public void putAll(Map<? extends String, ?> more) {
-            if (!isEmpty()) {
+          public String toString() {
+            if (++uses > 1) {
               throw new OutOfMemoryError("when the lock is asked for again");
             }
-            super.putAll(more);
+            return "0";
           }
-        };
-    Lock hold = new Lock(session, "held", new HashMap<>(), HOUR.toMillis());
+        });
     try (ServerSocketChannel agent = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       agent.bind(UnixDomainSocketAddress.of(socket));
       session.ask(hold);
-      session.ask(new Lock(session, "other", fields, 1));
+      session.ask(other);
       try (SocketChannel peer = agent.accept()) {
         String lines =
             """
@@ -235,7 +238,7 @@ class ClientTest {
         ServerSocketChannel old = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       LockOptions brief = new LockOptions().timeout(Duration.ofSeconds(2));
       assertFails("TIMEOUT", "cannot reach the agent at " + socket, () -> lonely.lock("a", brief));
-      assertFails("TIMEOUT", "no session in 1 ms", () -> lonely.connect(Duration.ofMillis(1)));
+      assertFails("TIMEOUT", "session: not granted", () -> lonely.connect(Duration.ofMillis(1)));
       old.bind(UnixDomainSocketAddress.of(socket));
       Future<?> call =
           threads.submit(() -> assertFails("UNSUPPORTED", "0.3.0", () -> lonely.lock("a")));
@@ -249,14 +252,15 @@ class ClientTest {
   @Test
   void wrongArgumentsChangeNothing() throws Exception {
     Lock lock = client.lock("kept");
-    for (String name : new String[] {null, "", "a\n", "ü".repeat(257), "" + (char) 0xd800}) {
+    for (String name : new String[] {null, "", "a\n", "a".repeat(513), "" + (char) 0xd800}) {
       assertRefused("the name of a lock must have 1 to 512 bytes", () -> client.lock(name));
     }
     assertTrue(lock.isValid());
     assertRefused("from 200 ms to 24 h, got \"PT0S\"", () -> new Client(null, Duration.ZERO));
     assertRefused("timeout must be from 1 ms", () -> options().timeout(Duration.ofSeconds(-1)));
-    assertRefused("from 1 to 4096, got \"0\"", () -> options().permits(0));
-    assertRefused("4096 bytes", () -> options().metadata(Map.of("a", "x".repeat(4096))));
+    assertRefused("64 KiB", () -> options().metadata(Map.of("a", "x".repeat(65_536))));
+    assertFails("INVALID", "between 1 and 4096", () -> client.lock("a", options().permits(0)));
+    assertFails("INVALID", "at most 512 bytes", () -> client.lock("ü".repeat(257)));
     assertFails("INVALID", "shared", () -> client.lock("a", options().shared().permits(2)));
   }
 
