@@ -12,8 +12,8 @@ import (
 type Agent struct {
 	Name        string
 	Incarnation uint64
-	// Server describes the Raft server that the agent runs or could run. It is nil if the
-	// agent's program is too old to say that. Such an agent cannot become a member of Raft.
+	// Server describes the Raft server that the agent runs or could run. It is nil for an agent
+	// that is too old to report it, and such an agent cannot become a Raft member.
 	Server *linkpb.HelloServer
 	// LastBeat is when the last heartbeat arrived, on this leader's clock. Before the first
 	// one, it is when the link was made.

@@ -116,8 +116,8 @@ func lockInfo(i fsm.LockInfo) *linkpb.LockInfo {
 const (
 	// peopleMax limits the holders, and the waiters, in the answer about one lock.
 	peopleMax = 1000
-	// peopleInListMax is the same for each lock of a list, and locksWithPeopleMax is how many
-	// locks such a list has on a page.
+	// A list that includes holders and waiters has at most peopleInListMax of each for a lock, and
+	// locksWithPeopleMax locks on a page.
 	peopleInListMax    = 10
 	locksWithPeopleMax = 100
 )

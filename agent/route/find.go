@@ -17,8 +17,8 @@ const (
 	askTimeout = 500 * time.Millisecond
 	// askedMax limits how many agents are asked at once.
 	askedMax = 64
-	// othersAsked is how many agents that gossip shows as running no Raft server are asked anyway
-	// when no majority answers, because gossip may be out of date.
+	// If no majority answers, gossip may be out of date. So the router also asks othersAsked of the
+	// agents that claim to run no Raft server.
 	othersAsked = 1
 	// roundsWithoutQuorum is how many polls in a row must lack a majority before this
 	// agent reports that there is no quorum. One is not enough, because answers may be

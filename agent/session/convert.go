@@ -70,7 +70,7 @@ func (s *session) converted(seq uint64, r *command.Result) {
 	s.sendOutcome(e)
 }
 
-// sendOutcome sends the answer to the last convert of a hold, and how the lock is held now.
+// sendOutcome sends the result of a hold's last conversion, with its current status.
 func (s *session) sendOutcome(e *entry) {
 	out := proto.CloneOf(e.outcome)
 	out.Standing = statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})

@@ -169,8 +169,7 @@ func (s *session) useTTL(ttl time.Duration) {
 	}
 }
 
-// restoreTTL restores the TTL in force after a change of TTL that was certainly not
-// applied.
+// restoreTTL goes back to the cluster's TTL after a TTL change was refused.
 func (s *session) restoreTTL(e *entry) {
 	if e.cmd.GetSetTtl() != nil {
 		s.noteTTLInForce(s.inForce)

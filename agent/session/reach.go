@@ -63,9 +63,8 @@ func (h *Host) ForgetLeaderApplied() {
 	h.leaderApplied.Store(0)
 }
 
-// SetReach stores why no leader is reached: NO_LEADER or NO_QUORUM. The caller never has
-// to say OK: the Host sees by itself that a leader is reached, when a heartbeat is
-// answered.
+// SetReach records why no leader is reachable: NO_LEADER or NO_QUORUM. The Host sets OK itself when
+// a heartbeat is answered.
 func (h *Host) SetReach(r api.Reason) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

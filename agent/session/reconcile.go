@@ -90,8 +90,8 @@ func pages(next uint64, named []*command.Belief) (out []*command.Command) {
 	return out
 }
 
-// linkHasRoom reports whether the link can take more now. If not, s is synced as soon as
-// it can.
+// linkHasRoom reports whether fewer than inFlightMax requests are unanswered. If not, it schedules
+// a sync of s for later.
 func (s *session) linkHasRoom() bool {
 	if s.host.up.Unanswered() < inFlightMax {
 		return true

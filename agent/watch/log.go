@@ -7,8 +7,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Position names a change: the entry of Raft's log that made it, and its number among the
-// changes of that entry, from 1 on.
+// Position identifies a change: the index of its Raft log entry, and its number within that entry,
+// starting at 1.
 type Position struct{ Index, Number uint64 }
 
 // Before reports whether p comes before q.
