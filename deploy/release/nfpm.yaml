@@ -10,7 +10,7 @@ description: |
   distributed lock service
   One agent runs on every host, and programs ask the agent of their own host for
   a lock: from Go, Python, a shell or curl. The package has the agent
-  raftlock-sidecar and the command-line tool raftlock.
+  raftlock-sidecar and the CLI raftlock.
 
 # The scripts make the user with systemd-sysusers.
 depends: [systemd]
