@@ -1,6 +1,6 @@
-// Package audit writes the audit log: one line of JSON for each lock that an application
-// of this host took, released or lost, for each request that was refused, and for each lock
-// that an administrator took away. docs/audit.md describes the lines.
+// Package audit writes the audit log: one JSON line for each lock that an application on this host
+// acquired, released or lost, for each refused request, and for each force-release. docs/audit.md
+// describes the lines.
 //
 // It promises:
 //

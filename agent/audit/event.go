@@ -22,8 +22,8 @@ const (
 	Released = "released"
 	// Lost: the hold ended in another way. Reason says how.
 	Lost = "lost"
-	// Refused: a request was refused, because it was invalid, or a rule or a limit did not
-	// allow it. That somebody else holds the lock is no refusal.
+	// Refused: a request was invalid, or a rule or limit denied it. Finding the lock held by
+	// somebody else does not count as a refusal.
 	Refused = "refused"
 	// Forced: an administrator took the lock away from its holder.
 	Forced = "forced"
@@ -32,7 +32,7 @@ const (
 	Dropped = "dropped"
 )
 
-// The reasons of Lost. Those of Refused are the reasons of the API.
+// Values of Event.Reason for Lost events. Refused events use the API's reasons.
 const (
 	// Expired: the lock was not renewed in time.
 	Expired = "EXPIRED"
@@ -49,13 +49,13 @@ const (
 type Caller struct {
 	// User is the name under which limits count the process, such as "uid:1000".
 	User string `json:"user,omitempty"`
-	// PID is 0 if it is unknown. Command is the name that the kernel has for the process.
-	// The process can change it.
+	// PID is 0 if unknown. Command is the process name from the kernel (comm), which the process
+	// itself can change.
 	PID     int32  `json:"pid,omitempty"`
 	Command string `json:"command,omitempty"`
 }
 
-// TraceOf returns the id of the trace to which a request belongs, if anybody records it.
+// TraceOf returns the request's trace id, or "" if the trace is not sampled.
 func TraceOf(ctx context.Context) string {
 	if s := trace.SpanContextFromContext(ctx); s.IsSampled() {
 		return s.TraceID().String()
@@ -63,7 +63,7 @@ func TraceOf(ctx context.Context) string {
 	return ""
 }
 
-// Event is one thing that happened. Everything but What may be empty.
+// Event is one audit record. All fields except What are optional.
 type Event struct {
 	What  string `json:"event"`
 	Lock  string `json:"lock,omitempty"`
@@ -71,7 +71,7 @@ type Event struct {
 	// Owner is the name that the holder gave itself in a request without a session.
 	Owner string `json:"owner,omitempty"`
 	Caller
-	// Reason is one word. Detail is a text for people.
+	// Reason is a machine-readable code, and Detail a human-readable message.
 	Reason  string `json:"reason,omitempty"`
 	Detail  string `json:"detail,omitempty"`
 	TraceID string `json:"trace_id,omitempty"`
@@ -81,17 +81,17 @@ type Event struct {
 type Line struct {
 	Time time.Time `json:"time"`
 	Event
-	// Events and Since belong to Dropped: how many events are missing, and from when on.
+	// Only for Dropped: Events is the number of missing events, and Since the start of the gap.
 	Events int        `json:"events,omitempty"`
 	Since  *time.Time `json:"since,omitempty"`
 }
 
-// textMax is the longest text of a line, in bytes. Valid names are shorter. But a refused
-// request can have a name of megabytes.
+// textMax is the maximum length of a string field, in bytes. Valid names are shorter, but a refused
+// request can carry a name of megabytes.
 const textMax = 1024
 
-// shorten cuts all texts that are too long. It copies what is left, so that the line does
-// not keep the whole text in memory.
+// shorten truncates string fields to textMax. It copies the prefix, so that the original string can
+// be garbage collected.
 func (e *Event) shorten() {
 	for _, text := range []*string{&e.Lock, &e.Owner, &e.User, &e.Command, &e.Reason, &e.Detail, &e.TraceID} {
 		if len(*text) > textMax {
@@ -100,14 +100,14 @@ func (e *Event) shorten() {
 	}
 }
 
-// size returns how many bytes of memory the line needs, more or less.
+// size estimates the line's memory use, in bytes.
 func (x *Line) size() int {
 	const rest = 256
 	return rest + len(x.Lock) + len(x.Owner) + len(x.Detail)
 }
 
-// encode returns the lines as JSON. Characters that cannot be seen are escaped, because
-// some of them change what a terminal shows of the whole line.
+// encode returns the lines as JSON. Non-printable characters are escaped, because some of them
+// change how a terminal displays the line.
 func encode(lines []Line) []byte {
 	var text bytes.Buffer
 	to := json.NewEncoder(&text)

@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The log leaves this much of its file system free: a twentieth, but no more than
-// spareBytes. The agent's data may be on the same disk, and a voter whose disk is full has
-// to stop.
+// The audit log leaves 5% of its file system free, up to spareBytes. The agent's data may be on the
+// same disk, and a voter with a full disk has to stop.
 const (
 	spareBytes = 1 << 30
 	sparePart  = 20
@@ -28,8 +27,7 @@ type file struct {
 	spare func(*unix.Statfs_t) int64
 }
 
-// open opens the file, or creates it. A file that is open already is closed, unless there is
-// an error.
+// open opens or creates the file. On success, it closes the previously open file.
 func (x *file) open() error {
 	// With O_RDWR, a named pipe opens at once, even if nobody reads it.
 	f, err := os.OpenFile(x.path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o640)
@@ -64,7 +62,7 @@ func endLine(f *os.File) error {
 
 // state reports whether the file was deleted, and returns errFull if it must not grow.
 func (x *file) state() (deleted bool, err error) {
-	raw, err := x.f.SyscallConn() // Fd would make a write to a pipe block for ever
+	raw, err := x.f.SyscallConn() // Fd would set blocking mode, so a write to a pipe could hang forever
 	if err != nil {
 		return false, err
 	}
@@ -85,9 +83,8 @@ func spareOf(disk *unix.Statfs_t) int64 {
 	return int64(disk.Bavail)*disk.Bsize - min(size/sparePart, spareBytes)
 }
 
-// write writes lines. If that fails, it returns those that are not written yet. The file may
-// have a part of the first one. Then the next call goes on there, unless the file was opened
-// again in between.
+// write writes lines. On failure, it returns the lines that are not completely written. The next
+// call resumes within a partly written line, unless the file was reopened in between.
 func (x *file) write(lines []byte) (left []byte, err error) {
 	n, err := x.f.Write(lines[x.part:])
 	if err == nil {

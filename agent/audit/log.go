@@ -12,16 +12,14 @@ import (
 )
 
 const (
-	// queueBytes is how much memory the events that wait to be written may use. That is
-	// enough for some 50,000 events.
+	// queueBytes limits the memory of queued events. It is enough for about 50,000 events.
 	queueBytes = 16 << 20
 	// batchMax is how many events are written at once.
 	batchMax = 512
-	// refusalsMax is how many refusals of one user are written in one second. There has to
-	// be such a limit, because nothing else bounds them: a request that is above its user's
-	// limits is a refusal too.
+	// refusalsMax limits the refusals logged per user and second. Rate limits cannot bound them,
+	// because a rate-limited request is a refusal too.
 	refusalsMax = 100
-	// retryEvery is the pause before a write that failed is tried again.
+	// retryEvery is the delay before a failed write is retried.
 	retryEvery = 100 * time.Millisecond
 	// closeTimeout is how long Close waits for the last lines.
 	closeTimeout = time.Second
@@ -54,8 +52,8 @@ type missing struct {
 	since  time.Time
 }
 
-// Open opens the file at path, or creates it, and starts the goroutine that writes to it. The
-// agent's own log, which must never block, gets a warning when events cannot be written.
+// Open opens or creates the file at path, and starts the writer goroutine. Write failures are
+// reported to log, which must never block.
 func Open(path string, log *slog.Logger) (*Log, error) {
 	return openFile(file{path: path, spare: spareOf}, log)
 }
@@ -92,9 +90,9 @@ func (l *Log) Record(e Event) {
 	l.add(Line{Time: now, Event: e})
 }
 
-// add puts a line into the queue, or leaves it out. Once a line was left out, all further
-// ones are too, until half of the queue is free. So the missing events form one gap, and a
-// line in its place says how many they are. The caller holds mu.
+// add queues a line, or drops it if the queue is full. Dropping continues until half of the queue
+// is free, so that the missing events form a single gap, which one Dropped line reports. The caller
+// holds mu.
 func (l *Log) add(x Line) {
 	room := queueBytes
 	if l.left.events > 0 {
@@ -112,8 +110,7 @@ func (l *Log) add(x Line) {
 	l.push(x)
 }
 
-// endGap adds the line that says how many events were left out, if any were. The caller holds
-// mu.
+// endGap queues a Dropped line if any events were dropped. The caller holds mu.
 func (l *Log) endGap(now time.Time) {
 	if l.left.events > 0 {
 		l.push(l.left.line(now, ""))
@@ -128,8 +125,8 @@ func (l *Log) push(x Line) {
 	l.wakeUp()
 }
 
-// endSecond ends the second for which refusals were counted, if it is over. For each user
-// who had too many, it adds a line that says how many are missing. The caller holds mu.
+// endSecond resets the refusal counts once their one-second window is over. It queues a Dropped
+// line for each user above refusalsMax. The caller holds mu.
 func (l *Log) endSecond(now time.Time) {
 	if now.Sub(l.second) < time.Second {
 		return
@@ -143,7 +140,8 @@ func (l *Log) endSecond(now time.Time) {
 	l.second = now
 }
 
-// line says how many events are missing. If there is a user, only refusals of this user are.
+// line returns the Dropped line for m. If user is set, the missing events are refusals of that
+// user.
 func (m missing) line(now time.Time, user string) Line {
 	return Line{Time: now, Event: Event{What: Dropped, Caller: Caller{User: user}}, Events: m.events, Since: &m.since}
 }
@@ -155,8 +153,8 @@ func (l *Log) wakeUp() {
 	}
 }
 
-// Reopen makes the writer open the file again. So after logrotate has renamed the old file,
-// new lines go to a new one.
+// Reopen makes the writer reopen the path, so that new lines go to a new file after logrotate has
+// renamed the old one.
 func (l *Log) Reopen() {
 	if l != nil {
 		l.reopen.Store(true)
@@ -164,8 +162,8 @@ func (l *Log) Reopen() {
 	}
 }
 
-// Close writes what is in the queue, and takes closeTimeout at most. It must be called once,
-// and nothing may be recorded after it.
+// Close flushes the queue, waiting at most closeTimeout. Call it once, and do not call Record
+// afterwards.
 func (l *Log) Close() {
 	if l == nil {
 		return
@@ -198,7 +196,7 @@ func (l *Log) run() {
 			lines := l.next()
 			more = len(lines) > 0
 			text := encode(lines)
-			clear(lines) // the queue's backing array would keep them alive
+			clear(lines) // otherwise the queue's backing array would keep the strings in memory
 			if !l.write(text) {
 				return
 			}
@@ -223,8 +221,8 @@ func (l *Log) next() []Line {
 	return lines
 }
 
-// write writes lines, however long that takes. It reports false if it failed and the Log is
-// being closed. Without lines, it only opens the file again if necessary.
+// write retries until the lines are written. It returns false if it gives up because the Log is
+// closing. With no lines, it only reopens the file if necessary.
 func (l *Log) write(lines []byte) bool {
 	for failed := false; ; failed = true {
 		err := l.checkFile()

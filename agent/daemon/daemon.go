@@ -34,7 +34,8 @@ import (
 const (
 	// transferTimeout limits how long a stopping leader tries to hand leadership over.
 	transferTimeout = 2 * time.Second
-	// devStill is Config.Still for --dev. It is short, because no other agent will appear.
+	// devStill is how long gossip membership must be stable before --dev bootstraps its cluster. It
+	// is short, because no other agent will appear.
 	devStill = 100 * time.Millisecond
 )
 
@@ -61,8 +62,8 @@ type Daemon struct {
 	metrics *httpServer // nil: none
 	rules   *rules      // nil: there is no policy
 
-	// undo has the functions that close what Open took. They run in reverse order if Open
-	// fails. Run closes everything by itself.
+	// undo holds the cleanup functions for what Open has opened. They run in reverse order if Open
+	// fails. Run does its own cleanup.
 	undo []func()
 }
 
@@ -108,8 +109,8 @@ func (d *Daemon) openData() error {
 	return err
 }
 
-// openMember opens the stores of a Raft member. This happens before other agents rely on
-// this one, because the stores may turn out to be damaged.
+// openMember opens the Raft stores if this agent is a member. It does so early, to detect damaged
+// stores before other agents rely on this one.
 func (d *Daemon) openMember() (err error) {
 	if d.member {
 		d.stores, err = hraft.OpenStores(d.data.raft(), d.log)
@@ -125,16 +126,16 @@ func (d *Daemon) closeStores() {
 	}
 }
 
-// advise adds to an error what to do about data that cannot be used.
+// advise appends recovery advice to errors about missing or damaged data.
 func (d *Daemon) advise(err error) error {
 	if errors.Is(err, membership.ErrLater) {
-		return err // the error says it already
+		return err // this error already includes advice
 	}
 	for _, lost := range []error{ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
 		if errors.Is(err, lost) {
 			return fmt.Errorf("%w\nnothing was deleted. If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
 				"If the cluster has other hosts, --join must name one that runs, or this agent may start a second cluster: "+
-				"\"Data that cannot be used\" in recover.md says what that means", err, d.opt.DataDir)
+				"\"Data that cannot be used\" in recover.md explains the consequences", err, d.opt.DataDir)
 		}
 	}
 	return err
@@ -154,7 +155,7 @@ func (d *Daemon) openPeer() error {
 func (d *Daemon) openAgent() error {
 	id, err := membership.LoadServerID(d.data, rand.Reader)
 	if err != nil {
-		return fmt.Errorf("server id in %s: %w", d.opt.DataDir, err)
+		return fmt.Errorf("load the server id from %s: %w", d.opt.DataDir, err)
 	}
 	incarnation, err := drawIncarnation()
 	if err != nil {
@@ -203,13 +204,13 @@ func (d *Daemon) openAgent() error {
 	}
 	cfg.Consensus.HeartbeatTimeout = heartbeatsMissed * d.opt.HeartbeatInterval
 	cfg.Consensus.ElectionTimeout = d.opt.ElectionTimeout
-	// Leadership is never proven by this lease, so it may be as long as Raft allows. If a
-	// leader on a busy host gave up sooner, this would only cost an election.
+	// Use the longest leader lease that Raft allows. Safety never depends on this lease, and a
+	// shorter one would only cause needless elections on a busy host.
 	cfg.Consensus.LeaderLease = cfg.Consensus.HeartbeatTimeout
 	cfg.Consensus.SnapshotInterval = d.opt.SnapshotInterval
 	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
 	if d.agent, err = agent.New(cfg); err != nil {
-		return fmt.Errorf("agent: %w", err)
+		return fmt.Errorf("create the agent: %w", err)
 	}
 	services := service.Config{
 		Clock: cfg.Clock, Wall: cfg.Wall, Rand: cfg.Rand, Metrics: cfg.Metrics,
@@ -231,7 +232,7 @@ func (d *Daemon) openAgent() error {
 func drawIncarnation() (uint64, error) {
 	var b [8]byte
 	if _, err := rand.Read(b[:]); err != nil {
-		return 0, fmt.Errorf("draw an incarnation: %w", err)
+		return 0, fmt.Errorf("generate a random incarnation id: %w", err)
 	}
 	return binary.BigEndian.Uint64(b[:]) | 1, nil // 0 means none
 }
@@ -294,7 +295,7 @@ func (d *Daemon) openSockets() (err error) {
 	return nil
 }
 
-// unlessActivated returns the path at which to make a socket. It is empty if systemd passed a socket.
+// unlessActivated returns path, or "" if systemd has already passed a listener (socket activation).
 func unlessActivated(path string, activated net.Listener) string {
 	if activated != nil {
 		return ""
@@ -327,7 +328,7 @@ func (d *Daemon) openHTTP() error {
 	return nil
 }
 
-// part is one of the things that Run runs.
+// part is a component that Run runs in its own goroutine.
 type part struct {
 	name   string
 	cancel context.CancelFunc
@@ -340,8 +341,8 @@ type part struct {
 func (d *Daemon) Run(ctx context.Context) error {
 	ctx, failed := context.WithCancel(ctx)
 	defer failed()
-	// The end of ctx must not end the parts: it begins the ordered stop below, which
-	// cancels each part in its turn.
+	// Each part has its own context, so that cancelling ctx does not stop all parts at once. The
+	// shutdown below cancels them in order.
 	begin := func(name string, run func(context.Context) error) *part {
 		own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 		p := &part{name: name, cancel: cancel, done: make(chan struct{})}
@@ -390,8 +391,8 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.notify("STOPPING=1")
 	end(monitors)
 	d.handOver()
-	// Leaving the gossip pool takes half a second. The agent serves its applications meanwhile,
-	// because their downtime begins when the sockets close.
+	// Leaving the gossip pool takes half a second, so do it while the sockets are still open. That
+	// keeps the applications' downtime short.
 	end([]*part{pool})
 	d.awaitHolders()
 	end(core)
@@ -419,19 +420,20 @@ func end(parts []*part) {
 	}
 }
 
-// handOver gives leadership to another voter, so that nobody has to wait for an election.
-// If it fails, the agent stops all the same: an agent that is alone has no other voter.
+// handOver transfers leadership to another voter, to avoid an election. A failure does not prevent
+// the shutdown: there may be no other voter.
 func (d *Daemon) handOver() {
-	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // a cleanup, bounded
+	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // Run's context is already cancelled
 	defer cancel()
 	if err := d.agent.HandOver(ctx); err != nil {
 		d.log.Info("could not transfer leadership before stopping", "error", err)
 	}
 }
 
-// awaitHolders keeps serving while holders may be about to die, so that their locks are freed.
+// awaitHolders delays the shutdown for up to Options.AwaitHolders while processes hold or wait for
+// locks. If they are being stopped too, the agent can still release their locks.
 func (d *Daemon) awaitHolders() {
-	ctx, cancel := context.WithTimeout(context.Background(), d.opt.AwaitHolders) // a cleanup, bounded
+	ctx, cancel := context.WithTimeout(context.Background(), d.opt.AwaitHolders) // Run's context is already cancelled
 	defer cancel()
 	d.agent.Sessions().AwaitHolders(ctx)
 }
@@ -444,8 +446,7 @@ type raftStream struct {
 	dial     link.DialFunc
 }
 
-// Addr returns the address at which other agents reach this server. Raft tells it to
-// them.
+// Addr returns this server's advertised address, which Raft sends to its peers.
 func (r *raftStream) Addr() net.Addr { return advertised(r.addr) }
 
 func (r *raftStream) Dial(server raft.ServerID, addr string, timeout time.Duration) (net.Conn, error) {

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Delay is a duration after which something happens, or never. 0 does not mean never.
+// Delay is a duration flag that also accepts "off". 0 does not mean off.
 type Delay time.Duration
 
-// never is written "off".
+// never is the Delay for "off".
 const never Delay = -1
 
 // String implements pflag.Value.
@@ -27,7 +27,7 @@ func (d *Delay) Set(text string) error {
 	}
 	length, err := time.ParseDuration(text)
 	if err != nil || length < 0 {
-		return fmt.Errorf("%q: give a duration such as 10m, or off", text)
+		return fmt.Errorf("%q: must be a duration such as 10m, or \"off\"", text)
 	}
 	*d = Delay(length)
 	return nil

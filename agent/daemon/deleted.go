@@ -11,13 +11,14 @@ import (
 	"github.com/raftlock/raftlock/internal/chore"
 )
 
-// ErrDeleted: the data of a Raft member was deleted while its agent ran. If the agent
-// started again with an empty directory, and it was the only member, fencing tokens would
-// begin again from the start. So a person has to decide.
+// ErrDeleted means that a Raft member's data was deleted while its agent ran. An operator has to
+// decide how to continue: if the only member restarted with an empty directory, fencing tokens
+// would start over.
 var ErrDeleted = errors.New("the data directory was deleted or moved away while the agent ran")
 
 const (
-	// deletedFile is left in a directory that was deleted under a running member.
+	// deletedFile is the marker file that a running member writes when its data directory is
+	// deleted.
 	deletedFile = "deleted"
 	// deletedCheckInterval is the interval between checks whether the directory is still there.
 	deletedCheckInterval = 2 * time.Second

@@ -15,14 +15,14 @@ const (
 	diskTimeout = 2 * time.Second
 )
 
-// diskProbe detects a hung disk. An idle Raft would not: heartbeats need no
-// disk, so the cluster looks healthy until an application asks for a lock.
+// diskProbe detects a hung disk with test writes. Raft heartbeats do not touch the disk, so an idle
+// cluster would otherwise look healthy until the next acquire.
 type diskProbe struct {
 	began atomic.Pointer[time.Time] // start of the write in progress, or nil
 }
 
-// start calls write, unless the last call has not returned. Nobody waits for the goroutine,
-// because a disk that hangs would keep the agent from stopping.
+// start runs write in a goroutine, unless the previous write is still running. The goroutine is
+// never waited for, so that a hung disk cannot block a shutdown.
 func (p *diskProbe) start(write func()) {
 	if now := time.Now(); p.began.CompareAndSwap(nil, &now) {
 		go func() {
@@ -60,8 +60,8 @@ func (d *Daemon) watchDisk(ctx context.Context) error {
 	}
 }
 
-// touch writes one byte to the lock file, whose content means nothing, and waits for the disk.
-// It ignores errors: a disk that reports one does not hang, and Raft stops at its own next write.
+// touch writes and fsyncs one byte of the lock file, whose content is unused. Errors are ignored:
+// the probe only detects hangs, and Raft stops by itself when one of its writes fails.
 func (d *dataDir) touch() {
 	_, _ = d.lock.WriteAt([]byte{'\n'}, 0)
 	_ = d.lock.Sync()

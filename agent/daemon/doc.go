@@ -1,12 +1,10 @@
 // Package daemon runs one agent on a real host. It gives [agent.Agent] its data directory, peer
 // port, gossip pool and sockets, and starts and stops all of them.
 //
-// It promises that [Open] either takes everything that the agent needs (data directory,
-// peer port, sockets, HTTP port), or takes nothing and returns an error that says what to
-// change. Only the port of gossip is taken later, in [Daemon.Run], which fails at once if
-// that is not possible. Run returns only after everything that it started has ended. The
-// package has no rules about locks, leases or elections: those belong to the parts that
-// it runs.
+// [Open] is all or nothing: it either acquires the data directory, peer port, sockets and HTTP
+// port, or releases them again and returns an error that says what to change. Only the gossip port
+// is bound later, in [Daemon.Run], which fails at once if it cannot. Run returns only after
+// everything that it started has ended. The package has no logic for locks, leases or elections.
 //
 // The daemon stops in a fixed order. If the agent leads, it first hands leadership over,
 // so that the others need not wait for an election. Then it leaves the gossip pool, while the

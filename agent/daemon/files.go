@@ -16,13 +16,12 @@ import (
 // ErrInUse: another agent runs on the data directory.
 var ErrInUse = errors.New("the data directory is in use")
 
-// ErrIncomplete: a file is missing from the data directory of a Raft member. If the agent
-// started with the files that are left, it would be a new server, or an old one that has
-// forgotten its votes.
+// ErrIncomplete means that a file is missing from a Raft member's data directory. Starting anyway
+// would give the agent a new server id, or make it forget its votes.
 var ErrIncomplete = errors.New("the data directory is incomplete")
 
-// HoldsState reports whether a directory holds the state of an agent: whether one ever
-// ran on it. It also returns true if permission to check is denied.
+// HoldsState reports whether an agent has ever run on the directory. It also returns true if
+// permission to check is denied.
 func HoldsState(dir string) bool {
 	for _, name := range membership.Files() {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil || errors.Is(err, fs.ErrPermission) {
@@ -62,7 +61,7 @@ func openDataDir(path string) (*dataDir, error) {
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%w: another agent runs on %s; stop it, or give this one another --data-dir", ErrInUse, path)
+			return nil, fmt.Errorf("%w: another agent runs on %s; stop it, or use a different --data-dir", ErrInUse, path)
 		}
 		return nil, fmt.Errorf("lock the data directory %s: %w", path, err)
 	}
@@ -78,8 +77,8 @@ func (d *dataDir) close() error { return d.lock.Close() }
 // raft returns the directory of Raft's stores.
 func (d *dataDir) raft() string { return d.file(recovery.RaftDir) }
 
-// member reports whether the agent of this directory has ever run Raft. If it has, member
-// fails if one of the files from that time is missing or empty.
+// member reports whether Raft has ever run on this directory. If so, it returns ErrIncomplete when
+// one of a member's files is missing or empty.
 func (d *dataDir) member() (bool, error) {
 	if mark, err := d.Load(memberFile); mark == nil || err != nil {
 		return false, err
@@ -108,8 +107,8 @@ func (d *dataDir) Load(key string) ([]byte, error) {
 	return data, err
 }
 
-// Save implements membership.Store. It writes nothing if the directory was deleted: the file
-// would be the only one of an agent whose other files are gone.
+// Save implements membership.Store. It writes nothing if the directory was deleted, to avoid
+// leaving an incomplete data directory behind.
 func (d *dataDir) Save(key string, value []byte) error {
 	if d.deleted() {
 		return nil
@@ -117,7 +116,7 @@ func (d *dataDir) Save(key string, value []byte) error {
 	return d.write(key, value)
 }
 
-// write writes a new file, syncs it, renames it over the old one, and syncs the directory.
+// write replaces a file atomically and durably: temporary file, fsync, rename, directory fsync.
 func (d *dataDir) write(key string, value []byte) (err error) {
 	f, err := os.CreateTemp(d.path, "."+key+"-*")
 	if err != nil {
@@ -138,7 +137,7 @@ func (d *dataDir) write(key string, value []byte) (err error) {
 	return syncDir(d.path)
 }
 
-// syncDir makes the names of the files in a directory durable.
+// syncDir fsyncs a directory, which makes its entries durable.
 func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

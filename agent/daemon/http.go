@@ -39,8 +39,7 @@ type httpServer struct {
 	calls    sync.WaitGroup // open connections: net/http does not wait for handlers
 }
 
-// httpIdentity stands for all users of the TCP listener: the kernel does not say
-// who connects.
+// httpIdentity is the user name shared by all TCP callers, because the kernel cannot identify them.
 const httpIdentity = "http"
 
 // overHTTP marks the contexts of requests over TCP.
@@ -69,8 +68,8 @@ func (d *Daemon) latency() []httpapi.Minute {
 	return all
 }
 
-// tracedPath reports whether requests for a path get spans: those about locks and
-// the cluster do, scrapes and health checks do not.
+// tracedPath reports whether requests for a path are traced. Lock and cluster requests are; scrapes
+// and health checks are not.
 func tracedPath(path string) bool {
 	return strings.HasPrefix(path, "/locks") || strings.HasPrefix(path, "/cluster")
 }
@@ -83,9 +82,9 @@ func serverOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServe
 	return s
 }
 
-// metricsServerOf returns the server for --metrics-addr. When it has too many connections, it
-// closes the oldest. If it made new ones wait, idle connections could fail a liveness probe,
-// and so get the agent restarted.
+// metricsServerOf returns the server for --metrics-addr. At its connection limit it closes the
+// oldest connection. Otherwise idle connections could block a liveness probe and get the agent
+// restarted.
 func metricsServerOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServer {
 	s := newHTTPServer(l, handler, log)
 	open, count := undecided.New(metricsConnections), s.server.ConnState

@@ -36,8 +36,8 @@ func (k *kernel) peer(ctx context.Context) (session.Peer, bool) {
 	return &process{peer: p, exited: exited, stop: sync.OnceFunc(stop)}, true
 }
 
-// identity returns whose limits a request counts against: those of the user whose
-// process connected. All requests over TCP count as one user's.
+// identity returns the user that a request is rate limited as: the user of the connecting process.
+// All TCP callers count as one user.
 func identity(ctx context.Context) (string, bool) {
 	if p, ok := peerIn(ctx); ok {
 		return p.Identity(), true
@@ -45,7 +45,8 @@ func identity(ctx context.Context) (string, bool) {
 	return httpIdentity, ctx.Value(overHTTP{}) != nil
 }
 
-// onBehalfOf is the key of a *uds.Peer in the context of a request that this agent makes for a process.
+// onBehalfOf is the context key for the *uds.Peer on whose behalf the agent makes an internal
+// request.
 type onBehalfOf struct{}
 
 // peerIn returns the process for which a request is made.
@@ -66,7 +67,7 @@ func caller(ctx context.Context) audit.Caller {
 	return audit.Caller{User: p.Identity(), PID: p.PID, Command: p.Command}
 }
 
-// gone reports whether a process that the Raft log names has certainly ended.
+// gone reports whether a process recorded in the Raft log has certainly exited.
 func (k *kernel) gone(p *command.Process) bool {
 	return k.Gone(uds.Recorded{
 		PID: p.Pid, StartTicks: p.StartTicks, BootID: p.BootId,
@@ -102,5 +103,5 @@ func (p *process) Same(q session.Peer) bool {
 
 func (p *process) Exited() <-chan struct{} { return p.exited }
 
-// Release ends the watch.
+// Release stops watching for the process's exit.
 func (p *process) Release() { p.stop() }

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlock/raftlock/trust"
 )
 
-// trust returns the part of the options that says which agents belong to the cluster.
+// trust returns the options for authenticating other agents.
 func (o Options) trust() trust.Config {
 	return trust.Config{
 		KeyFile: o.KeyFile, Plaintext: o.InsecurePlaintext && !o.RequireKey,
@@ -22,11 +22,11 @@ func (o Options) trust() trust.Config {
 	}
 }
 
-// validateKeys reads the key file and the certificates, as a start does.
+// validateKeys checks that the key file and the certificates can be loaded.
 func (o Options) validateKeys() error {
 	var missing error
 	if o.RequireKey && o.KeyFile == "" {
-		missing = errors.New("--require-key needs --key-file: this agent has no key itself")
+		missing = errors.New("--require-key needs --key-file: an agent without a key cannot require one from its peers")
 	}
 	c := o.trust()
 	c.Log = slog.New(slog.DiscardHandler) // openTrust logs the same lines later

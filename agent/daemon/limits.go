@@ -8,8 +8,7 @@ import (
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
-// Limit is a limit that can be switched off with noLimit. 0 does not switch it
-// off.
+// Limit is a numeric flag that also accepts "off" (noLimit). 0 does not mean off.
 type Limit int
 
 // noLimit switches a Limit off. As text it is "off".
@@ -31,7 +30,7 @@ func (b *Limit) Set(text string) error {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 {
-		return fmt.Errorf("%q: give a number, or off", text)
+		return fmt.Errorf("%q: must be a positive number or \"off\"", text)
 	}
 	*b = Limit(n)
 	return nil
@@ -47,14 +46,15 @@ func (o Options) validateLimits(bad complain) {
 	}{{"--limit-rate", o.LimitRate}, {"--limit-burst", o.LimitBurst}, {"--limit-concurrent", o.LimitConcurrent}} {
 		bad(l.b < 1 && l.b != noLimit, "%s %s would refuse every request: give 1 or more, or off", l.flag, l.b)
 	}
-	bad(o.LimitBurst == noLimit && o.LimitRate != noLimit, "--limit-burst off with --limit-rate %s: give a number, or switch the rate off too", o.LimitRate)
+	bad(o.LimitBurst == noLimit && o.LimitRate != noLimit, "--limit-burst cannot be off while --limit-rate is %s: set a burst size, or turn both off", o.LimitRate)
 }
 
 func (o Options) limits() limit.Config {
 	return limit.Config{Rate: int(o.LimitRate), Burst: int(o.LimitBurst), Concurrent: int(o.LimitConcurrent)}
 }
 
-// requestMemory lets the services use the account of the connection on which a request arrived.
+// requestMemory implements service.Memory. It charges memory to the connection on which a request
+// arrived.
 type requestMemory struct{}
 
 func (requestMemory) Full(ctx context.Context) error   { return limit.Full(ctx) }

@@ -25,7 +25,7 @@ import (
 
 // The roles of Options.Role.
 const (
-	// RoleAuto: a voter if the agent is among the first, otherwise a forwarder.
+	// RoleAuto: the cluster decides whether the agent is a voter, a standby or a forwarder.
 	RoleAuto = "auto"
 	// RoleForwarder: never a voter.
 	RoleForwarder = "forwarder"
@@ -38,7 +38,8 @@ const heartbeatsMissed = 10
 // zoneBytesMax is the maximum length of a zone name.
 const zoneBytesMax = 100
 
-// replaceAfterMin keeps a voter that only restarts from being replaced.
+// replaceAfterMin is the minimum of --replace-after, so that a restart does not get a voter
+// replaced.
 const replaceAfterMin = 5 * time.Second
 
 // Options configure one agent. Start from DefaultOptions.
@@ -47,47 +48,47 @@ type Options struct {
 	Name string
 	// DataDir belongs to this agent alone. If it is emptied, the agent is a new server.
 	DataDir string
-	// Socket is the path of the application socket. SocketGroup is the group of that
-	// socket, by name or number; empty: the group of all files that the agent creates.
+	// Socket is the path of the application socket. SocketGroup is the socket's group, by name or
+	// gid; if empty, the agent's default group.
 	Socket, SocketGroup string
 	// AdminSocket is the path of the administrator's socket.
 	AdminSocket string
-	// Bind is the IP address on which peers and gossip listen. Advertise is the one at
-	// which other agents reach it; the default is Bind.
+	// Bind is the IP address on which the peer and gossip ports listen. Advertise is the address
+	// that other agents connect to; the default is Bind.
 	Bind, Advertise string
 	// GossipPort is used with UDP and TCP, PeerPort with TCP; 0 takes any free port.
 	GossipPort, PeerPort int
-	// Join are agents through which this one finds the others: host or host:port.
+	// Join lists seed agents for gossip, as host or host:port.
 	Join []string
 	// Expect is the number of voters with which a new cluster starts. It must be the same
 	// on every agent.
 	Expect int
-	// Initial names the agents that start a new cluster; empty: any.
+	// Initial names the agents that bootstrap a new cluster. If it is empty, any agents may.
 	Initial []string
 	// Role is RoleAuto or RoleForwarder.
 	Role string
 	// Zone says where the host is: a data center, a room or a rack. Voters are spread over
 	// the zones. Empty: unknown.
 	Zone string
-	// ReplaceAfter is how long a voter must be away before another agent takes its place. The
+	// ReplaceAfter is how long a voter must be unreachable before another agent replaces it. The
 	// leader's setting applies.
 	ReplaceAfter Delay
-	// ReplaceAfterGiven is true if the operator set ReplaceAfter. If not, a silent voter is replaced
-	// sooner while a starting agent waits for it.
+	// ReplaceAfterGiven is true if the operator set ReplaceAfter. If not, an unreachable voter is
+	// replaced early when it keeps a starting agent from becoming ready.
 	ReplaceAfterGiven bool
 	// AwaitHolders is how long a stopping agent keeps serving while processes hold or wait for locks.
 	AwaitHolders time.Duration
-	// KeyFile has the keys by which the agents of the cluster recognize each other. All of them
-	// have the same file. Without one, the agents talk in plaintext.
+	// KeyFile holds the shared keys with which agents authenticate each other. All agents have the
+	// same file. Without one, they communicate in plaintext.
 	KeyFile string
 	// InsecurePlaintext also accepts agents without a key. Danger: everybody who can reach
 	// the ports is trusted, and what such agents send and receive is not encrypted.
 	// RequireKey overrides it.
 	InsecurePlaintext, RequireKey bool
-	// TLSCert, TLSKey and TLSCA are PEM files: this agent's certificate, its private key, and
-	// the authorities that sign the agents' certificates. TLSPeerName is the DNS name or URI
-	// that every agent's certificate has. With these, agents prove by their certificates who
-	// they are. TLSAcceptKey also accepts agents that have only the key.
+	// TLSCert, TLSKey and TLSCA are the PEM files for mutual TLS between agents: this agent's
+	// certificate, its private key, and the CA bundle. TLSPeerName is the DNS name or URI that
+	// every agent's certificate must have. TLSAcceptKey also accepts agents that have only the
+	// shared key.
 	TLSCert, TLSKey, TLSCA, TLSPeerName string
 	TLSAcceptKey                        bool
 	// PolicyFile says who may take, read and force-release which locks. Without one, everybody
@@ -95,16 +96,14 @@ type Options struct {
 	PolicyFile string
 	// HTTP is a loopback host:port that serves health, metrics and reads; empty: none.
 	HTTP string
-	// HTTPWrites: HTTP also acquires, renews and releases locks. Danger: every user of
-	// this host can then do this, even without access to the socket, and they all count
-	// as one user.
+	// HTTPWrites lets the HTTP listener acquire, renew and release locks. Danger: every user of
+	// this host can then do so, even without access to the socket, and all count as one user.
 	HTTPWrites bool
 	// MetricsAddr is any host:port. It serves only metrics and health; empty: none.
 	MetricsAddr string
-	// LimitRate is how many requests one user may make per second. LimitBurst is how many
-	// the user may make at once after a quiet time. LimitConcurrent is how many may be
-	// unfinished, including those that wait for a lock. Releases, cancels, ends of
-	// sessions and what keeps sessions alive are never refused.
+	// Per-user limits: LimitRate is requests per second, LimitBurst the burst size, and
+	// LimitConcurrent the requests in flight, including waits for a lock. Releases, cancels,
+	// session ends and heartbeats are never refused.
 	LimitRate, LimitBurst, LimitConcurrent Limit
 	// ElectionTimeout is how long a Raft candidate waits for votes.
 	ElectionTimeout time.Duration
@@ -116,29 +115,26 @@ type Options struct {
 	SnapshotInterval time.Duration
 	// Dev: the cluster is this host alone, on loopback.
 	Dev bool
-	// Reached, if not nil, is called once by Run: when the sockets are served and a
-	// leader is reached for the first time, so that locks can be acquired. It must return
-	// soon, because health reports wait for it.
+	// Reached, if not nil, is called once, when the sockets are served and a leader is first
+	// reachable. It must return quickly, because it blocks health reporting.
 	Reached func()
-	// AppListener and AdminListener, if not nil, are served instead of Socket and
-	// AdminSocket. Then the agent does not touch those paths: file, owner and mode stay
-	// as the maker of the listener chose them. Open takes the listeners over, even if it
-	// fails.
+	// AppListener and AdminListener, if not nil, are served instead of Socket and AdminSocket. The
+	// agent then leaves the socket files, their owners and their modes alone. Open takes ownership
+	// of the listeners, even if it fails.
 	AppListener, AdminListener net.Listener
 	// Notify, if not nil, reports the agent's state to a service manager, in the format
 	// of sd_notify(3). It is called from several goroutines.
 	Notify func(state string) error
-	// Watchdog, if not zero, is how long the service manager waits for a sign of life.
-	// Within this time, the agent reports progress through Notify, as long as there is
-	// progress.
+	// Watchdog, if not zero, is the service manager's watchdog timeout. The agent pings the
+	// watchdog through Notify unless one of its components hangs.
 	Watchdog time.Duration
-	// Telemetry receives this agent's metrics and traces. If it is nil, there are none,
-	// and no /metrics. The caller that made it also shuts it down, after Run.
+	// Telemetry receives this agent's metrics and traces. If it is nil, both are off, and so is
+	// /metrics. The caller shuts it down after Run.
 	Telemetry *telemetry.Telemetry
-	// Audit receives what happens to the locks of this host's applications; nil: nothing is
-	// recorded. The caller that opened it also closes it, after Run.
+	// Audit records the lock events of this host's applications. If it is nil, nothing is recorded.
+	// The caller closes it after Run.
 	Audit *audit.Log
-	// Version is the version of the software, for people.
+	// Version is the software version, for display.
 	Version string
 	Log     *slog.Logger
 }
@@ -147,7 +143,7 @@ type Options struct {
 func DefaultOptions() Options {
 	name, err := os.Hostname()
 	if err != nil {
-		name = "" // Validate asks for one
+		name = "" // Validate reports the missing name
 	}
 	return Options{
 		Name: name, DataDir: "/var/lib/raftlock", Socket: "/run/raftlock.sock", AdminSocket: "/run/raftlock-admin.sock",
@@ -163,7 +159,7 @@ func DefaultOptions() Options {
 func DevOptions(dir string) Options {
 	o := DefaultOptions()
 	o.Dev, o.Expect = true, 1
-	o.GossipPort, o.PeerPort = 0, 0 // no other agent should find it
+	o.GossipPort, o.PeerPort = 0, 0 // random ports, so that no other agent finds this one
 	o.DataDir = filepath.Join(dir, "data")
 	o.Socket, o.AdminSocket = filepath.Join(dir, "raftlock.sock"), filepath.Join(dir, "admin.sock")
 	return o
@@ -199,8 +195,8 @@ func (o Options) validateGroup(bad complain) {
 	bad(err != nil, "--socket-group %q: %v", o.SocketGroup, err)
 }
 
-// validateGossip has package gossip check the name and the join targets. The addresses
-// here only fill required fields: validateNetwork checks the real ones.
+// validateGossip validates the name and the join targets with package gossip. The addresses below
+// are placeholders: validateNetwork checks the real ones.
 func (o Options) validateGossip() error {
 	c := gossip.DefaultConfig()
 	c.Name, c.Join = o.Name, o.Join
@@ -289,20 +285,20 @@ func (o Options) validateMetricsAddr(bad complain) {
 
 func (o Options) validateFounding(bad complain) {
 	bad(o.Role != RoleAuto && o.Role != RoleForwarder, "--role %q: give auto or forwarder", o.Role)
-	bad(o.Expect != 1 && o.Expect != 3 && o.Expect != 5, "--expect %d: give the number of voters to begin with, 1, 3 or 5, the same on every agent", o.Expect)
+	bad(o.Expect != 1 && o.Expect != 3 && o.Expect != 5, "--expect %d: the initial number of voters must be 1, 3 or 5, and the same on every agent", o.Expect)
 	bad(o.Dev && o.Expect != 1, "--dev runs a single agent: remove either --expect %d or --dev", o.Expect)
 	bad(o.Dev && o.Role == RoleForwarder, "--dev runs a single voter: remove either --role forwarder or --dev")
-	bad(len(o.Initial) > 0 && len(o.Initial) != o.Expect, "--expect says %d, and --initial names %d: make them agree", o.Expect, len(o.Initial))
+	bad(len(o.Initial) > 0 && len(o.Initial) != o.Expect, "--expect is %d, but --initial lists %d agents: the numbers must match", o.Expect, len(o.Initial))
 	for i, name := range o.Initial {
 		bad(name == "" || slices.Contains(o.Initial[:i], name), "--initial has the duplicate or empty name %q: name each agent once", name)
 	}
-	bad(o.Role == RoleForwarder && slices.Contains(o.Initial, o.Name), "--initial names %s, which --role forwarder keeps from voting: drop one of them", o.Name)
+	bad(o.Role == RoleForwarder && slices.Contains(o.Initial, o.Name), "--initial lists this agent (%s) as a voter, but --role forwarder never votes: change one of the two flags", o.Name)
 	bad(o.Role == RoleForwarder && len(o.Join) == 0, "--role forwarder needs --join: give the gossip address of another agent")
 }
 
 func (o Options) validateReplacing(bad complain) {
 	bad(len(o.Zone) > zoneBytesMax, "--zone has %d bytes: give at most %d", len(o.Zone), zoneBytesMax)
-	bad(strings.ContainsFunc(o.Zone, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), "--zone %q: give one word", o.Zone)
+	bad(strings.ContainsFunc(o.Zone, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), "--zone %q must be one word, without spaces or control characters", o.Zone)
 	bad(!utf8.ValidString(o.Zone), "--zone %q is not UTF-8: save the settings as UTF-8, or use only ASCII", o.Zone)
 	bad(o.ReplaceAfter != never && o.ReplaceAfter < Delay(replaceAfterMin),
 		"--replace-after %s would replace voters that only restart: give %s or more, or off", o.ReplaceAfter, replaceAfterMin)

@@ -95,7 +95,7 @@ func (r requestRules) Plain(ctx context.Context, lock string, limit int) []polic
 
 func (r requestRules) Gone(h policy.PlainHold) { r.counts.Gone(h) }
 
-// request counts a request.
+// request charges a request to the caller's requests-per-second quotas.
 func (r *rules) request(c policy.Caller, lock string) policy.Over {
 	return r.counts.Request(c, lock, time.Now())
 }

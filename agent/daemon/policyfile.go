@@ -31,7 +31,7 @@ const (
 	namesAtOnce = 8
 )
 
-// rules has the policy of this host, and follows its file.
+// rules holds this host's policy, and reloads it when the file changes.
 type rules struct {
 	path string
 	host string // for the texts of refusals
@@ -42,15 +42,14 @@ type rules struct {
 	clock  func() time.Duration
 	// forgetGone is service.API.ForgetGone.
 	forgetGone func(ctx context.Context, lock string) bool
-	// When the policy in the field now is replaced, changes is closed and replaced, and then told is
-	// called.
+	// After each policy update, the channel in changes is closed and replaced, and told is called.
 	changes atomic.Pointer[chan struct{}]
 	told    func()
 
-	known []string // the file's content at the start, for the watch
+	known []string // the file's initial content, which the file watcher compares with
 
-	// mu guards the rest, and each write to the field now. It is held during slow user lookups, so
-	// requests must not take it.
+	// mu guards the fields below, and serializes policy updates. It is held during slow user
+	// lookups, so requests must not take it.
 	mu     sync.Mutex
 	ids    map[policy.Name]policy.ID
 	silent bool     // some lookups failed
@@ -65,7 +64,7 @@ func (o Options) validatePolicy() error {
 	return err
 }
 
-// policyRemarks returns warnings about the policy. Mistakes are for validatePolicy.
+// policyRemarks returns warnings about the policy. validatePolicy reports its errors.
 func (o Options) policyRemarks() []string {
 	if o.PolicyFile == "" {
 		return nil
@@ -165,8 +164,8 @@ func (r *rules) lookUp(ctx context.Context, names []policy.Name) {
 	r.ids, r.silent = ids, len(ids) < len(names)
 }
 
-// lookUpOne resolves a user or group name to its id. A deleted name looks the same as an outage
-// of the directory service (LDAP, SSSD). So the old id is kept until another name has it.
+// lookUpOne resolves a user or group name to its id. A name that is no longer found keeps its old
+// id until that id belongs to another name, because an LDAP or SSSD outage looks like a deletion.
 func lookUpOne(ctx context.Context, name policy.Name, old policy.ID) (id policy.ID, answered bool) {
 	in := uds.Users
 	if name.Group {
@@ -188,7 +187,7 @@ func lookUpOne(ctx context.Context, name policy.Name, old policy.ID) (id policy.
 	return policy.ID{}, true
 }
 
-// run follows changes of the file, and of the host's users, until ctx ends.
+// run reloads the policy file and refreshes user and group ids until ctx ends.
 func (r *rules) run(ctx context.Context) error {
 	var names sync.WaitGroup
 	defer names.Wait()

@@ -16,7 +16,7 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort
 	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == RoleForwarder
 	cfg.Join, cfg.Log = d.opt.Join, d.log
-	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // agent.New publishes before d.agent is set
+	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // gossip may call this during agent.New, before d.agent is set
 	cfg.Guard, cfg.Plaintext, cfg.Stranger = d.trust, d.opt.trust().Plaintext, trust.ErrStranger
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
 		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())
@@ -24,9 +24,8 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	return gossip.New(cfg)
 }
 
-// poolView shows the gossip pool to the agent. It contains the agents that are alive, and
-// also dead ones that were seen in a cluster: an agent that starts for the first time
-// must not forget that a cluster exists.
+// poolView is the agent's view of the gossip pool: the live agents, plus dead ones that belonged to
+// a cluster. The dead ones keep a new agent from bootstrapping a second cluster.
 type poolView struct{ *gossip.Pool }
 
 // Members implements membership.View.

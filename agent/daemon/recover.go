@@ -11,10 +11,11 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
-// ErrStartAgain ends Run when this host changes to a recovered cluster. The next start completes that.
+// ErrStartAgain is returned by Run when this host switches to a recovered cluster. The next start
+// completes the switch.
 var ErrStartAgain = recovery.ErrStartAgain
 
-// recoveryDisk is the data directory as package recovery uses it.
+// recoveryDisk implements recovery.Disk on the data directory.
 type recoveryDisk struct {
 	*dataDir
 	log *slog.Logger

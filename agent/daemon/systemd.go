@@ -25,23 +25,21 @@ const listenFDsMax = 16
 
 // Errors of Options.FromSystemd.
 var (
-	// ErrActivation: a socket that systemd passed to the agent has an unknown name,
-	// or is of another kind than its name says. The units have to be changed.
+	// ErrActivation means that systemd passed a socket with an unknown name or of the wrong type.
+	// The socket units need fixing.
 	ErrActivation = errors.New("socket activation")
 	// ErrNotify: NOTIFY_SOCKET or WATCHDOG_USEC cannot be used.
 	ErrNotify = errors.New("service notification")
 )
 
-// FromSystemd takes over what a service manager passes to this process: sockets
-// that are already open, the socket for notifications, and the interval of the
-// watchdog. It removes the variables that say so from the environment. Without a
-// service manager it changes nothing. Call it once, before the process starts
-// others.
+// FromSystemd reads systemd's settings from the environment, and unsets their variables: activated
+// sockets, the notification socket and the watchdog interval. Without systemd it changes nothing.
+// Call it once, before starting any child process.
 func (o *Options) FromSystemd() error {
 	if err := checkListenFDs(); err != nil {
 		return fmt.Errorf("%w: %w", ErrActivation, err)
 	}
-	files := activation.Files(true) // closed on exec from here on
+	files := activation.Files(true) // also sets close-on-exec
 	err := o.activate(files)
 	for _, f := range files {
 		_ = f.Close() // net.FileListener has duplicated the descriptor
@@ -57,8 +55,8 @@ func (o *Options) FromSystemd() error {
 	return nil
 }
 
-// checkListenFDs checks LISTEN_FDS before the library uses it: the library creates as
-// many files as the variable says, and there are only two names for sockets.
+// checkListenFDs rejects an absurd LISTEN_FDS, because go-systemd allocates that many files. The
+// agent uses only two sockets.
 func checkListenFDs() error {
 	n, err := strconv.Atoi(os.Getenv("LISTEN_FDS"))
 	if err == nil && n > listenFDsMax && os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) {
@@ -67,8 +65,8 @@ func checkListenFDs() error {
 	return nil
 }
 
-// activate assigns the sockets by their names. A single one without a name, as
-// systemd-socket-activate passes it, is the application socket.
+// activate assigns the sockets by name. A single unnamed socket, as systemd-socket-activate passes
+// it, is the application socket.
 func (o *Options) activate(files []*os.File) error {
 	for _, f := range files {
 		var to *net.Listener
@@ -115,7 +113,7 @@ func (o *Options) notifying() error {
 	if path == "" {
 		return nil
 	}
-	// This fails only for a name that is empty or contains NUL or "=".
+	// Unsetenv fails only for an invalid variable name.
 	_ = os.Unsetenv("NOTIFY_SOCKET")
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
@@ -125,9 +123,8 @@ func (o *Options) notifying() error {
 	return nil
 }
 
-// newNotifier returns a function that sends a state, such as READY=1, as one
-// datagram. If the service manager does not take it within a second, it gives up:
-// the agent's work is more important.
+// newNotifier returns a function that sends a state, such as READY=1, as one datagram. The write
+// times out after a second, so that a stuck service manager cannot block the agent.
 func newNotifier(conn *net.UnixConn) func(string) error {
 	const timeout = time.Second
 	return func(state string) error {

@@ -9,16 +9,15 @@ import (
 )
 
 const (
-	// watchdogFeeds is how often the agent reports to the watchdog within the
-	// watchdog's interval: one late report must not cause a restart.
+	// watchdogFeeds is the number of pings per watchdog interval, so that one late ping does not
+	// cause a restart.
 	watchdogFeeds = 3
 	// statusInterval is how often the line in "systemctl status" may change.
 	statusInterval = time.Second
 )
 
-// feedWatchdog reports to the watchdog, each time after every part of the agent that can
-// hang has answered (agent.Agent.Progress). If a part hangs, the reports stop,
-// and the service manager restarts the agent.
+// feedWatchdog pings systemd's watchdog after each successful agent.Agent.Progress probe. If a
+// component hangs, the pings stop, and systemd restarts the agent.
 func (d *Daemon) feedWatchdog(ctx context.Context) error {
 	if d.opt.Watchdog == 0 || d.opt.Notify == nil {
 		<-ctx.Done()
@@ -29,8 +28,8 @@ func (d *Daemon) feedWatchdog(ctx context.Context) error {
 	})
 }
 
-// feed calls progress once per interval, and fed after each success. A call that
-// takes longer than the interval has failed, and the next one begins.
+// feed calls progress once per interval, with the interval as its timeout. It then calls fed on
+// success, or failed on an error.
 func feed(ctx context.Context, every time.Duration, progress func(context.Context) error, fed func(), failed func(error)) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -87,7 +86,7 @@ func (d *Daemon) role() string {
 	if d.agent.ClusterID() == "" {
 		why := d.agent.Bootstrap().Status().Doing
 		if why == "" {
-			return "not in a cluster yet" // it has only just started
+			return "not in a cluster yet" // the agent has only just started
 		}
 		return "not in a cluster yet: " + why
 	}

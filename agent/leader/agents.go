@@ -8,7 +8,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Agent is an agent that has a link to this leader, and what it has said of itself.
+// Agent describes an agent that is connected to this leader, as the agent itself reports.
 type Agent struct {
 	Name        string
 	Incarnation uint64
@@ -18,16 +18,16 @@ type Agent struct {
 	// LastBeat is when the last heartbeat arrived, on this leader's clock. Before the first
 	// one, it is when the link was made.
 	LastBeat time.Duration
-	// Applied is how far the agent's Raft server has applied the log; 0: it runs none.
+	// Applied is the applied index of the agent's Raft server, or 0 if the agent runs none.
 	Applied uint64
-	// Leaving is true if the agent is being drained, so that another one should take its vote.
+	// Leaving is true if the agent is being drained, and should be replaced as a voter.
 	// LeavingSince is when the drain began, on this leader's clock.
 	Leaving      bool
 	LeavingSince time.Duration
 	// Starting: the agent has not been ready since its start, and waits for AnnounceReady.
 	Starting bool
-	// Marked is the highest cluster version for which the agent's data directory is marked.
-	// A program that does not know this version refuses to start on that directory.
+	// Marked is the highest cluster version recorded in the agent's data directory. Releases that
+	// do not support this version refuse to start on the directory.
 	Marked uint32
 }
 
@@ -52,17 +52,16 @@ func (l *Leader) Agents() []Agent {
 	return out
 }
 
-// Announce sets what this leader tells agents in the answers to their heartbeats: whether
-// their Raft server is a member, and for which cluster version a member has to mark its data
-// directory. The keys of members are the server ids in Raft's configuration. Announce keeps
-// the map, so the caller must not change it afterwards. Before the first call, the answers
-// say nothing about membership.
+// Announce sets what heartbeat answers tell each agent: whether it is a Raft member, and which
+// cluster version (mark) members must record in their data directories. members is keyed by Raft
+// server id, and must not be modified afterwards. Before the first call, the answers say nothing
+// about membership.
 func (l *Leader) Announce(members map[string]bool, mark uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if mark > l.mark {
-		// Raising the cluster version waits for all marks, so send the new one now instead of at
-		// the next heartbeat.
+		// Send the new version now instead of at the next heartbeat: an upgrade waits until all
+		// members have recorded it.
 		for _, d := range l.links {
 			if d.heard != nil {
 				d.answerLastBeat()
@@ -72,8 +71,8 @@ func (l *Leader) Announce(members map[string]bool, mark uint32) {
 	l.members, l.mark = members, mark
 }
 
-// AnnounceReady tells each starting agent, by incarnation, what it is waiting for, or "" if it is
-// ready. An agent is not ready until it has been told so.
+// AnnounceReady sends each starting agent its readiness. awaits maps an agent's incarnation to the
+// reason why it is not ready, or to "" if it is. An agent is not ready until it receives "".
 func (l *Leader) AnnounceReady(awaits map[uint64]string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

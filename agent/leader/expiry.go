@@ -18,11 +18,11 @@ const (
 	sweepInterval = 100 * time.Millisecond
 	// sweepMax is how many sessions, and how many revoked holds, one sweep ends.
 	sweepMax = 256
-	// Even if much has expired, the sweeper waits this long between two sweeps, so that other work
-	// gets its turn.
+	// sweepPause is the minimum delay between two sweeps, so that mass expiry cannot starve other
+	// work.
 	sweepPause = 2 * time.Millisecond
-	// If the leader has not read the clock for longer than pauseMin, it was paused (see
-	// readClock).
+	// pauseMin is the gap between two clock readings above which the leader assumes that its
+	// process was paused (see readClock).
 	pauseMin = time.Second
 )
 
@@ -50,10 +50,9 @@ func (l *Leader) sweep() {
 	}
 }
 
-// readClock reads the clock that deadlines are compared with. A long time since the last
-// reading means that this process was paused. Heartbeats that arrived during the pause
-// have not been read yet. So readClock moves every deadline by the length of the gap, and
-// no session expires because the leader itself was paused. The caller holds mu.
+// readClock reads the clock for deadline checks. If the leader's process was paused since the last
+// reading, it extends every lease by the gap. Otherwise sessions could expire while their
+// heartbeats wait unread. The caller holds mu.
 func (l *Leader) readClock() time.Duration {
 	now := l.clock()
 	if gap := now - l.lastLook; gap > pauseMin {
@@ -64,8 +63,8 @@ func (l *Leader) readClock() time.Duration {
 	return now
 }
 
-// confirm proves that this leadership still exists, and reports whether that succeeded.
-// While it waits it keeps reading the clock, so that the wait does not count as a pause.
+// confirm reports whether a quorum still accepts this leader. It keeps calling readClock meanwhile,
+// so that the wait is not mistaken for a process pause.
 func (l *Leader) confirm() bool {
 	answer := make(chan error, 1)
 	l.running.Go(func() { answer <- l.leadership.Confirm(l.ctx) })
@@ -81,9 +80,9 @@ func (l *Leader) confirm() bool {
 	}
 }
 
-// endExpired proposes the end of every session that is past its leader deadline, and the release of
-// every revoked hold that is past its own. Before that it confirms the leadership and then checks
-// again: a heartbeat that arrived in the meantime saves its sessions.
+// endExpired proposes ending the sessions, and releasing the revoked holds, whose leader deadlines
+// have passed. It first confirms the leadership and then rechecks the deadlines, so a heartbeat
+// that arrives meanwhile still counts.
 func (l *Leader) endExpired() {
 	l.mu.Lock()
 	now := l.readClock()
@@ -130,7 +129,7 @@ func (l *Leader) end(x lease.Expired) {
 		Session: x.ID[:], Attachment: x.Attachment,
 		Kind: &command.Command_End{End: &command.End{Reason: command.EndReason_END_REASON_EXPIRED}},
 	}
-	var plain fsm.SessionInfo // for the log: the state forgets lock and owner at the end
+	var plain fsm.SessionInfo // for the debug log: lock and owner are deleted with the session
 	if x.Incarnation == 0 && l.log.Enabled(l.ctx, slog.LevelDebug) {
 		l.replica.Inspect(func(s *fsm.State) { plain, _ = s.Session(x.ID) })
 	}
@@ -149,9 +148,8 @@ func (l *Leader) end(x lease.Expired) {
 	}
 }
 
-// logEnd logs the end of an expired session. It runs on the proposer's goroutine. Only the end of
-// an agent's session is logged at level Info. A plain hold that expires is normal: many owners
-// never release, they just stop renewing.
+// logEnd logs the end of an expired session, on the proposer's goroutine. Plain holds and waits are
+// logged at debug level only, because many owners let their locks expire instead of releasing them.
 func (l *Leader) logEnd(x lease.Expired, plain fsm.SessionInfo, r *command.Result, err error) {
 	switch {
 	case err != nil || r.Code != command.Code_CODE_OK:
@@ -164,11 +162,10 @@ func (l *Leader) logEnd(x lease.Expired, plain fsm.SessionInfo, r *command.Resul
 	}
 }
 
-// withdrawEnd cancels the end of an expired session if the session was renewed after the end had
-// been proposed. Example: the leader proposes the end, then a plain renewal or a change of TTL is
-// applied. The answer to it has moved the holder deadline, so the holder counts on the lock again.
-// withdrawEnd also cancels the end if an earlier command of the same round concerns the session
-// (touched). It returns nil if the session may end.
+// withdrawEnd drops a queued expiry if the session was renewed after the expiry was proposed, for
+// example by a plain renewal or a TTL change: the holder relies on its lock again. It also drops
+// the expiry if an earlier command of the same batch concerns the session (touched). It returns nil
+// if the session may end.
 func (l *Leader) withdrawEnd(id fsm.ID, touched bool) *command.Result {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -176,7 +173,7 @@ func (l *Leader) withdrawEnd(id fsm.ID, touched bool) *command.Result {
 		return nil
 	}
 	l.leases.CancelEnd(id, l.clock())
-	return &command.Result{Code: command.Code_CODE_SUPERSEDED, Detail: "renewed meanwhile"}
+	return &command.Result{Code: command.Code_CODE_SUPERSEDED, Detail: "the session was renewed after its expiry was proposed"}
 }
 
 // releaseRevoked releases a revoked hold whose leader deadline, and therefore its holder deadline,
@@ -203,8 +200,8 @@ func (l *Leader) releaseRevoked(x lease.Hold) {
 	}
 	err := l.leadership.Propose(consensus.Proposal{Command: c, Vital: true, Done: func(r *command.Result, err error) {
 		if err == nil {
-			// SUPERSEDED: the session has moved to another attachment. The hold's leader deadline
-			// has passed all the same, so try again.
+			// Retry on SUPERSEDED: the session was resumed meanwhile, but that does not extend a
+			// revoked hold.
 			answered(r.Code == command.Code_CODE_SUPERSEDED)
 		}
 	}})

@@ -11,8 +11,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// receive handles the frames that arrive. It never waits for anything except the
-// connection.
+// receive handles incoming frames. It blocks only on reading the connection.
 func (d *downlink) receive() {
 	for {
 		frames, err := d.conn.Recv()
@@ -57,7 +56,7 @@ func (d *downlink) beatArrived(b *linkpb.Beat) bool {
 	}
 	wasLeaving := d.heard.GetLeaving()
 	d.heard, d.heardAt = b, l.clock()
-	if b.Leaving && !wasLeaving { // computed once, so that clock drift cannot reorder drains
+	if b.Leaving && !wasLeaving { // computed once, so that clock drift cannot change which drain began first
 		d.leavingSince = d.heardAt - time.Duration(b.LeavingNanos)
 	}
 	l.leases.Beat(d.hello.Incarnation, d.heardAt, except)
@@ -106,8 +105,8 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		complaint = "only the leader itself may propose this command"
 	}
 	if complaint != "" {
-		// Refuse it here, before it reaches the log: a string that is not UTF-8 would
-		// spoil the whole log entry, with the commands of others in it.
+		// Reject invalid commands before batching: one string that is not UTF-8 would invalidate
+		// the whole log entry, including other clients' commands.
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: &command.Result{
 			Code: command.Code_CODE_INVALID, Detail: complaint,
 		}}))
@@ -144,10 +143,9 @@ func proposedFrame(f *linkpb.Proposed) *link.Down {
 	return &link.Down{Frame: &linkpb.Down_Proposed{Proposed: f}}
 }
 
-// propose queues a command, unless the agent has already replaced this link. After a new link is
-// made, the agent sends a list of all it knows about its sessions. A command that is still in
-// flight on the old link may be missing from that list, so it is refused: list and command could
-// contradict each other.
+// propose queues a command, unless the agent has already replaced this link. The agent reconciles
+// its sessions on the new link, and a late command from the old link could contradict the
+// reconciled state.
 func (d *downlink) propose(p consensus.Proposal) error {
 	d.leader.mu.Lock()
 	defer d.leader.mu.Unlock()
@@ -197,8 +195,8 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 	d.Send(proposedFrame(f))
 }
 
-// notifyAbout notes that this link's agent has a plain request waiting for a lock.
-// notifyWaits then tells that agent about changes. The caller holds the leader's mutex.
+// notifyAbout subscribes this link's agent to changes of a waiting plain request (see notifyWaits).
+// The caller holds the leader's mutex.
 func (d *downlink) notifyAbout(p *command.PlainAcquire) {
 	id := fsm.PlainID(p.Owner, p.Lock)
 	if d.leader.waits[id] == nil {
@@ -215,9 +213,8 @@ func agentOf(c *command.Command) *command.Agent {
 	return c.GetResume().GetAgent()
 }
 
-// onlyByLeaders reports whether only a leader itself may propose a command. A single false one
-// would do harm that cannot be undone: it could use up the tokens, lock out agents of older
-// releases, or end a lock early.
+// onlyByLeaders reports whether a command must be rejected from agents. A wrong one would do
+// irreversible harm: exhaust the fencing tokens, lock out older agents, or end a lock early.
 func onlyByLeaders(c *command.Command) bool {
 	switch c.Kind.(type) {
 	case *command.Command_Establish, *command.Command_JumpTokens, *command.Command_SetVersion, *command.Command_Elapse, *command.Command_Tick:
@@ -226,9 +223,8 @@ func onlyByLeaders(c *command.Command) bool {
 	return false
 }
 
-// vital reports whether a command must never be refused because of load. These
-// commands free locks, end sessions or settle what is held. Refusing them would make
-// an overload last.
+// vital reports whether a command is exempt from load shedding. These commands free locks, end
+// sessions or reconcile them, so refusing them would prolong an overload.
 func vital(c *command.Command) bool {
 	switch c.Kind.(type) {
 	case *command.Command_Release, *command.Command_Cancel, *command.Command_End, *command.Command_Leave,

@@ -6,17 +6,15 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// tracesMax limits how many locks have the trace of their holder remembered. The same limit applies
-// to the traces of waits.
+// tracesMax limits the remembered traces of holders, and separately those of waiters.
 const tracesMax = 1 << 14
 
 // holderTraces remembers the traces of the requests that hold or wait for locks. With
 // them, the span of a waiting acquire can link to the trace of the request that holds
 // the lock.
 //
-// This memory belongs to one leadership and is not part of the replicated state. A
-// new leader knows only the requests that it receives itself, and no acquires that
-// were granted before. The mutex of Leader guards it.
+// The traces are not replicated, so a new leader knows only those of requests that it receives
+// itself. Leader.mu guards them.
 type holderTraces struct {
 	held map[string]heldTrace // key: lock name
 	wait map[fsm.ID]map[uint64]*linkpb.Trace
@@ -44,7 +42,7 @@ func (h *holderTraces) hold(lock string, token uint64, t *linkpb.Trace) {
 		if len(h.held) < tracesMax {
 			break
 		}
-		delete(h.held, other) // any one will do: the only loss is a link between traces
+		delete(h.held, other) // evict any entry: only a span link is lost
 	}
 	h.held[lock] = heldTrace{token, t}
 }
@@ -74,9 +72,8 @@ func (h *holderTraces) waiting(session fsm.ID, seq uint64, t *linkpb.Trace) {
 	h.wait[session][seq] = t
 }
 
-// forgetWait removes any one wait; the only loss is a link between traces. Some of
-// the waits here have ended already, because no event reports the waits that a
-// session's own reconcile removes.
+// forgetWait evicts an arbitrary wait, which loses only a span link. Eviction is needed because
+// waits that a reconcile removes produce no event, and would otherwise leak.
 func (h *holderTraces) forgetWait() {
 	for session, waits := range h.wait {
 		for seq := range waits {
@@ -104,7 +101,7 @@ func (h *holderTraces) left(session fsm.ID, seq uint64) *linkpb.Trace {
 func (h *holderTraces) event(e fsm.Event) {
 	seq := e.Seq
 	if e.Incarnation == 0 {
-		seq = 0 // as in acquireOf: a plain request has no sequence
+		seq = 0 // as in acquireOf: plain requests have no sequence number
 	}
 	switch e.Kind {
 	case fsm.EventGranted:
@@ -120,8 +117,8 @@ func (h *holderTraces) event(e fsm.Event) {
 	}
 }
 
-// acquireOf returns what an acquire asks for. lock is empty if c is not an acquire. seq
-// is 0 for a plain acquire, which has no sequence.
+// acquireOf returns an acquire's lock, session and sequence number. lock is empty if c is not an
+// acquire, and seq is 0 for a plain acquire.
 func acquireOf(c *command.Command) (lock string, session fsm.ID, seq uint64) {
 	if a := command.AcquireOf(c); a != nil && len(c.Session) == len(session) {
 		return a.Lock, fsm.ID(c.Session), c.Seq
@@ -137,9 +134,8 @@ func lockOf(c *command.Command) string {
 	return lock
 }
 
-// remember notes the trace of an acquire that was applied. It must be called for untraced acquires
-// too. Otherwise the trace of the lock's last holder would be mistaken for the trace of the new
-// one.
+// remember records the trace of an applied acquire. Call it for untraced acquires too, so that the
+// previous holder's trace is cleared.
 func (h *holderTraces) remember(c *command.Command, r *command.Result, t *traced) {
 	var request *linkpb.Trace
 	if t != nil {
@@ -151,8 +147,7 @@ func (h *holderTraces) remember(c *command.Command, r *command.Result, t *traced
 		h.left(fsm.ID(c.Session), c.GetCancel().Target)
 	case lock == "":
 	case holds(r):
-		// If the holder asks again without a trace, the trace known from before
-		// stays.
+		// An untraced retry by the holder keeps the original trace.
 		if known := h.of(lock, r.Standings[0].Token); known == nil || request != nil {
 			h.hold(lock, r.Standings[0].Token, request)
 		}

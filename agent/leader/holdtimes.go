@@ -13,7 +13,7 @@ import (
 // change log every sweepInterval, off the commit path. It knows only holds that began and ended
 // during this leadership, and at most holdTimesMax of them.
 type holdTimes struct {
-	at    *linkpb.Position // the changes up to here were read; nil: none yet
+	at    *linkpb.Position // position of the last change read; nil before the first read
 	began map[timedHold]time.Duration
 	usual map[string]usualTime // by lock
 }
@@ -21,11 +21,11 @@ type holdTimes struct {
 // usualTime is the moving average of a lock's hold time.
 type usualTime struct {
 	mean  time.Duration
-	holds int // how many holds mean is made of: usualHolds at most
+	holds int // number of samples in mean, at most usualHolds
 }
 
 const (
-	// holdTimesMax limits each of the two maps. They take some megabytes then.
+	// holdTimesMax limits each map in holdTimes, to a few megabytes.
 	holdTimesMax = 1 << 14
 	// usualHolds is the window of the moving average.
 	usualHolds = 8
@@ -35,7 +35,7 @@ func newHoldTimes() holdTimes {
 	return holdTimes{began: make(map[timedHold]time.Duration), usual: make(map[string]usualTime)}
 }
 
-// noteHoldTimes reads the changes of locks that are new.
+// noteHoldTimes updates the hold times from the lock changes since its last call.
 func (l *Leader) noteHoldTimes() {
 	now, cancel := context.WithCancel(l.ctx)
 	cancel() // do not wait for changes
@@ -53,7 +53,7 @@ func (l *Leader) noteHoldTimes() {
 func (h *holdTimes) note(seen *linkpb.LockChanges, now time.Duration) {
 	h.at = seen.Position
 	if seen.Missed {
-		clear(h.began) // some of them may have ended
+		clear(h.began) // the ends of these holds may have been missed
 	}
 	for _, c := range seen.Changes {
 		hold := timedHold{c.Lock, c.Holder.GetToken()}
@@ -91,9 +91,9 @@ func set[K comparable, V any](m map[K]V, key K, value V) {
 	m[key] = value
 }
 
-// estimate adds to each waiter of a lock how long it may have to wait. It assumes that every hold
-// takes the average time, and ignores holders that are already overdue. Shared locks have no
-// estimate: how many of their waiters get the lock at once depends on who else comes.
+// estimate sets the expected wait of each waiter of a lock. It assumes that every hold lasts the
+// average time, and ignores overdue holders. Shared locks get no estimate, because it is unknown
+// how many waiters will be granted together.
 func (h *holdTimes) estimate(l *linkpb.LockInfo, now time.Duration) {
 	usual := h.usual[l.Lock]
 	if len(l.Queue) == 0 || usual.holds == 0 {

@@ -42,12 +42,12 @@ type Leader struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup // the goroutines of the leadership
 
-	mu       sync.Mutex // guards the rest; lock order: the state machine's, this, a link's
+	mu       sync.Mutex // guards the rest; lock after the state machine's mutex and before a link's
 	closed   bool
 	leases   *lease.Table
 	lastLook time.Duration        // the clock's value when it was last compared with deadlines
 	links    map[uint64]*downlink // key: the agent's incarnation
-	// waits has the links of the agents that wait for a lock in this plain session.
+	// waits maps a plain session to the links of the agents that have a request waiting in it.
 	waits  map[fsm.ID]map[*downlink]struct{}
 	timed  timedHolds
 	ticker ticker
@@ -55,13 +55,13 @@ type Leader struct {
 	// releases has the plain releases that are in the queue of proposals. See admitRelease.
 	releases map[*command.Command]*linkpb.Propose
 	traces   *holderTraces // the traces of the requests that hold a lock or wait for one
-	// members and mark are what Announce has set. Nil: it was not called yet.
+	// members and mark are set by Announce. members is nil before its first call.
 	members map[string]bool
 	mark    uint32
 }
 
-// Start begins the work for a leadership. Consensus has just begun that leadership, and s
-// is the state at its beginning. Close must follow.
+// Start starts the leader's work for a new leadership. s is the replicated state at its beginning.
+// The caller must call Close.
 func Start(cfg Config, s *fsm.State) *Leader {
 	l := newLeader(cfg)
 	l.adopt(s)
@@ -81,9 +81,8 @@ func newLeader(cfg Config) *Leader {
 	}
 }
 
-// adopt starts a lease for every session in the state, as if the leader had just heard from it.
-// Plain sessions keep the age that the ticks in the log prove. It also starts the deadlines of
-// revoked holds, and the minimum times.
+// adopt gives every session a full lease, except that plain sessions keep the age recorded by the
+// log's tick entries. It also starts the timers of revoked holds and minimum hold times.
 func (l *Leader) adopt(s *fsm.State) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -126,10 +125,9 @@ func (l *Leader) Probe() {
 	defer l.mu.Unlock()
 }
 
-// Admit answers three kinds of commands without logging them: a reconcile that changes
-// nothing, the end of an expired session if the log has renewed that session since
-// the end was proposed, and a late copy of a release. For all others it returns nil. See
-// consensus.Leader.
+// Admit implements consensus.Leader. It answers three kinds of commands without writing them to the
+// log: a reconcile that changes nothing, the expiry of a session that has since been renewed, and a
+// delayed duplicate of a release. For all others it returns nil.
 func (l *Leader) Admit(c *command.Command, s *fsm.State, touched bool) *command.Result {
 	if command.PageOf(c) != nil && !touched {
 		if r, ok := s.AnswerWithoutLog(c); ok {

@@ -26,15 +26,15 @@ type downlink struct {
 
 	lastBeat atomic.Uint64      // number of the newest heartbeat that waits for its answer
 	newBeat  chan struct{}      // capacity 1: signals that lastBeat was set
-	reads    chan struct{}      // one element for each read in flight
-	upkeep   chan struct{}      // the same, for reads that serve a release or renewal
-	watches  chan struct{}      // the same, for long polls for changes
+	reads    chan struct{}      // semaphore for reads in flight
+	upkeep   chan struct{}      // semaphore for reads on behalf of a release or renewal
+	watches  chan struct{}      // semaphore for long polls
 	gets     chan *linkpb.Query // reads of single locks that answerGets has not taken yet
 
 	// The leader's mutex guards these. See Agents.
-	heard   *linkpb.Beat  // the newest heartbeat; nil: none has come yet
+	heard   *linkpb.Beat  // arrival time of heard, or the link's start before any heartbeat
 	heardAt time.Duration // when it arrived; before the first one, when the link was made
-	// leavingSince is when the agent began to leave, if the newest heartbeat says that it leaves.
+	// leavingSince is when the agent's drain began. It is valid only while heard.Leaving is set.
 	leavingSince time.Duration
 	awaits       string // see AnnounceReady
 }
@@ -67,10 +67,9 @@ func (l *Leader) Serve(hello *linkpb.Hello, conn link.DownConn) {
 	both.Wait()
 }
 
-// register makes d the current link of its agent incarnation. If there was an older
-// link, its remaining frames are dropped unread. No session is confirmed on the new
-// link yet. register returns false if the leadership has ended or a newer link
-// exists.
+// register makes d the current link of its agent incarnation, and closes any older link. Heartbeats
+// on d renew a session only after the agent has opened, resumed or reconciled it there. register
+// returns false if the leadership has ended or a newer link exists.
 func (l *Leader) register(d *downlink) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,8 +89,8 @@ func (l *Leader) register(d *downlink) bool {
 	return true
 }
 
-// unregister ends a link. If it is still the current one of its agent, no session is
-// confirmed any more.
+// unregister closes a link. If it was the agent's current link, the agent's sessions are no longer
+// renewed until they are reconciled on a new one.
 func (l *Leader) unregister(d *downlink) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,7 +102,7 @@ func (l *Leader) unregister(d *downlink) {
 	}
 }
 
-// forgetWaits removes a link from the plain waits about which its agent is notified.
+// forgetWaits unsubscribes a link from notices about plain waits.
 func (l *Leader) forgetWaits(d *downlink) {
 	for id, waiting := range l.waits {
 		delete(waiting, d)
@@ -113,8 +112,8 @@ func (l *Leader) forgetWaits(d *downlink) {
 	}
 }
 
-// HasNewerLink reports whether the agent that says hello already has a link that is as
-// new as this one, or newer.
+// HasNewerLink reports whether the agent that sent h already has a link with the same or a higher
+// link number.
 func (l *Leader) HasNewerLink(h *linkpb.Hello) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -74,8 +74,7 @@ func (l *Leader) notify(incarnation uint64, n *linkpb.Notice) {
 	}
 }
 
-// notifyWaits tells agents to ask again, if they have plain requests waiting in this
-// session.
+// notifyWaits tells the agents with a request waiting in this plain session to resend that request.
 func (l *Leader) notifyWaits(id fsm.ID) {
 	for d := range l.waits[id] {
 		d.Send(noticeFrame(&linkpb.Notice{Session: id[:], Notice: &linkpb.Notice_Stirred{Stirred: true}}))

@@ -10,9 +10,9 @@ import (
 // renewals have a limit of their own, of the same size.
 const readsMax = 256
 
-// answerQuery starts a read. It does not wait for the answer, because the proof that this agent
-// still leads takes a network round trip. If too many reads are in flight, it refuses at once. It
-// returns false if the leadership has ended.
+// answerQuery starts a read in the background, because confirming the leadership takes a network
+// round trip. If too many reads are in flight, it refuses at once. It returns false if the
+// leadership has ended.
 func (d *downlink) answerQuery(q *linkpb.Query) bool {
 	slots := d.slotsFor(q)
 	select {
@@ -22,7 +22,7 @@ func (d *downlink) answerQuery(q *linkpb.Query) bool {
 		return true
 	}
 	if q.GetGet() != nil && !q.Stale {
-		d.gets <- q // there is room for every read that has a slot
+		d.gets <- q // never blocks: gets has room for all read slots
 		return true
 	}
 	l := d.leader
@@ -44,10 +44,10 @@ func (d *downlink) answerQuery(q *linkpb.Query) bool {
 	return true
 }
 
-// slotsFor returns the channel that has one element for each read of this kind in flight.
+// slotsFor returns the semaphore that limits this kind of read.
 func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 	switch {
-	case q.GetWatch().GetAfter() != nil: // without it, the answer does not wait for a change
+	case q.GetWatch().GetAfter() != nil: // only a watch with a position is a long poll
 		return d.watches
 	case q.Upkeep:
 		return d.upkeep
@@ -55,9 +55,8 @@ func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 	return d.reads
 }
 
-// answerGets answers the linearizable reads of single locks. These are quick, so all that
-// have arrived are answered together: with one proof that this agent still leads, from one
-// view of the state, and in one message.
+// answerGets answers linearizable reads of single locks in batches. A batch shares one leadership
+// confirmation, one view of the state, and one message.
 func (d *downlink) answerGets() {
 	for {
 		var batch []*linkpb.Query

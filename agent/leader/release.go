@@ -22,12 +22,12 @@ func (l *Leader) forgetRelease(c *command.Command) *linkpb.Propose {
 	return p
 }
 
-// admitRelease keeps a delayed plain release from ending a newer hold of the same owner. Normally
-// the token prevents that, but all holders of a shared lock have the same token.
+// admitRelease keeps a delayed plain release of a shared lock from ending a newer hold of the same
+// owner. The token cannot prevent that, because all holders of a shared lock have the same token.
 //
-// It checks whether a hold of the owner has ended since the release was first sent. If so, and this
-// is a retry, the release has done its job (STALE_TOKEN). If the leader cannot tell, the agent
-// decides (SUPERSEDED).
+// If the release is a retry, and the owner's hold has ended since it was first sent, the answer is
+// STALE_TOKEN: nothing is left to release. If the leader cannot tell which hold is meant, the
+// answer is SUPERSEDED, and the agent decides.
 func (l *Leader) admitRelease(c *command.Command, s *fsm.State, touched bool) *command.Result {
 	sent, p := l.forgetRelease(c), c.GetPlainRelease()
 	if sent == nil || !s.Shares(p.Lock, p.Token) {

@@ -8,15 +8,16 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// tickInterval is the time from one tick being due to the next.
+// tickInterval is the interval between tick entries, which record elapsed time in the log.
 const tickInterval = command.TickNanos * time.Nanosecond
 
-// ticker schedules the ticks of one leadership. The next leader relies on two rules (design section
-// 5). A tick is due at least tickInterval after the previous one was due, or after the leadership
-// began. And it is never due before the previous one was applied.
+// ticker schedules tick entries, from which the next leader computes elapsed time (design section
+// 5). Two rules keep it from overestimating. A tick is due at least tickInterval after the previous
+// one was due, or after the leadership began. And a tick is never due before the previous one was
+// applied.
 //
-// The interval does not count from the commit, because the latencies of all commits would add up: a
-// day has 43,200 ticks.
+// Intervals count from due times, not from commits, so that commit latency does not accumulate over
+// a day's 43,200 ticks.
 type ticker struct {
 	allowed bool // the cluster version supports ticks
 	pending bool // a tick was proposed, and is not applied yet
@@ -43,7 +44,8 @@ func (l *Leader) logTick(atMost time.Duration) time.Duration {
 	return atMost
 }
 
-// tickDone schedules the next tick. A tick that failed may be in the log, so it counts too.
+// tickDone schedules the next tick. A failed tick is treated as applied, because it may still have
+// been committed.
 func (l *Leader) tickDone(*command.Result, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

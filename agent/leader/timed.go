@@ -9,12 +9,12 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// A lock can stay taken for a minimum time, whatever becomes of its holder. The log has no clock,
-// so the leader measures that time, and logs its end. A new leader goes on from what the ticks say.
-// If the cluster version has no ticks, the leader logs each tenth of the time as it passes.
+// This file enforces minimum hold times, during which a lock stays taken even if its holder leaves.
+// The log has no clock, so the leader measures the time and logs its end. A new leader resumes from
+// the log's tick entries. Cluster versions without ticks log each elapsed tenth instead.
 
-// tenthMin is the minimum interval between two Elapse entries for one hold. A minimum time of a few
-// seconds is not worth ten entries.
+// tenthMin is the minimum interval between two Elapse entries for one hold, so that a short minimum
+// time does not cost ten log entries.
 const tenthMin = time.Second
 
 // timedHold names a hold with a minimum time.
@@ -24,13 +24,14 @@ type timedHold struct {
 }
 
 // timed tracks the minimum time of one hold. since is its start on this leader's clock, backdated
-// by the time that earlier leaders logged. logged is how many tenths are in the log.
+// by the time that earlier leaders logged. logged is the progress in the log, in tenths of the
+// minimum time.
 type timed struct {
 	hold   timedHold
 	since  time.Duration
 	least  time.Duration
 	logged uint32
-	ticked bool // ticks record its progress, so only its end is logged
+	ticked bool // tick entries record the progress, so only the end needs an Elapse entry
 }
 
 // passed returns how many tenths of the minimum time are over.
@@ -38,7 +39,7 @@ func (t *timed) passed(now time.Duration) uint32 {
 	return uint32(min(max(now-t.since, 0)/max(t.least/command.TenthsAll, 1), command.TenthsAll))
 }
 
-// next returns when the next entry is due.
+// next returns when the hold's next Elapse entry is due.
 func (t *timed) next() time.Duration {
 	if t.ticked {
 		return t.since + t.least
@@ -72,8 +73,8 @@ func (h *dueHeap) Pop() any {
 	return t
 }
 
-// measure starts tracking a minimum time, of which passed tenths plus more have already elapsed.
-// The caller holds mu.
+// measure starts tracking the minimum time least. The time already elapsed is the sum of passed, in
+// tenths of least, and more. The caller holds mu.
 func (l *Leader) measure(hold timedHold, least time.Duration, passed uint32, more time.Duration) {
 	elapsed := time.Duration(passed) * least / command.TenthsAll
 	t := &timed{hold: hold, since: l.clock() - elapsed - more, least: least, logged: passed, ticked: l.ticker.allowed}
@@ -89,8 +90,8 @@ func (l *Leader) adoptTimed(s *fsm.State) {
 	})
 }
 
-// logTimes proposes an entry for each minimum time whose next entry is due. It returns the time
-// until the next one is due, capped at atMost.
+// logTimes proposes the Elapse entries that are due. It returns the time until the next one, capped
+// at atMost.
 func (l *Leader) logTimes(atMost time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,22 +102,22 @@ func (l *Leader) logTimes(atMost time.Duration) time.Duration {
 			return min(atMost, left)
 		}
 		if !l.proposeElapse(t, t.passed(now)) {
-			return atMost // try again then
+			return atMost // retry at the next sweep
 		}
-		heap.Pop(&l.timed.due) // the answer puts it back: it needs mu, so it comes later
+		heap.Pop(&l.timed.due) // no race with the Done callback, which needs mu to push t again
 	}
 	return atMost
 }
 
-// proposeElapse proposes to log how many tenths are over. If it returns false, it has to be
-// tried again. The caller holds mu.
+// proposeElapse proposes an entry that records how many tenths of a minimum time have elapsed. If
+// it returns false, the caller must retry. The caller holds mu.
 func (l *Leader) proposeElapse(t *timed, tenths uint32) bool {
 	c := &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: t.hold.lock, Token: t.hold.token, Tenths: tenths}}}
 	return l.leadership.Propose(consensus.Proposal{Command: c, Vital: true, Done: func(r *command.Result, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if err == nil && (tenths >= command.TenthsAll || r.Code != command.Code_CODE_OK) {
-			delete(l.timed.all, t.hold) // it is over, or the hold was taken away
+			delete(l.timed.all, t.hold) // the minimum time is over, or the hold was force-released
 			return
 		}
 		if err == nil {
@@ -126,7 +127,8 @@ func (l *Leader) proposeElapse(t *timed, tenths uint32) bool {
 	}}) == nil
 }
 
-// keptFor returns for how long a lock without a holder stays taken. The caller holds mu.
+// keptFor returns the remaining minimum time of a lock whose holder has left, at least 1 ns. The
+// caller holds mu.
 func (l *Leader) keptFor(hold timedHold) time.Duration {
 	if t := l.timed.all[hold]; t != nil {
 		return max(t.since+t.least-l.clock(), 1)

@@ -7,9 +7,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// addTimes adds to the answers of reads what only the leader knows: how long the leases of the
-// holders last, whether their processes live, and how long waiters may have to wait. It skips stale
-// reads, and sessions that have ended since the read.
+// addTimes adds to read results what only the leader knows: remaining lease times, process liveness
+// and expected waits. It skips stale reads, and sessions that have ended since the read.
 func (l *Leader) addTimes(answers ...*linkpb.QueryAnswer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -32,14 +32,14 @@ func (l *Leader) traceOf(p *linkpb.Propose) *traced {
 	}
 	ctx := trace.ContextWithRemoteSpanContext(context.Background(), sc) // only sets the span's parent
 	_, commit := tracing.OrNone(l.tracer).Start(ctx, tracing.Commit, trace.WithSpanKind(trace.SpanKindServer))
-	// Use the parsed context, not the text that arrived: so what is kept is never
-	// larger than what Parse accepts.
+	// Store the re-encoded trace context instead of the received text, because Parse bounds its
+	// size.
 	parent, state := tracing.Format(sc)
 	return &traced{commit: commit, request: &linkpb.Trace{Traceparent: parent, Tracestate: state}}
 }
 
-// span returns the span under which consensus creates the spans of its steps. It is
-// nil if nothing is being recorded.
+// span returns the parent for the spans that consensus creates, or nil if the proposal is not
+// traced.
 func (t *traced) span() trace.Span {
 	if t == nil || !t.commit.IsRecording() {
 		return nil
@@ -74,9 +74,8 @@ func holds(r *command.Result) bool {
 	return len(r.Standings) == 1 && r.Standings[0].State == command.Standing_STATE_HELD
 }
 
-// waitsFor returns the holder of the lock, if a traced acquire has to wait for it or was
-// refused because of it. The caller must not hold the mutex of Leader, because waitsFor
-// reads the state.
+// waitsFor returns the holder that blocks a traced acquire, or nil. It reads the state machine, so
+// the caller must not hold Leader.mu.
 func (l *Leader) waitsFor(c *command.Command, r *command.Result, t *traced) *command.Holder {
 	if t == nil {
 		return nil

@@ -10,7 +10,8 @@ import (
 // it unreachable. Agents send one about every second, or more often.
 const HeartbeatTimeout = 5 * time.Second
 
-// MarkTroubles marks the servers whose agents have no working link, or say that their disk hangs.
+// MarkTroubles sets Unlinked on servers without a working link, and Stalled on servers that report
+// a hung disk.
 func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -21,7 +22,7 @@ func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer) {
 			stalled[id] = stalled[id] || d.heard.GetStalled()
 		}
 	}
-	_, anonymous := stalled[""] // agents of 0.1.0 do not say which server they are
+	_, anonymous := stalled[""] // agents of 0.1.0 do not report their server id
 	for _, m := range servers {
 		hangs, linked := stalled[m.ServerId]
 		m.Stalled, m.Unlinked = hangs, !linked && !anonymous

@@ -27,13 +27,12 @@ import (
 const (
 	// checkInterval is how often the processes that were still alive are checked again.
 	checkInterval = 2 * time.Second
-	// listInterval is how often the agent asks the leader which sessions nobody has resumed. It
-	// asks again as long as some are left, because sessions also end or move to other agents. The
-	// second request comes early (listSoon), because commands that were in flight during the
-	// restart may have been applied after the first.
+	// The agent polls the leader for unresumed sessions every listInterval while any remain. The
+	// second poll comes after only listSoon, to catch commands that were in flight during the
+	// restart.
 	listInterval = 30 * time.Second
 	listSoon     = 5 * time.Second
-	// endsMax is how many sessions are being ended at the same time.
+	// endsMax limits the concurrent commands that end sessions.
 	endsMax = 64
 )
 
@@ -57,8 +56,7 @@ type Leader interface {
 	Propose(context.Context, *command.Command) (plain.Reply, error)
 }
 
-// Sessions are the sessions that are attached to this agent now. *session.Host implements
-// it and describes the methods.
+// Sessions gives access to the sessions attached to this agent. See *session.Host for the methods.
 type Sessions interface {
 	Knows(session.ID) bool
 	Unwatched() []session.UnwatchedProcess
@@ -148,10 +146,9 @@ func (cfg *Config) allGone(processes []*command.Process) bool {
 	return !slices.ContainsFunc(processes, func(p *command.Process) bool { return !cfg.Gone(p) })
 }
 
-// end ends one session. The command names the attachment that was listed. So if a process
-// has resumed the session since then, the command does nothing. end returns false if no
-// answer came, or if the session has more locks than one command can free. The caller must then
-// try again.
+// end ends one orphaned session. The command carries the listed attachment number, so it has no
+// effect if the session was resumed meanwhile. end returns false if the caller must retry: no
+// answer came, or the session has more locks than one command can free.
 func (cfg *Config) end(ctx context.Context, i *linkpb.SessionInfo) bool {
 	r, err := cfg.Leader.Propose(ctx, &command.Command{
 		Session: i.Session, Attachment: i.Attachment,

@@ -1,6 +1,6 @@
-// Package policy decides who may take, read and force-release which locks. It reads the
-// administrator's file, and answers questions about it. It only computes: the caller reads
-// the file, finds out who asks, and looks up the names of users and groups.
+// Package policy parses the policy file, and decides who may take, read and force-release which
+// locks. It does no I/O: the caller reads the file, identifies the client, and looks up user and
+// group names.
 //
 // A file looks like this:
 //

@@ -52,7 +52,7 @@ type reader struct {
 	typos []string
 }
 
-// warn notes that a word probably has a typo, unless typo is empty.
+// warn records a probable typo in word. It does nothing if typo is empty.
 func (r *reader) warn(word *yaml.Node, typo string) {
 	if typo != "" {
 		r.typos = append(r.typos, fmt.Sprintf("%s:%d: %q probably matches nothing, because it %s", r.file, word.Line, word.Value, typo))
@@ -63,7 +63,7 @@ func (r *reader) fail(n *yaml.Node, format string, args ...any) {
 	r.errs = append(r.errs, fmt.Errorf("%s:%d: %s", r.file, max(n.Line, 1), fmt.Sprintf(format, args...)))
 }
 
-// document returns the top of the file, or nil if the file is not YAML.
+// document returns the root node, or nil if the text is not a single valid YAML document.
 func (r *reader) document(text string) *yaml.Node {
 	var doc, more yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader([]byte(text)))
@@ -75,7 +75,7 @@ func (r *reader) document(text string) *yaml.Node {
 		return nil
 	}
 	if err := decoder.Decode(&more); err == nil {
-		r.fail(&more, "a second document begins: put all rules into one")
+		r.fail(&more, "a second document begins: put all rules into one YAML document, without ---")
 		return nil
 	} else if !errors.Is(err, io.EOF) {
 		r.notYAML(text, err)
@@ -123,11 +123,11 @@ func (r *reader) notYAML(text string, err error) {
 	r.fail(n, "this is not valid YAML near here: %s", yamlLine.ReplaceAllString(err.Error(), ""))
 }
 
-// fields has for each key of a mapping the function that reads its value.
+// fields maps each key of a YAML mapping to the function that parses its value.
 type fields map[string]func(*yaml.Node)
 
-// mapping reads a mapping. what names it for errors. needed are keys that must be there, each
-// with an explanation.
+// mapping parses a YAML mapping. what names the mapping in errors. needed maps each required key to
+// a hint for when it is missing.
 func (r *reader) mapping(n *yaml.Node, what string, known fields, needed map[string]string) {
 	if n.Kind != yaml.MappingNode {
 		r.fail(n, "%s must be lines of the form key: value, with the keys %s", what, listed(known))
@@ -151,7 +151,7 @@ func (r *reader) mapping(n *yaml.Node, what string, known fields, needed map[str
 			read(value)
 		}
 		seen[key.Value] = key.Line
-		// The mistake about this key is reported already, so do not ask for the key as well.
+		// Count a misspelled key as present, so that it is not also reported as missing.
 		seen[typed.Nearest(key.Value, keysOf(known))] = key.Line
 	}
 	for _, key := range keysOf(needed) {
@@ -161,7 +161,7 @@ func (r *reader) mapping(n *yaml.Node, what string, known fields, needed map[str
 	}
 }
 
-// meant returns a "did you mean" hint, or the text otherwise if no known word is close.
+// meant returns a "did you mean" hint for word. If no known word is close, it returns the fallback.
 func meant[V any](word string, known map[string]V, otherwise string) string {
 	if near := typed.Nearest(strings.ToLower(word), keysOf(known)); near != "" {
 		return fmt.Sprintf("did you mean %s?", near)
@@ -248,16 +248,16 @@ func (r *reader) quota(n *yaml.Node) quota {
 	return out
 }
 
-// limit reads a number.
+// limit parses a quota's limit, a positive integer.
 func (r *reader) limit(n *yaml.Node) int {
 	value, err := strconv.Atoi(n.Value)
 	if n.Kind != yaml.ScalarNode || err != nil || value < 1 {
-		r.fail(n, "%q is not a limit: write a whole number, 1 or more. A rule with may: [] allows nothing", n.Value)
+		r.fail(n, "%q is not a limit: write a whole number, 1 or more. To deny all access, use a rule with may: []", n.Value)
 	}
 	return value
 }
 
-// locks reads patterns of names.
+// locks parses a list of lock name patterns.
 func (r *reader) locks(n *yaml.Node) (patterns []string) {
 	for _, word := range r.words(n) {
 		if complaint := command.ValidName(word.Value); complaint != "" {
@@ -301,11 +301,11 @@ func (r *reader) who(n *yaml.Node) (who []selector) {
 		case !known:
 			r.fail(word, "%q: write user:%s, or group:, unit: or pod: before the name", word.Value, word.Value)
 		case follows == "" && colon:
-			r.fail(word, "%q: write %s alone", word.Value, first)
+			r.fail(word, "%q: write %s alone, without a colon or value", word.Value, first)
 		case follows != "" && s.value == "":
 			r.fail(word, "%q: %s: must be followed by %s", word.Value, first, follows)
 		case (s.kind == user || s.kind == group) && strings.ContainsAny(s.value, "*?"):
-			r.fail(word, "%q: a pattern works for units and pods only: name each %s, or a group that has them all", word.Value, first)
+			r.fail(word, "%q: a pattern works for units and pods only: list each %s by name, or use a common group", word.Value, first)
 		case s.kind == unit && !strings.ContainsAny(s.value, ".*"):
 			r.fail(word, "%q: write the unit's whole name, such as unit:%s.service", word.Value, s.value)
 		case s.kind == unit:
@@ -324,13 +324,14 @@ func (r *reader) who(n *yaml.Node) (who []selector) {
 	return who
 }
 
-// number reads the number of a user or a group.
+// number parses a uid or gid.
 func number(text string) (uint32, bool) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	return uint32(n), err == nil
 }
 
-// otherVerbs maps common wrong permissions to the right ones; "" means that none is needed.
+// otherVerbs maps common wrong permission names to the right ones, or to "" if the action needs no
+// permission.
 var otherVerbs = map[string]Verb{
 	"acquire": Take, "lock": Take, "write": Take, "get": Read, "list": Read, "ls": Read, "release": "", "renew": "", "unlock": "",
 }

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// This file counts the locks that are held without a session. They end when somebody releases
-// them, when somebody takes them away, or when their lease ends. Another agent may have granted them,
-// and nobody tells this one of their end. So it asks the leader before a quota refuses a lock.
+// This file counts plain locks (held without a session) against quotas. Such a lock can be released
+// or revoked through another agent, without notice to this one. The agent therefore checks with the
+// leader before a quota refuses an acquire.
 
 // sweepInterval is how often expired plain locks are removed from the counts.
 const sweepInterval = time.Second
@@ -21,7 +21,7 @@ func (c *Counts) Keep(claim *Claim, caller Caller, h PlainHold, now time.Duratio
 	key := plainKey{h.Lock, h.Owner}
 	have := c.plain[key]
 	if have != nil && have.token < h.Token {
-		have.become(ended) // nobody told this agent, and another user may have the lock now
+		have.become(ended) // the old hold ended unnoticed, and the new one may be another user's
 		have = nil
 	}
 	switch {
@@ -33,15 +33,15 @@ func (c *Counts) Keep(claim *Claim, caller Caller, h PlainHold, now time.Duratio
 		claim.become(ended) // the owner held the lock already, and has renewed it
 	}
 	if have.token > h.Token {
-		return // the answer came late: the hold has ended, and the owner has another one
+		return // late answer about an older hold of this owner
 	}
 	have.become(held)
 	have.token, have.until = h.Token, h.Until
 	c.plain[key] = have
 }
 
-// Release notes that a lock was released under an owner's name. The owner may have taken it again since,
-// with another token.
+// Release stops counting a released plain lock. The token must match, because the owner may have
+// acquired the lock again since.
 func (c *Counts) Release(lock, owner string, token uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,8 +51,8 @@ func (c *Counts) Release(lock, owner string, token uint64) {
 	}
 }
 
-// PlainHold is a lock that a user holds without a session under an owner's name, as far as this agent
-// knows. Until is when its lease ends, on the host's clock.
+// PlainHold is this agent's record of a lock held without a session. It may be out of date. Until
+// is when the lease ends, on the host's clock.
 type PlainHold struct {
 	Lock, Owner string
 	Token       uint64
@@ -60,8 +60,8 @@ type PlainHold struct {
 	claim       *Claim
 }
 
-// Plain returns locks that a user holds without a session, at most limit of them. It returns only
-// locks that count against an exhausted quota.
+// Plain returns up to limit of the caller's plain holds that count against an exhausted quota for
+// lock.
 func (c *Counts) Plain(caller Caller, lock string, limit int) (holds []PlainHold) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// Verb is what a caller may do with a lock.
+// Verb is a permission that a rule can grant.
 type Verb string
 
 // The verbs of a policy.
@@ -21,8 +21,7 @@ const (
 // Verbs has all verbs.
 var Verbs = []Verb{Take, Read, ForceRelease}
 
-// Policy is the content of one file. It never changes, so it may be used from any
-// goroutine.
+// Policy is a parsed policy file. It is immutable, and safe for concurrent use.
 type Policy struct {
 	file   string
 	rules  []rule
@@ -38,7 +37,7 @@ type rule struct {
 	may   []Verb
 }
 
-// Decision is the answer to the question whether a caller may do something.
+// Decision is the result of a permission check.
 type Decision struct {
 	Allowed bool
 

@@ -25,8 +25,8 @@ type Counts struct {
 	policy *Policy
 	claims map[*Claim]struct{}
 	uses   map[useKey]*use
-	// plain has the locks that are held without a session. looked is when expired ones were
-	// last removed from it.
+	// plain has the locks held without a session. looked is the time of the last sweep for expired
+	// ones.
 	plain  map[plainKey]*Claim
 	looked time.Duration
 }
@@ -47,7 +47,7 @@ type use struct {
 // plainKey names a hold without a session.
 type plainKey struct{ lock, owner string }
 
-// Claim is one lock that a user holds, or has asked for. Its methods can be called on nil.
+// Claim counts one held or requested lock against a user's quotas. A nil *Claim is valid.
 type Claim struct {
 	counts *Counts
 	caller Caller
@@ -61,8 +61,8 @@ type Claim struct {
 type claimState uint8
 
 const (
-	trying  claimState = iota // it will be answered at once
-	waiting                   // it may have to wait
+	trying  claimState = iota // requested without waiting
+	waiting                   // requested, and may be queued
 	held
 	ended
 )
@@ -95,8 +95,8 @@ func (c *Counts) Use(p *Policy) {
 	}
 }
 
-// fits reports whether the quota is for this user and lock. If that cannot be determined, the
-// quota applies. An empty lock means a request that is about no lock.
+// fits reports whether the quota applies to this user and lock. If the user cannot be matched for
+// certain, it applies. lock is empty for requests that name no lock.
 func (q *quota) fits(c *Caller, lock string) bool {
 	if lock == "" && len(q.locks) > 0 || lock != "" && !covers(q.locks, lock) {
 		return false
@@ -119,8 +119,8 @@ func (c *Counts) use(i int, caller *Caller) *use {
 	return u
 }
 
-// Request counts a request about a lock against the limits of requests a second. lock is
-// empty if it is about none.
+// Request charges a request to the requests-per-second quotas. lock is empty if the request names
+// no lock.
 func (c *Counts) Request(caller Caller, lock string, now time.Time) Over {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,7 +139,7 @@ func (c *Counts) Request(caller Caller, lock string, now time.Time) Over {
 	return Over{}
 }
 
-// about says for which locks the quota is.
+// about formats the quota's lock patterns for a rate limit error.
 func (q *quota) about() string {
 	if len(q.locks) == 0 {
 		return ""
@@ -147,8 +147,8 @@ func (q *quota) about() string {
 	return " about " + strings.Join(q.locks, ", ")
 }
 
-// Open asks whether a user who has some sessions may open another one. A session belongs to
-// no lock, so the locks of a quota make no difference.
+// Open checks the session quotas for a user who wants another session, and already has the given
+// number. A quota's lock patterns do not apply to sessions.
 func (c *Counts) Open(caller Caller, sessions int) Over {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -160,8 +160,8 @@ func (c *Counts) Open(caller Caller, sessions int) Over {
 	return Over{}
 }
 
-// Take counts a lock that a user asks for. mayWait: the request waits if somebody else holds
-// the lock. A request that waits can get the lock at any moment, so it counts as held too.
+// Take charges an acquire to the user's quotas, or reports which quota it would exceed. A waiting
+// request (mayWait) also counts against the held limit, because it can be granted at any time.
 func (c *Counts) Take(caller Caller, lock string, mayWait bool, now time.Duration) (*Claim, Over) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -192,7 +192,7 @@ func (c *Counts) Take(caller Caller, lock string, mayWait bool, now time.Duratio
 	return claim, Over{}
 }
 
-// named says which locks the quota counts.
+// named formats the quota's lock patterns for a lock count error.
 func (q *quota) named() string {
 	if len(q.locks) == 0 {
 		return ""
@@ -200,8 +200,7 @@ func (q *quota) named() string {
 	return " (" + strings.Join(q.locks, ", ") + ")"
 }
 
-// Retake counts a lock that a user holds or waits for, and that was allowed earlier. It may
-// exceed the quotas.
+// Retake counts an existing hold or wait again, without enforcing the quotas.
 func (c *Counts) Retake(caller Caller, lock string) *Claim {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// Remarks returns warnings about rules that are valid but probably mistakes. It needs the
-// result of WithIDs.
+// Remarks returns warnings about rules that are valid but probably mistakes. Call it on a policy
+// returned by WithIDs.
 func (p *Policy) Remarks() []string {
 	remarks := slices.Clone(p.typos)
 	for _, who := range p.selectors() {
@@ -36,11 +36,11 @@ func (p *Policy) Remarks() []string {
 	return remarks
 }
 
-// The functions below find patterns that are valid, but probably match nothing. In a rule that
-// refuses, nobody would notice that. Their results continue the sentence "the pattern ...", and are
-// empty for a pattern that looks right.
+// The functions below detect probable typos in patterns, which would silently disable a deny rule.
+// Each returns the end of the sentence "the pattern ...", or "" if the pattern looks right.
 
-// typoIn finds characters that come from a list without brackets, or from a word processor.
+// typoIn detects suspicious characters, such as commas from a list without brackets, or curly
+// quotes.
 func typoIn(text string) string {
 	for _, r := range text {
 		switch {

@@ -9,10 +9,9 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// Caller is what the agent knows about the process that asks.
+// Caller identifies the process that sent a request.
 type Caller struct {
-	// TCP: the request came over TCP (--http). Nobody knows who asks, and no other field is
-	// set.
+	// TCP is true for a request over --http. Such a caller is anonymous, so no other field is set.
 	TCP bool
 	// UID is the process's user, and Groups are all its groups.
 	UID    uint32
@@ -24,7 +23,7 @@ type Caller struct {
 	Unplaced bool
 }
 
-// String names the caller for people.
+// String describes the caller for error messages.
 func (c Caller) String() string {
 	switch {
 	case c.TCP:
@@ -37,7 +36,7 @@ func (c Caller) String() string {
 	return fmt.Sprintf("user %d", c.UID)
 }
 
-// kind is the first part of a word such as "user:bank". anyone and http stand alone.
+// kind is the prefix of a selector, such as "user" in "user:bank". anyone and http take no value.
 type kind string
 
 const (
@@ -49,7 +48,7 @@ const (
 	pod    kind = "pod"
 )
 
-// selector is one word of a rule's "who".
+// selector is one entry of a rule's "who" list, such as "user:bank".
 type selector struct {
 	line int
 	kind kind
@@ -107,8 +106,7 @@ func answerOf(is bool) answer {
 	return no
 }
 
-// fitsAny reports whether one of the selectors fits the caller. If it is not known, why says
-// the reason.
+// fitsAny reports whether any selector matches the caller. If the result is maybe, why explains it.
 func fitsAny(who []selector, c *Caller) (fits answer, why string) {
 	for i := range who {
 		switch who[i].fits(c) {
@@ -143,7 +141,7 @@ func (s *selector) fits(c *Caller) answer {
 	return answerOf(c.Pod != "" && fsm.Matches(s.value, c.Pod))
 }
 
-// doubt says why it is not known whether s fits a caller.
+// doubt explains why the agent cannot tell whether s matches a caller.
 func (s *selector) doubt() string {
 	if s.kind == unit || s.kind == pod {
 		return fmt.Sprintf("the agent does not know in which %s the process runs", s.kind)
@@ -151,7 +149,7 @@ func (s *selector) doubt() string {
 	return fmt.Sprintf("the lookup of %s failed on this host", s)
 }
 
-// Names returns the names of users and groups in the policy, whose numbers WithIDs needs.
+// Names returns the user and group names in the policy, for the caller to resolve for WithIDs.
 func (p *Policy) Names() []Name {
 	names := map[Name]struct{}{}
 	for _, who := range p.selectors() {
@@ -184,8 +182,8 @@ func (s *selector) name() (Name, bool) {
 	return Name{s.kind == group, s.value}, !isNumber
 }
 
-// WithIDs returns the policy with the numbers of its users and groups. A name that is not in
-// ids was not looked up yet, or the host gave no answer.
+// WithIDs returns a copy of the policy with its user and group names resolved. A name missing from
+// ids counts as a failed lookup.
 func (p *Policy) WithIDs(ids map[Name]ID) *Policy {
 	out := *p
 	out.rules, out.quotas = slices.Clone(p.rules), slices.Clone(p.quotas)

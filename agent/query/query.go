@@ -1,6 +1,5 @@
-// Package query answers the questions about locks and sessions that arrive from other
-// agents, over links and on the peer port. It reads them from this agent's replica of the
-// state.
+// Package query answers other agents' reads of locks and sessions from this agent's replica. The
+// reads arrive over links and on the peer port.
 package query
 
 import (
@@ -20,8 +19,8 @@ func Answer(ctx context.Context, r *consensus.Node, q *linkpb.Query) *linkpb.Que
 	return AnswerAll(ctx, r, []*linkpb.Query{q})[0]
 }
 
-// AnswerAll answers several linearizable reads with one proof that this agent leads, and from
-// one view of the state.
+// AnswerAll answers several linearizable reads with one leadership confirmation, from one view of
+// the state.
 func AnswerAll(ctx context.Context, r *consensus.Node, all []*linkpb.Query) []*linkpb.QueryAnswer {
 	view, err := r.Read(ctx)
 	answers := make([]*linkpb.QueryAnswer, len(all))
@@ -116,13 +115,13 @@ func lockInfo(i fsm.LockInfo) *linkpb.LockInfo {
 const (
 	// peopleMax limits the holders, and the waiters, in the answer about one lock.
 	peopleMax = 1000
-	// A list that includes holders and waiters has at most peopleInListMax of each for a lock, and
-	// locksWithPeopleMax locks on a page.
+	// A list with holders and waiters shows at most peopleInListMax of each per lock, and
+	// locksWithPeopleMax locks per page.
 	peopleInListMax    = 10
 	locksWithPeopleMax = 100
 )
 
-// addIdentities adds which user has taken each hold, if several hold a lock.
+// addIdentities adds the acquiring user to each hold of a lock with several holders.
 func addIdentities(l *linkpb.LockInfo, view *fsm.View) {
 	for _, h := range l.HeldBy {
 		if id := h.Holder.Session; len(id) == len(fsm.ID{}) {
@@ -132,8 +131,8 @@ func addIdentities(l *linkpb.LockInfo, view *fsm.View) {
 	}
 }
 
-// addPeople adds who holds a lock, what they wait for themselves, and who waits for the lock. It
-// lists at most limit holders and waiters.
+// addPeople adds a lock's holders and waiters, up to limit of each, and the lock that each holder
+// is itself waiting for.
 func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
 	if len(l.HeldBy) == 0 {
 		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder}}

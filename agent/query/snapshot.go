@@ -12,12 +12,11 @@ import (
 )
 
 const (
-	// searchTimeout limits the time until an agent begins to send a snapshot, and partTimeout the
-	// time between two parts. partTimeout also frees the sender if the receiver stops reading: a
-	// snapshot that is in flight keeps its state in memory.
+	// searchTimeout limits the wait for a snapshot's first part, and partTimeout for each further
+	// part. partTimeout also frees the sender's memory if the receiver stops reading.
 	searchTimeout = 5 * time.Second
 	partTimeout   = 30 * time.Second
-	// catchUpTimeout is how long a replica may take to apply what a snapshot has to contain, and
+	// catchUpTimeout is how long to wait for a replica to reach a snapshot's required index, and
 	// catchUpPause is the polling interval.
 	catchUpTimeout = 3 * time.Second
 	catchUpPause   = 10 * time.Millisecond
@@ -27,17 +26,15 @@ const (
 )
 
 var (
-	// ErrBehind means that a replica has not applied the entries that a snapshot has to
-	// contain.
+	// ErrBehind means that a replica has not reached the log index required for a snapshot.
 	ErrBehind = errors.New("this replica is behind the leader")
 	errBusy   = errors.New("too many concurrent snapshot transfers")
 	errSlow   = errors.New("the snapshot transfer timed out")
 )
 
-// Snapshot sends a snapshot of the state that contains the log at least up to index. It
-// comes from this agent's replica. If there is none, or it is behind, it comes from the
-// first other agent that has one. If nothing could be sent, the error wraps ErrNoReplica or
-// ErrBehind.
+// Snapshot sends a snapshot that covers the log at least up to index. It uses the local replica, or
+// another agent's if the local one is missing or behind. If nothing could be sent, the error wraps
+// ErrNoReplica or ErrBehind.
 func (s *Stale) Snapshot(ctx context.Context, index uint64, send func(*linkpb.SnapshotPart) error) error {
 	errs := []error{ErrNoReplica}
 	if replica := s.cfg.Replica(); replica != nil {
@@ -57,8 +54,7 @@ func (s *Stale) Snapshot(ctx context.Context, index uint64, send func(*linkpb.Sn
 	return errors.Join(errs...)
 }
 
-// snapshotFrom passes on the parts of a snapshot that another agent sends. began says
-// whether there was any.
+// snapshotFrom relays a snapshot from the agent at address. began reports whether any part arrived.
 func (s *Stale) snapshotFrom(ctx context.Context, address string, index uint64, send func(*linkpb.SnapshotPart) error) (began bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -13,14 +13,14 @@ import (
 const (
 	// staleTimeout limits the time to find a replica that answers.
 	staleTimeout = 3 * time.Second
-	// nextPause is how long to wait for one replica before asking the next one too.
+	// nextPause is the hedging delay: how long to wait for one replica before also asking the next.
 	nextPause = 150 * time.Millisecond
 	// readsForOthersMax limits the reads that this agent does for other agents at the same time.
 	readsForOthersMax = 4
 )
 
 // ErrNoReplica means that no agent with a replica answered.
-var ErrNoReplica = errors.New("no replica answers")
+var ErrNoReplica = errors.New("no agent with a replica of the state responded")
 
 // StaleConfig is what NewStale needs. All fields are required.
 type StaleConfig struct {
@@ -41,7 +41,7 @@ type StaleConfig struct {
 // leader.
 type Stale struct {
 	cfg StaleConfig
-	// These have one element for each read, and each snapshot, that is in flight for another agent.
+	// Semaphores for the reads and snapshots that are served to other agents.
 	others, snapshots chan struct{}
 }
 
@@ -99,8 +99,8 @@ func (s *Stale) readAt(ctx context.Context, address string, q *linkpb.Query) *li
 	return r.GetRead()
 }
 
-// ReadForOthers reads for an agent that has no replica. The answer is always stale,
-// whatever the question asked for, because nothing here proves that it is up to date.
+// ReadForOthers serves a read for an agent that has no replica. The read is always stale, even if q
+// asks for a linearizable one, because leadership is not confirmed.
 func (s *Stale) ReadForOthers(ctx context.Context, q *linkpb.Query) *linkpb.QueryAnswer {
 	replica := s.cfg.Replica()
 	if replica == nil {

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// After a change, the agent polls the leader for the result every orderPoll, for at most
-	// orderTimeout. The leader reviews the members once a second.
+	// After a membership request, the agent polls the leader for the result every orderPoll, for at
+	// most orderTimeout. The leader acts on such requests once a second.
 	orderTimeout = 5 * time.Second
 	orderPoll    = 250 * time.Millisecond
 )
@@ -38,8 +38,8 @@ func (d *Admin) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*
 	return d.s.forceRelease(ctx, q, "administrator")
 }
 
-// ForgetFounder abandons a bootstrap whose founder will not return, so that this agent is free to
-// join another cluster.
+// ForgetFounder abandons an unfinished bootstrap whose coordinating agent (the founder) is gone for
+// good, so that this agent can join another cluster.
 func (d *Admin) ForgetFounder(_ context.Context, q *api.ForgetFounderRequest) (*api.ForgetFounderResponse, error) {
 	if err := d.s.a.ForgetFounder(q.ClusterId); err != nil {
 		return nil, d.s.refusal(err, changes)
@@ -73,7 +73,7 @@ func (d *Admin) SetVoters(ctx context.Context, q *api.SetVotersRequest) (*api.Se
 	return &api.SetVotersResponse{Outlook: now.GetOutlook()}, nil
 }
 
-// RemoveServer removes the Raft server of a host that never returns.
+// RemoveServer removes the Raft server of a permanently lost host.
 func (d *Admin) RemoveServer(ctx context.Context, q *api.RemoveServerRequest) (*api.RemoveServerResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -98,9 +98,8 @@ func (d *Admin) RemoveServer(ctx context.Context, q *api.RemoveServerRequest) (*
 	return &api.RemoveServerResponse{ServerId: id, Removed: removed(now), Outlook: now.Outlook}, nil
 }
 
-// findGone returns the id of the Raft server that has this name or id and does not answer
-// the leader. Two servers can have one name: if a host's disk was replaced, its agent is a
-// new server. A server that is gone may have been removed already.
+// findGone resolves a name or id to the id of an unreachable Raft server, which may already have
+// been removed. Names can be ambiguous, because a host with a replaced disk is a new server.
 func (d *Admin) findGone(m *linkpb.MembersAnswer, name string) (id string, err error) {
 	seen := d.s.cfg.Seen()
 	names := make(map[string]string)
@@ -138,7 +137,7 @@ func (d *Admin) findGone(m *linkpb.MembersAnswer, name string) (id string, err e
 	return "", refused(api.Reason_REASON_NOT_FOUND, fmt.Sprintf("no voter or standby is called %q; all voters and standbys answer, so there is none to remove", name))
 }
 
-// FinishUpgrade lets the cluster use the newest commands that all its members know.
+// FinishUpgrade raises the cluster version to the newest one that all members support.
 func (d *Admin) FinishUpgrade(ctx context.Context, _ *api.FinishUpgradeRequest) (*api.FinishUpgradeResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -152,8 +151,8 @@ func (d *Admin) FinishUpgrade(ctx context.Context, _ *api.FinishUpgradeRequest) 
 	d.s.log.Warn("asked the leader to finish the upgrade")
 	now := d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Version != 0 && m.Version == m.VersionPossible })
 	if now.Version == before.Version && now.Version == now.VersionPossible && now.Version < command.VersionNewest {
-		// A leader of 0.2.0 accepts the order and does nothing. Or a member has just stopped, or
-		// was downgraded.
+		// The version did not rise: a 0.2.0 leader accepts the request but ignores it, or a member
+		// has just stopped or been downgraded.
 		return nil, notNow("the upgrade is not finished: the leader or another member runs an older release, or cannot be reached; install the new one on all hosts first")
 	}
 	return &api.FinishUpgradeResponse{Version: now.Version, VersionPossible: now.VersionPossible, Outlook: now.Outlook}, nil
@@ -171,10 +170,10 @@ func (d *Admin) order(ctx context.Context, o *linkpb.Order) error {
 	return nil
 }
 
-// members returns what the leader says about the members of Raft. It fails if there is no
-// leader, or if the leader cannot take orders yet.
+// members fetches the Raft membership from the leader. It fails if there is no leader, or if the
+// leader's release is too old for membership requests.
 func (d *Admin) members(ctx context.Context) (*linkpb.MembersAnswer, error) {
-	// An agent that has just started, or an election, needs a moment.
+	// Poll, because the agent may have just started, or an election may be under way.
 	m := d.follow(ctx, func(m *linkpb.MembersAnswer) bool {
 		_, _, _, linked := d.s.a.LeaderLink()
 		return linked && m.GetVersion() != 0
@@ -188,8 +187,8 @@ func (d *Admin) members(ctx context.Context) (*linkpb.MembersAnswer, error) {
 	return m, nil
 }
 
-// follow asks the leader for the members until done is true, or for orderTimeout. It
-// returns the last answer.
+// follow polls the leader for the Raft membership until done returns true or orderTimeout passes.
+// It returns the last answer.
 func (d *Admin) follow(ctx context.Context, done func(*linkpb.MembersAnswer) bool) *linkpb.MembersAnswer {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()

@@ -12,8 +12,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
-// Audited returns the service for the application socket. It also tells the audit log which
-// requests it refuses.
+// Audited returns the service for the application socket, wrapped to record refused requests in the
+// audit log.
 func (s *API) Audited() api.RaftLockServer {
 	if s.cfg.Audit == nil {
 		return s
@@ -55,7 +55,7 @@ func (a audited) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (
 	return r, a.note(ctx, q.Lock, "", err)
 }
 
-// note records err if it refuses a request, and returns it.
+// note records err in the audit log if it is a refusal, and returns err.
 func (a audited) note(ctx context.Context, lock, owner string, err error) error {
 	st := status.Convert(err)
 	for _, d := range st.Details() {
@@ -67,7 +67,7 @@ func (a audited) note(ctx context.Context, lock, owner string, err error) error 
 	return err
 }
 
-// record records an event that the caller of a request caused.
+// record adds the request's caller and trace id to an event, and writes it to the audit log.
 func (s *API) record(ctx context.Context, e audit.Event) {
 	if s.cfg.Audit == nil {
 		return

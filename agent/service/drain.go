@@ -22,9 +22,9 @@ const (
 	revokedAtOnce = 256
 )
 
-// Drain prepares this agent to be stopped: the leader moves its leadership and its vote elsewhere,
-// and the agent refuses new sessions and acquires, unless another host's drain goes first. The
-// response reports the progress.
+// Drain prepares this agent to be stopped, and reports the progress. Its leadership and its voter
+// role move to other agents. It refuses new sessions and acquires, unless it has to wait for
+// another host's drain.
 func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -42,7 +42,7 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 		d.awaitLeaderKnows(ctx)
 	}
 	free, turn := d.describeRole(ctx, out)
-	if begun || turn != turnUnknown { // an election does not change whose turn it is
+	if begun || turn != turnUnknown { // with no leader to ask, keep the previous order of drains
 		sessions.SetTurn(turn != turnOfAnother)
 	}
 	_, refuses := sessions.Draining()
@@ -63,8 +63,8 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	return out, nil
 }
 
-// admitAcquire refuses a new acquire while this agent is being drained. An owner that holds
-// the lock already renews it by acquiring it again, and that works until the end.
+// admitAcquire refuses new acquires while this agent is being drained. An acquire by the current
+// owner is a renewal, and stays allowed.
 func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest) error {
 	if _, drained := s.a.Sessions().Draining(); !drained || command.ValidName(q.Lock) != "" {
 		return nil
@@ -94,7 +94,7 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 		out = append(out, &localHold{&api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Identity, Pid: h.PID, Revoked: h.Revoked}, h.Sharer})
 	}
 	for _, h := range d.s.a.Plain().Holds() {
-		// It may have been released at another agent.
+		// Skip holds that were released through another agent.
 		r, err := d.s.a.ReadStale(ctx, &linkpb.Query{Stale: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: h.Lock}}})
 		if err == nil && (len(r.Locks) == 0 || plainHold(apiLock(r.Locks[0]), h.Owner).GetToken() != h.Token) {
 			continue
@@ -112,8 +112,8 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 	return out
 }
 
-// revoke force-releases up to revokedAtOnce holds; the next call of Drain does more. Holders that
-// share a lock through other agents keep it.
+// revoke force-releases up to revokedAtOnce holds; the next Drain call continues. Holders of a
+// shared lock on other agents are not affected.
 func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -138,7 +138,7 @@ func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 	}
 }
 
-// drainTurn says whether an agent that is leaving has to wait for another host.
+// drainTurn says whether this agent's drain may proceed, or must wait for another host's drain.
 type drainTurn int
 
 const (
@@ -147,8 +147,8 @@ const (
 	turnOfAnother
 )
 
-// awaitLeaderKnows waits until the leader says that this voter is leaving. Before that, hosts that
-// are drained at the same time cannot know which of them is first.
+// awaitLeaderKnows waits until the leader has registered this voter's drain. Only then can
+// concurrent drains of several hosts be ordered.
 func (d *Admin) awaitLeaderKnows(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
@@ -159,8 +159,8 @@ func (d *Admin) awaitLeaderKnows(ctx context.Context) {
 	})
 }
 
-// describeRole fills in whether this agent still votes or leads, and what stopping it would mean.
-// It reports whether the cluster can do without this agent, and whose turn it is.
+// describeRole fills in whether this agent still votes or leads, and the effect of stopping it. It
+// returns whether stopping is safe, and whether another host's drain goes first.
 func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free bool, turn drainTurn) {
 	if d.s.a.ClusterID() == "" {
 		return true, turnOfThis
@@ -183,8 +183,9 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		switch {
 		case s == self || s.Silent:
 		case s.Leaving && s.LeavingSinceNanos < self.GetLeavingSinceNanos():
-			// Its administrator may have been told already that it can be stopped.
-			earlier = append(earlier, s.Name+" is being drained too, since before this one: wait until it is back")
+			// Count a voter with an earlier drain as gone: it may already have been cleared to
+			// stop.
+			earlier = append(earlier, s.Name+" is being drained too, and started first: wait until it is back")
 		default:
 			others++
 		}
@@ -205,7 +206,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		return false, turnUnknown // the leader does not know of the drain yet
 	case !self.Stays:
 		out.Outlook = m.Outlook
-		return false, turn // the leader lets another agent vote
+		return false, turn // the leader is still replacing this voter
 	case voters == 1 && len(m.Servers)+len(m.Others) == 1:
 		out.Outlook = []string{"this is the only agent: while it is stopped, there are no locks"}
 		return true, turn
@@ -226,6 +227,6 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 // members once a second.
 const noticeTimeout = 2 * time.Second
 
-// handOverTimeout is how long a leader that is being drained has to hand over. If that
-// fails, it hands over when it is stopped.
+// handOverTimeout is how long a drain waits for the leadership transfer. After that the agent may
+// be stopped anyway, and tries the transfer again at shutdown.
 const handOverTimeout = 10 * time.Second

@@ -34,7 +34,7 @@ import (
 // when to try again.
 const errorDomain = "raftlock"
 
-// meaning is what a caller is told about an error.
+// meaning maps an internal error to a gRPC code, an API reason and advice.
 type meaning struct {
 	err    error
 	code   codes.Code
@@ -42,8 +42,8 @@ type meaning struct {
 	next   string // what to do
 }
 
-// meanings is the one table of errors (design section 11). An error may wrap several of them; the
-// first row that matches is used. So a cause must be listed above the errors that it leads to.
+// meanings maps internal errors to API errors (design section 11). An error may wrap several of
+// these, and the first matching row wins, so list root causes first.
 var meanings = []meaning{
 	{plain.ErrNoQuorum, codes.Unavailable, api.Reason_REASON_NO_QUORUM, "a majority of the voters must be reachable: see raftlock status"},
 	{plain.ErrNoLeader, codes.Unavailable, api.Reason_REASON_NO_LEADER, "an election takes up to 3 s: try again"},
@@ -55,9 +55,9 @@ var meanings = []meaning{
 	{plain.ErrQueueFull, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},
 	{plain.ErrInvalid, codes.InvalidArgument, api.Reason_REASON_INVALID, "use valid UTF-8"},
 	{session.ErrFirst, codes.InvalidArgument, api.Reason_REASON_INVALID, "see api/raftlock/v1/raftlock.proto"},
-	{membership.ErrNotPromised, codes.FailedPrecondition, api.Reason_REASON_NOT_FOUND, "raftlock status shows which list this agent is waiting for"},
-	{membership.ErrBelongs, codes.FailedPrecondition, api.Reason_REASON_EXISTS, "there is nothing to forget"},
-	{membership.ErrFounderLives, codes.FailedPrecondition, api.Reason_REASON_HELD, "wait for the founder, or stop it permanently first"},
+	{membership.ErrNotPromised, codes.FailedPrecondition, api.Reason_REASON_NOT_FOUND, "raftlock status shows which cluster bootstrap this agent is waiting for"},
+	{membership.ErrBelongs, codes.FailedPrecondition, api.Reason_REASON_EXISTS, "there is no unfinished bootstrap to abandon"},
+	{membership.ErrFounderLives, codes.FailedPrecondition, api.Reason_REASON_HELD, "wait until that agent has bootstrapped the cluster, or stop it permanently first"},
 	{errNoPeer, codes.Internal, api.Reason_REASON_DENIED, "connect to the agent's Unix socket"},
 	{plain.ErrNotSent, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again"},
 	{plain.ErrUnknown, codes.DeadlineExceeded, api.Reason_REASON_NO_LEADER, "allow more time"},
@@ -105,18 +105,18 @@ func (s *API) text(m meaning, e effect, unknown bool) string {
 	return text
 }
 
-// refused makes the gRPC error for a request that was not applied, for this reason.
+// refused returns the gRPC error for a request that was rejected without being applied.
 func refused(why api.Reason, detail string) error {
 	return refusal(reasons.Table[why].Code, why, false, detail)
 }
 
-// refusedFor is refused with advice on what to do next, and with the holder of the
-// lock. holder is nil if the lock's holder is not the reason.
+// refusedFor is like refused, but adds the reason's standard advice and, if not nil, the
+// conflicting holder.
 func refusedFor(why api.Reason, detail string, holder *api.Holder) error {
 	return refusedWith(reasons.Table[why].Advice, why, detail, holder)
 }
 
-// refusedWith is refusedFor with the caller's own advice in place of the general one.
+// refusedWith is like refusedFor, but with custom advice (next).
 func refusedWith(next string, why api.Reason, detail string, holder *api.Holder) error {
 	info := infoFor(why, false)
 	if holder != nil {
@@ -134,8 +134,7 @@ func refusedWith(next string, why api.Reason, detail string, holder *api.Holder)
 	return withDetails(reasons.Table[why].Code, detail, info)
 }
 
-// limited refuses a request because its user makes too many. later says how long to
-// wait before the next try.
+// limited returns the RATE_LIMITED error, with later as the retry delay.
 func (s *API) limited(what string, later time.Duration) error {
 	limits := ""
 	if s.cfg.Limiter != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// ForceRelease takes a lock away from its holder, for users to whom the policy allows it.
+// ForceRelease takes a lock away from its holder, if the policy grants the caller force-release.
 func (s *API) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*api.ForceReleaseResponse, error) {
 	identity, err := s.identity(ctx)
 	if err != nil {

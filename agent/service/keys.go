@@ -9,7 +9,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Security says how this agent proves to others who it is, and whom it accepts.
+// Security describes this agent's keys and certificate, for Status.
 type Security struct {
 	// Keys has the ids of the keys in its key file, in the order of the file. New keys are
 	// added at the end.
@@ -19,8 +19,8 @@ type Security struct {
 	// Expires is when its certificate expires, or zero without one. Renew is true if that is soon.
 	Expires time.Time
 	Renew   bool
-	// Strangers has the join targets that answer, but share no key with this agent, and the
-	// reason for each.
+	// Strangers lists the join targets that are reachable but fail authentication, each with the
+	// reason.
 	Strangers []string
 }
 
@@ -41,7 +41,7 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 	for _, id := range ids {
 		to.Keys = append(to.Keys, &api.Key{Id: id, Missing: names(without(id, seen))})
 	}
-	// Without a cluster, the agent waits for these join targets, so Doing names them.
+	// Before the agent has a cluster, the status field Doing already names these join targets.
 	if n := len(s.Strangers); n > 0 && to.ClusterId != "" {
 		step := "no connection to " + s.Strangers[0]
 		if n > 1 {
@@ -66,11 +66,12 @@ func nextKeySteps(s Security, seen []Seen) (steps []string) {
 	if missing := without(newest, living); len(missing) > 0 {
 		step := fmt.Sprintf("%s is missing on %s: copy the key file there", newest, some(names(missing)))
 		if slices.ContainsFunc(missing, func(a Seen) bool { return len(a.Keys) == 0 }) {
-			step += ", and start the agent with --key-file" // it reads no key file yet
+			step += ", and start the agent with --key-file" // the agent has no key file yet
 		}
 		return append(steps, step)
 	}
-	// An agent that is away would come back with its old file.
+	// Warn about unreachable agents without the newest key: they would return with the old key
+	// file.
 	last := ""
 	if away := without(newest, seen); len(away) > 0 {
 		last = fmt.Sprintf("; first copy the key file to %s, which does not answer", some(names(away)))
@@ -98,8 +99,8 @@ func newestKey(own []string, seen []Seen) (newest string) {
 	if len(own) > 0 {
 		newest = own[len(own)-1]
 	}
-	// Each round finds a later key. The rounds are limited, because files that list keys in
-	// different orders would cause an endless loop.
+	// Follow the key files from key to newer key. The loop is bounded, because files that list keys
+	// in different orders would form a cycle.
 	for range seen {
 		before := newest
 		for _, a := range seen {
@@ -114,7 +115,7 @@ func newestKey(own []string, seen []Seen) (newest string) {
 	return newest
 }
 
-// allHave is the beginning of a sentence about a key that no agent lacks.
+// allHave returns "this agent has" or "all N agents have".
 func allHave(agents int) string {
 	if agents == 1 {
 		return "this agent has"
@@ -122,7 +123,7 @@ func allHave(agents int) string {
 	return fmt.Sprintf("all %d agents have", agents)
 }
 
-// without returns the agents that do not have a key.
+// without returns the agents that lack the key with this id.
 func without(id string, all []Seen) (missing []Seen) {
 	for _, a := range all {
 		if !slices.Contains(a.Keys, id) {

@@ -17,8 +17,8 @@ type Limiter interface {
 	// Enter counts a request: a read, or an acquire for as long as it waits. If ok is
 	// true, leave must be called when the request has ended.
 	Enter(identity string) (leave func(), later time.Duration, ok bool)
-	// Renew counts a renewal. Other requests, however many, must not cause a renewal
-	// to be refused.
+	// Renew counts a renewal. Renewals must have their own limit, so that other requests cannot
+	// starve them.
 	Renew(identity string) (later time.Duration, ok bool)
 	// Limits describes what is allowed, for the error of a refused request.
 	Limits() string
@@ -29,7 +29,8 @@ type Limiter interface {
 type Memory interface {
 	// Full returns an error if the identity has reached its limit.
 	Full(context.Context) error
-	// Count counts n more bytes, or fewer if n is negative. That may close a connection.
+	// Count charges n bytes, or releases them if n is negative. Exceeding the limit may close a
+	// connection.
 	Count(ctx context.Context, n int)
 }
 

@@ -28,15 +28,13 @@ const (
 	plainTTL = 30 * time.Second
 	// plainWaitMax caps the time that an acquire may wait for its lock.
 	plainWaitMax = time.Duration(command.TTLNanosMax)
-	// plainWaitTTLMin is the shortest TTL of an acquire that waits; a shorter one is
-	// raised. The agent renews a wait with a log entry every third of its lease, and
-	// no rate limit counts these entries.
+	// plainWaitTTLMin is the minimum TTL of a waiting acquire; shorter TTLs are raised to it. This
+	// bounds the log traffic: the agent renews a wait three times per TTL, without a rate limit.
 	plainWaitTTLMin = time.Second
 	// plainGrantTimeout is how long after the end of a wait the agent may still complete a grant.
 	plainGrantTimeout = time.Second
-	// When the time of a wait is over, the agent cancels the wait. plainCancelTimeout
-	// is how long it waits until the cancel is applied, so that it can tell the
-	// caller whether the request had any effect.
+	// plainCancelTimeout is how long the agent waits for the cancel of a timed-out wait to be
+	// applied. Only then does it know whether the request had any effect.
 	plainCancelTimeout = 5 * time.Second
 	requestIDBytes     = 16
 )
@@ -50,7 +48,7 @@ func (s *API) Acquire(ctx context.Context, q *api.AcquireRequest) (*api.AcquireR
 // Take is Acquire for a shared lock, a permit, or a lock with a minimum time.
 func (s *API) Take(ctx context.Context, q *api.TakeRequest) (*api.AcquireResponse, error) {
 	if q.Acquire == nil {
-		return nil, refused(api.Reason_REASON_INVALID, "the field acquire is missing")
+		return nil, refused(api.Reason_REASON_INVALID, "the required field \"acquire\" is missing")
 	}
 	return s.acquire(ctx, q.Acquire, session.TermsOf(q.Terms))
 }
@@ -86,8 +84,8 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	waiting := ctx
 	if wait > 0 {
 		var stopWaiting context.CancelFunc
-		// The first try has at least as much time as a request without a wait. But without a
-		// quorum, the caller is told so when its wait is over.
+		// Allow at least readTimeout, as for a request without a wait. Without a quorum, however,
+		// fail as soon as the wait is over.
 		waiting, stopWaiting = context.WithTimeout(ctx, max(wait+plainGrantTimeout, readTimeout))
 		defer stopWaiting()
 		defer time.AfterFunc(wait, func() {
@@ -106,13 +104,12 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	return &api.AcquireResponse{Lock: l}, nil
 }
 
-// plainAsk makes the command of an acquire. It raises the TTL of a wait to
-// plainWaitTTLMin, but not a TTL that is too short to be valid: that one will be
-// refused.
+// plainAsk builds the command for an acquire. It raises a wait's TTL to plainWaitTTLMin, but leaves
+// an invalid TTL unchanged, so that validation rejects it.
 //
-// A wait needs a request id, so plainAsk draws one if the caller gave none. An
-// acquire that does not wait gets no id, even if the caller gave one: a cancel by
-// that id could take away a hold after the caller was told about it.
+// A waiting acquire needs a request id, so a random one is generated if the caller gave none. A
+// non-waiting acquire never gets one: a cancel with that id could end a hold that the caller
+// already relies on.
 func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAcquire, error) {
 	a := &command.PlainAcquire{
 		Lock: q.Lock, Owner: q.Owner, TtlNanos: uint64(plainTTL), Priority: q.Priority, Identity: s.a.Sessions().IdentityInLog(identity),
@@ -137,7 +134,7 @@ func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAc
 		_, err := io.ReadFull(s.cfg.Rand, b[:])
 		s.drawing.Unlock()
 		if err != nil {
-			return nil, s.refusal(fmt.Errorf("draw a request id: %w", err), reads)
+			return nil, s.refusal(fmt.Errorf("generate a random request id: %w", err), reads)
 		}
 		a.RequestId = hex.EncodeToString(b[:])
 	}
@@ -161,9 +158,8 @@ func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.
 	return s.plainLock(a.Lock, a.Owner, r), nil
 }
 
-// waitOver returns the error for a wait that ended without the lock, because its time
-// was over or because the caller gave up. (A caller that gave up does not see the
-// answer.) It says HELD only if the request was cancelled, so that nothing is left of it.
+// waitOver returns the error for a wait that timed out or that the caller abandoned. It reports
+// HELD only after the cancel was applied, so that no request is left in the queue.
 func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) error {
 	var over *plain.WaitOver
 	if !errors.As(err, &over) {
@@ -174,12 +170,11 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 	if errors.Is(ctx.Err(), context.Canceled) || unsent || unanswered {
 		return s.refusal(err, changes)
 	}
-	// This context may outlast the caller's own deadline. Then the caller does not
-	// see the answer.
+	// Wait for the cancel even past the caller's deadline, in which case the response is discarded.
 	left, cancel := context.WithTimeout(context.WithoutCancel(ctx), plainCancelTimeout)
 	defer cancel()
 	if !over.Cancelled(left) {
-		// By now the agent may have found out why nobody answers.
+		// Check reachability again, to report why the cancel got no answer.
 		return s.refusal(errors.Join(plain.ErrUnknown, plain.Unreached(s.a.Reach()), err), changes)
 	}
 	if over.Granted() {
@@ -273,9 +268,9 @@ func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseR
 	return &api.ReleaseResponse{Lock: out}, nil
 }
 
-// heldAs reads the plain hold of owner on a lock, before a release or a renewal. It returns a
-// refusal if there is none. The read is marked as Upkeep, so that other reads, however many, do
-// not cause it to be refused: the release or renewal would fail with it.
+// heldAs looks up owner's plain hold before a release or renewal, and returns a refusal if there is
+// none. The read is marked Upkeep, which has its own limit, so that a flood of other reads cannot
+// make a release or renewal fail.
 func (s *API) heldAs(ctx context.Context, lock, owner string) (*api.Holder, error) {
 	if complaint := command.Valid(&command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{
 		Lock: lock, Owner: owner, Token: 1,
@@ -324,8 +319,7 @@ func (s *API) plainLock(lock, owner string, r plain.Reply) *api.PlainLock {
 	return l
 }
 
-// ahead reports whether the holder deadline is far enough away for the caller to make use of the
-// hold.
+// ahead reports whether enough time is left before the holder deadline for the hold to be useful.
 func (s *API) ahead(l *api.PlainLock) bool {
 	return time.Duration(l.DeadlineNanos)-s.cfg.Clock() >= time.Duration(l.TtlNanos)/plain.AheadFraction
 }

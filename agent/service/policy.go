@@ -26,11 +26,12 @@ type Policy interface {
 	MayNot(ctx context.Context, v policy.Verb, lock string) string
 	// Decide explains a decision to administrators.
 	Decide(c policy.Caller, v policy.Verb, lock string) policy.Decision
-	// Request counts a request; lock is empty if it is about none.
+	// Request charges a request to the caller's rate quotas. lock is empty if the request names
+	// none.
 	Request(ctx context.Context, lock string) policy.Over
-	// Take charges a requested lock to the caller's quota. Keep records the grant; claim is nil for
-	// a renewal. Release records a release. Plain returns the caller's plain holds that count
-	// against the quota for lock. Gone records that one of them ended without a release.
+	// Quota accounting. Take charges a requested lock to the caller. Keep records the grant; claim
+	// is nil for a renewal. Release records a release. Plain returns the caller's plain holds that
+	// count against the quota for lock. Gone records that such a hold ended without a release.
 	Take(ctx context.Context, lock string, mayWait bool) (*policy.Claim, policy.Over)
 	Keep(ctx context.Context, claim *policy.Claim, h policy.PlainHold)
 	Release(lock, owner string, token uint64)
@@ -40,8 +41,8 @@ type Policy interface {
 	Changed() <-chan struct{}
 }
 
-// mayNot returns why the caller may not do something with a lock, or "". It passes invalid names,
-// which are refused elsewhere as INVALID.
+// mayNot returns why the policy denies the request, or "" if it does not. Invalid lock names are
+// not checked here, because they are rejected later as INVALID.
 func (s *API) mayNot(ctx context.Context, v policy.Verb, lock string) string {
 	if s.cfg.Policy == nil || command.ValidName(lock) != "" {
 		return ""
@@ -63,10 +64,9 @@ func (s *API) admitRead(ctx context.Context, lock string) error {
 	return nil
 }
 
-// claim refuses an acquire that a rule or a quota does not allow, and counts the others. There is
-// one exception: an owner renews its hold by acquiring the lock again, and renewals are never
-// refused. In that case claim returns the answer to the renewal. A request for a different mode is
-// not a renewal.
+// claim checks an acquire against the policy, and charges it to the caller's quotas. If the policy
+// refuses it, but the owner already holds the lock in the same mode, the acquire is a renewal.
+// Renewals are always allowed, so claim renews the hold and returns the response.
 func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.Terms) (*policy.Claim, *api.AcquireResponse, error) {
 	if s.cfg.Policy == nil || command.ValidName(q.Lock) != "" {
 		return nil, nil, nil
@@ -90,8 +90,8 @@ func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.T
 	}
 }
 
-// count counts a request, and the lock that it asks for. If a quota refuses the lock, count first
-// looks for locks of the caller that have ended without this agent being told.
+// count charges an acquire to the caller's rate and lock quotas. If a lock quota is exhausted, it
+// drops holds that have ended unnoticed, and tries once more.
 func (s *API) count(ctx context.Context, lock string, mayWait bool) (*policy.Claim, policy.Over) {
 	if over := s.cfg.Policy.Request(ctx, lock); over.Text != "" {
 		return nil, over
@@ -103,9 +103,9 @@ func (s *API) count(ctx context.Context, lock string, mayWait bool) (*policy.Cla
 	return claim, over
 }
 
-// ForgetGone is called when a quota refuses a lock. It asks the leader which locks the caller still holds
-// without a session, and no longer counts the others. It returns false if there are none. The reads count
-// for the user's limits, as in GetSeveral.
+// ForgetGone frees quota that is still charged for plain holds that have ended. It checks the
+// caller's holds with the leader, and reports whether any had ended. The reads count against the
+// user's rate limits, as in GetSeveral.
 func (s *API) ForgetGone(ctx context.Context, lock string) (some bool) {
 	holds := s.cfg.Policy.Plain(ctx, lock, severalMax)
 	queries := make([]*linkpb.Query, len(holds))
@@ -132,7 +132,7 @@ func (s *API) ForgetGone(ctx context.Context, lock string) (some bool) {
 	return some
 }
 
-// keep counts a hold until its lease ends.
+// keep counts a hold against the caller's quotas until its lease ends.
 func (s *API) keep(ctx context.Context, claim *policy.Claim, l *api.PlainLock) {
 	if s.cfg.Policy != nil {
 		s.cfg.Policy.Keep(ctx, claim, policy.PlainHold{Lock: l.Lock, Owner: l.Owner, Token: l.Token, Until: time.Duration(l.DeadlineNanos)})
@@ -148,8 +148,7 @@ func exceeds(o policy.Over) error {
 	return refused(api.Reason_REASON_LIMIT, o.Text)
 }
 
-// stopWhenDenied calls stop when the policy does not allow the caller to take the lock any more. It
-// watches the policy until ctx ends.
+// stopWhenDenied calls stop if a policy change denies the caller the lock before ctx ends.
 func (s *API) stopWhenDenied(ctx context.Context, lock string, stop func()) {
 	if s.cfg.Policy == nil {
 		return
@@ -170,24 +169,24 @@ func (s *API) stopWhenDenied(ctx context.Context, lock string, stop func()) {
 	})
 }
 
-// tokenFor returns the token to renew or release a plain hold with; 0: any that the owner has.
+// tokenFor authorizes a renewal or release of a plain hold, and returns the token to use. 0 means
+// the owner's current token.
 //
-// Everybody who may take a lock may renew and release it under its owner's name, because several
-// processes can share that name. Other callers may do so only for holds that their own user
-// acquired. Otherwise they could guess the name and release somebody else's lock.
+// A caller who may take the lock may use any owner name, because processes can share one. Other
+// callers are limited to holds that their own user acquired, so that guessing an owner name cannot
+// release somebody else's lock.
 func (s *API) tokenFor(ctx context.Context, lock, owner string, given uint64) (uint64, error) {
 	if s.mayNot(ctx, policy.Take, lock) == "" {
 		return given, nil
 	}
 	token, err := s.ownToken(ctx, lock, owner)
 	if err == nil && token == 0 {
-		err = refusedFor(api.Reason_REASON_NOT_HELD, "this user does not hold the lock under this name", nil)
+		err = refusedFor(api.Reason_REASON_NOT_HELD, "this user does not hold the lock under the given owner name", nil)
 	}
 	return cmp.Or(given, token), err
 }
 
-// ownToken returns the token of a plain hold if the caller's own user has taken it. Otherwise
-// it returns 0, whoever has the lock.
+// ownToken returns the token of a plain hold if the caller's user acquired it, and otherwise 0.
 func (s *API) ownToken(ctx context.Context, lock, owner string) (uint64, error) {
 	identity, err := s.identity(ctx)
 	if err != nil {
@@ -205,7 +204,7 @@ func (s *API) ownToken(ctx context.Context, lock, owner string) (uint64, error) 
 	if i := slices.Index(l.HeldBy, hold); i >= 0 {
 		by = r.Locks[0].HeldBy[i].Identity
 	}
-	// A leader of an older release does not tell who has taken the lock.
+	// by is empty if the leader's release is too old to report the acquiring user.
 	if by != "" && by != s.a.Sessions().IdentityInLog(identity) {
 		return 0, nil
 	}
@@ -215,9 +214,8 @@ func (s *API) ownToken(ctx context.Context, lock, owner string) (uint64, error) 
 // pageMax is the number of locks that the leader puts on one page at most.
 const pageMax = 1000
 
-// list returns a page of locks, without those that the caller may not read. The cursor for the next
-// page is a lock name, so the caller must be allowed to read it too. list therefore skips pages
-// without a readable lock.
+// list returns a page of the locks that the caller may read. It skips pages without a readable
+// lock, because the cursor is a lock name and must not leak an unreadable one.
 func (s *API) list(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
 	if s.cfg.Policy == nil {
 		return s.query(ctx, q)

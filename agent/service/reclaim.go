@@ -9,11 +9,11 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// reclaim asks the holders of a lock to give it up, or takes the lock away from them. It returns
-// the first of them, or nil if nobody holds the lock, or not with the token that r names.
+// reclaim asks a lock's holders to release it, or revokes their holds. It returns the first
+// affected holder, or nil if the lock is free or r's token does not match.
 //
-// The command may be sent again when its outcome is unknown. So reclaim first reads who holds the
-// lock, and the command names these holders: it never concerns somebody who gets the lock later.
+// It reads the current holders first and names them in the command, so that a retry cannot affect a
+// later holder.
 func (s *API) reclaim(ctx context.Context, r *command.Reclaim) (*api.Holder, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -37,9 +37,9 @@ func (s *API) reclaim(ctx context.Context, r *command.Reclaim) (*api.Holder, err
 	return nil, refused(translate.Reason(answer.Code), translate.Detail(answer.Result))
 }
 
-// nameHolders restricts r to the current holders of a lock, and returns the first one affected. A
-// token that r already has is kept: a conversion may have given the hold a newer one, and the state
-// accepts both.
+// nameHolders restricts r to the current holders of a lock, and returns the first one affected. If
+// r already has a token, it is kept: the state machine also accepts a hold's token from before a
+// conversion between shared and exclusive.
 func nameHolders(r *command.Reclaim, l *api.LockInfo) *api.Holder {
 	first := l.GetHolder()
 	if first == nil {
@@ -58,7 +58,7 @@ func nameHolders(r *command.Reclaim, l *api.LockInfo) *api.Holder {
 	}
 	if l.Mode != api.Mode_MODE_PERMIT { // all holders have the same token
 		if l.KeptNanos > 0 && r.How == command.Reclaim_HOW_ASK {
-			return nil // nobody is there to be asked
+			return nil // the holder has left; only the minimum time keeps the lock
 		}
 		r.Token = first.Token
 		return first
@@ -81,8 +81,8 @@ func nameSession(r *command.Reclaim, l *api.LockInfo) *api.Holder {
 	return nil
 }
 
-// reclaimCommand returns the command for the log. It uses the older Revoke if that can express r,
-// because every cluster version knows it.
+// reclaimCommand returns the log command for r. It prefers the older Revoke command where that is
+// enough, because every cluster version supports it.
 func reclaimCommand(r *command.Reclaim) *command.Command {
 	if r.How == command.Reclaim_HOW_ASK || r.Reason != "" || len(r.Holder) > 0 || r.Until != 0 {
 		return &command.Command{Kind: &command.Command_Reclaim{Reclaim: r}}

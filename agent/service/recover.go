@@ -12,8 +12,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Recovery is the agent's part in a recovery: *recovery.Recovery, which describes the
-// methods.
+// Recovery performs disaster recovery. See *recovery.Recovery for the methods.
 type Recovery interface {
 	Look(ctx context.Context, o recovery.Options) (*recovery.Report, error)
 	Recover(ctx context.Context, o recovery.Options) (*recovery.Result, error)
@@ -23,8 +22,8 @@ type Recovery interface {
 	Disown() (string, error)
 }
 
-// Recover makes a new cluster from the state that this agent has, or only says what is left
-// of the old one. It waits for the last lease of the lost cluster, so it can take long.
+// Recover creates a new cluster from this agent's state or, in a dry run, reports what is left of
+// the old one. It can take long, because it waits until the old cluster's leases have expired.
 func (d *Admin) Recover(ctx context.Context, q *api.RecoverRequest) (*api.RecoverResponse, error) {
 	if err := checkAbove(q.Above); err != nil {
 		return nil, err
@@ -42,7 +41,7 @@ func (d *Admin) Recover(ctx context.Context, q *api.RecoverRequest) (*api.Recove
 
 func checkAbove(token uint64) error {
 	if token > recovery.AboveMax {
-		return refused(api.Reason_REASON_INVALID, fmt.Sprintf("above: %d leaves too few tokens below 2^53; give at most %d", token, uint64(recovery.AboveMax)))
+		return refused(api.Reason_REASON_INVALID, fmt.Sprintf("above: %d is too high, because fencing tokens must stay below 2^53; the maximum is %d", token, uint64(recovery.AboveMax)))
 	}
 	return nil
 }
@@ -79,8 +78,8 @@ func lookedAt(r *recovery.Report, refusal string) *api.RecoverResponse {
 	return out
 }
 
-// missing names the voters that do not answer. If a host's disk was wiped or replaced, its agent
-// answers all the same, as another server.
+// missing lists the lost voters. It labels hosts whose disk was wiped or replaced, because their
+// agents still respond, under a new server id.
 func missing(r *recovery.Report) []string {
 	var out []string
 	for _, name := range r.Missing {
@@ -95,7 +94,7 @@ func missing(r *recovery.Report) []string {
 	return out
 }
 
-// Follow takes this agent into the cluster that was recovered from its own.
+// Follow moves this agent to the new cluster that was recovered from its current one.
 func (d *Admin) Follow(ctx context.Context, q *api.FollowRequest) (*api.FollowResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -106,7 +105,8 @@ func (d *Admin) Follow(ctx context.Context, q *api.FollowRequest) (*api.FollowRe
 	return &api.FollowResponse{ClusterId: id}, nil
 }
 
-// Disown lets this agent's Raft server vote in its old cluster.
+// Disown makes this agent ignore a cluster that was recovered from its own, so that it can vote in
+// the old cluster again.
 func (d *Admin) Disown(context.Context, *api.DisownRequest) (*api.DisownResponse, error) {
 	id, err := d.s.cfg.Recovery.Disown()
 	if err != nil {
@@ -115,8 +115,8 @@ func (d *Admin) Disown(context.Context, *api.DisownRequest) (*api.DisownResponse
 	return &api.DisownResponse{ClusterId: id}, nil
 }
 
-// unrecovered makes the gRPC error for an error of the agent's Recovery. The administrator
-// has to know what went wrong, for example with the disk, so the whole text is sent.
+// unrecovered converts a Recovery error to a gRPC error. Unlike other internal errors, it includes
+// the full text, because the administrator needs the cause, such as a disk error.
 func (d *Admin) unrecovered(err error) error {
 	switch refused, ok := errors.AsType[recovery.Refusal](err); {
 	case ok:

@@ -30,18 +30,17 @@ import (
 const (
 	// readTimeout limits a read if the caller set no deadline.
 	readTimeout = 10 * time.Second
-	// An answer has to arrive before the caller's own deadline, or the caller learns
-	// only that its deadline has passed, and not why. So the agent stops earlier: by
-	// a tenth of the time that is left, but by no more than answerMargin.
+	// answerMargin makes a request time out before the caller's deadline, so that the caller gets
+	// the cause instead of a bare deadline error. The margin is a tenth of the remaining time,
+	// capped at this value.
 	answerMargin = 100 * time.Millisecond
 	// queryBytesMax limits the size of a query. A query travels on the one link that all processes
 	// of this host share, and the leader compares it with every lock.
 	queryBytesMax = 8 << 10
 )
 
-// errNoPeer: the agent does not know which process is calling. A session needs a
-// process that the kernel has identified; so does a request that is counted for its
-// user.
+// errNoPeer means that the kernel did not identify the calling process. Sessions and per-user
+// limits need that identity.
 var errNoPeer = errors.New("the agent cannot identify the calling process")
 
 // Agent is what the services need from *agent.Agent.
@@ -51,21 +50,21 @@ type Agent interface {
 	Name() string
 	ServerID() string
 	ClusterID() string
-	// Doing says what the agent waits for, or what is wrong with it. It is empty if all is
+	// Doing describes what the agent is waiting for, or its current problem. It is empty if all is
 	// well.
 	Doing() string
-	// Reach tells whether the agent reaches a leader, and LeaderLink to which.
+	// Reach reports whether a leader is reachable. LeaderLink identifies that leader.
 	Reach() api.Reason
 	LeaderLink() (serverID, address string, term uint64, linked bool)
 	// Behind returns how many log entries this voter lacks.
 	Behind() uint64
-	// Starting says why the agent has not been ready since its start. It is empty if it has.
+	// Starting explains why the agent is not ready yet. It is empty once the agent has been ready.
 	Starting() string
 	// Members returns the Raft configuration, and what the leader at this address is going to
 	// change. If that leader does not answer, it returns what this agent itself knows.
 	Members(ctx context.Context, leader string) *linkpb.MembersAnswer
-	// Survey is Members with names, and with the causes of what is wrong. If obstacle is not empty,
-	// it says why this host's programs get no lock.
+	// Survey is like Members, but adds names and diagnoses problems. obstacle, if not empty,
+	// explains why this host's applications cannot get locks.
 	Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
 	// Order forwards an administrator's request to the leader.
 	Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer, error)
@@ -79,9 +78,9 @@ type Agent interface {
 	// session to the leader.
 	Sessions() *session.Host
 	Plain() *plain.Client
-	// Watching has the changes of locks.
+	// Watching returns the hub that streams lock changes.
 	Watching() *watch.Hub
-	// ForgetFounder abandons a bootstrap whose founder will not return.
+	// ForgetFounder abandons an unfinished bootstrap whose coordinating agent is gone for good.
 	ForgetFounder(clusterID string) error
 }
 
@@ -110,17 +109,16 @@ type Config struct {
 	Limiter Limiter
 	// Memory limits the memory of each identity. If it is nil, there is no limit.
 	Memory Memory
-	// LocalLists and LeaderLists limit how many lists of locks are made at once; nil
-	// means no limit. LocalLists is for those from this agent's own replica. LeaderLists
-	// is for those from the leader or another agent, which may take long to answer.
+	// LocalLists and LeaderLists limit concurrent List requests; nil means no limit. LocalLists
+	// covers lists from the local replica, and LeaderLists the slower ones from the leader or
+	// another agent.
 	LocalLists, LeaderLists Turns
 	// Recovery serves the administrator's Recover, Follow and Disown. No other request needs
 	// it.
 	Recovery Recovery
 	// Seen returns every agent that gossip knows.
 	Seen func() []Seen
-	// Security says how this agent proves who it is. If it is nil, the status does not say
-	// that.
+	// Security describes this agent's keys and certificate. If it is nil, Status omits them.
 	Security func() Security
 	// Version is the software's version, for people to read.
 	Version string
@@ -139,7 +137,7 @@ type API struct {
 	drawing sync.Mutex // guards the agent's Rand, for request ids
 
 	asking  sync.Mutex // guards cluster
-	cluster *cluster   // what is being asked of the leader for Status; nil: nothing
+	cluster *cluster   // the leader request in flight for Status, or nil
 }
 
 // New makes the service of agent a. It starts nothing.
@@ -165,7 +163,7 @@ func (s *API) Session(st grpc.BidiStreamingServer[api.SessionRequest, api.Sessio
 		}
 		return nil // the stream has already told the client why it ended
 	case <-stream.closed:
-		return nil // returning makes a Recv that is still waiting fail
+		return nil // returning unblocks a pending Recv
 	}
 }
 
@@ -240,13 +238,12 @@ func (s *API) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, 
 	if err := s.admitRead(ctx, ""); err != nil {
 		return nil, err
 	}
-	// Names are at most this long, so a useful pattern is not longer either. A longer
-	// one is refused here, before it is compared with every name.
+	// Reject a pattern longer than any lock name before it is matched against every name.
 	if len(q.Pattern) > command.NameBytesMax {
 		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("pattern must have at most %d bytes, got %d", command.NameBytesMax, len(q.Pattern)))
 	}
-	// A request needs memory while it waits for its turn, so one that is much too long does not
-	// wait. Its exact size is checked when the query is made.
+	// Reject an oversized request early, so that it does not hold memory while queued. query checks
+	// the exact size later.
 	if proto.Size(q) > 2*queryBytesMax {
 		return nil, queryTooLong()
 	}
@@ -278,15 +275,16 @@ func (s *API) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, 
 		s.hideLocks(ctx, l)
 		out.Locks = append(out.Locks, apiLock(l))
 	}
-	// The page is encoded after the turn has ended, and JSON keeps it until the client has read it.
+	// Charge the page to the user's memory until the request ends: it stays in memory while it is
+	// encoded and, for JSON, until the client has read it.
 	size := pageBytes(r)
 	s.countMemory(ctx, size)
 	context.AfterFunc(ctx, func() { s.countMemory(ctx, -size) })
 	return out, nil
 }
 
-// endsAfter returns the time until the first holder's lease expires, or until a kept lock becomes
-// free.
+// endsAfter returns the time until the earliest holder's lease expires or, if the holder has left,
+// until the lock's minimum time ends.
 func endsAfter(l *linkpb.LockInfo) uint64 {
 	left := l.GetLeaseLeftNanos()
 	if l.KeptNanos > 0 {
@@ -300,8 +298,7 @@ func endsAfter(l *linkpb.LockInfo) uint64 {
 	return left
 }
 
-// hideLocks hides the lock that a holder is itself waiting for, if the caller may not read that
-// lock.
+// hideLocks clears each holder's WaitsFor if it names a lock that the caller may not read.
 func (s *API) hideLocks(ctx context.Context, l *linkpb.LockInfo) {
 	for _, h := range l.HeldBy {
 		if h.WaitsFor != "" && s.mayNot(ctx, policy.Read, h.WaitsFor) != "" {

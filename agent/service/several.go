@@ -17,8 +17,8 @@ import (
 const (
 	// severalMax is how many locks one GetSeveral may name.
 	severalMax = 256
-	// severalPerRequest is how many of them count as one request for the limits of the user. They
-	// need no more CPU time than one Get.
+	// severalPerRequest is how many locks in a GetSeveral count as one request for rate limiting.
+	// That many cost no more CPU time than one Get.
 	severalPerRequest = 4
 )
 

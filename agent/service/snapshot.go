@@ -10,9 +10,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// SaveSnapshot sends a backup. Unless q.Stale is set, the backup has every change that was
-// acknowledged to any client before the call: the leader says how far the log went then,
-// and the snapshot contains it up to there.
+// SaveSnapshot streams a backup. Unless q.Stale is set, the backup includes every change
+// acknowledged before the call: a linearizable read first determines the log index to cover.
 func (d *Admin) SaveSnapshot(q *api.SaveSnapshotRequest, st grpc.ServerStreamingServer[api.SaveSnapshotResponse]) error {
 	var index uint64
 	if !q.Stale {

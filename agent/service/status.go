@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// quorumTimeout is how long Status waits for the leader to prove that it leads.
+// quorumTimeout is how long Status waits for the leader to confirm its quorum.
 const quorumTimeout = time.Second
 
 // versionOlder is shown for a connected agent that is too old to report its version.
@@ -22,7 +22,7 @@ const versionOlder = "older"
 type Seen struct {
 	Name, Address, ServerID, ClusterID string
 	Forwarder, Alive                   bool
-	// Keys has the ids of the keys that it has, in the order of its key file.
+	// Keys has the ids of the agent's keys, in the order of its key file.
 	Keys []string
 }
 
@@ -73,8 +73,8 @@ type cluster struct {
 	obstacle  string // see Agent.Survey
 }
 
-// clusterNow asks the leader about the cluster. Concurrent callers share one request: Status is not
-// rate limited, so a flood of them could otherwise crowd out other requests to the leader.
+// clusterNow asks the leader about the cluster. Concurrent callers share one request, because
+// Status is not rate limited and could otherwise flood the leader.
 func (s *API) clusterNow(ctx context.Context) (*cluster, error) {
 	s.asking.Lock()
 	c := s.cluster
@@ -85,7 +85,7 @@ func (s *API) clusterNow(ctx context.Context) (*cluster, error) {
 	}
 	s.asking.Unlock()
 	if first {
-		s.askAboutCluster(context.WithoutCancel(ctx), c) // others wait for it, even if this caller leaves
+		s.askAboutCluster(context.WithoutCancel(ctx), c) // not cancellable: other callers share the result
 	}
 	select {
 	case <-c.done:
@@ -110,7 +110,7 @@ func (s *API) askAboutCluster(ctx context.Context, c *cluster) {
 	c.leaderID, c.term, c.hasQuorum = leaderID, term, proven && c.obstacle == ""
 }
 
-// proven reports whether the leader has just proved that it still leads.
+// proven reports whether a linearizable read succeeds, which shows that the leader has a quorum.
 func (s *API) proven(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
 	defer cancel()
@@ -131,12 +131,11 @@ func quorum(members []*linkpb.RaftServer) uint32 {
 	return voters/2 + 1
 }
 
-// nodes combines the agents that gossip sees with what the leader says about them,
-// matching them by server id. For a Raft member that neither gossip nor the leader knows by
-// name, the id also serves as the name.
+// nodes merges gossip's members with the leader's view, by server id. A Raft member whose name is
+// unknown is shown under its id.
 func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) []*api.Node {
 	raft, others := byID(members.GetServers()), byID(members.GetOthers())
-	old := make(map[string]bool) // by name, because they do not tell the leader their ids
+	old := make(map[string]bool) // old agents, keyed by name because they report no server id
 	for _, a := range members.GetOthers() {
 		old[a.Name] = old[a.Name] || a.ServerId == "" && a.Software == ""
 	}
@@ -152,7 +151,7 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 			n.Version = versionOlder
 		}
 		if m := raft[a.ServerID]; m.GetSilent() || m.GetStalled() {
-			n.Alive = false // gossip notices a dead server later, and a hanging disk never
+			n.Alive = false // gossip is slower to detect a dead server, and cannot detect a hung disk
 		}
 		switch m := raft[a.ServerID]; {
 		case m.GetVoter():
@@ -164,7 +163,7 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		case a.ClusterID != cluster:
 			n.Role = api.Node_ROLE_UNSPECIFIED // of another cluster, or this agent has none yet
 		case len(members.GetServers()) == 0 && !a.Forwarder:
-			n.Role = api.Node_ROLE_UNSPECIFIED // nobody could tell the Raft configuration
+			n.Role = api.Node_ROLE_UNSPECIFIED // the Raft configuration is unknown
 		}
 		delete(raft, a.ServerID)
 		out = append(out, n)

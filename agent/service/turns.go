@@ -2,13 +2,13 @@ package service
 
 import "context"
 
-// Turns limits how much heavy work is done at once, and lets the identities take turns.
-// Take waits for a turn, until ctx ends. done must be called when the work is done.
+// Turns limits concurrent expensive requests, with fair queuing between users. Take blocks until a
+// slot is free or ctx ends. Call done to release the slot.
 type Turns interface {
 	Take(ctx context.Context, identity string) (done func(), err error)
 }
 
-// listTurn waits for a turn to list locks.
+// listTurn waits for a concurrency slot for a list request.
 func (s *API) listTurn(ctx context.Context, stale bool) (done func(), err error) {
 	turns := s.cfg.LeaderLists
 	if stale && s.a.HasReplica() {
@@ -27,7 +27,7 @@ func (s *API) listTurn(ctx context.Context, stale bool) (done func(), err error)
 	if err != nil {
 		return nil, s.refusal(ctx.Err(), reads)
 	}
-	if err := s.admitMemory(ctx); err != nil { // the lists before this one may have used it up
+	if err := s.admitMemory(ctx); err != nil { // check again: earlier lists may have used up the user's memory
 		done()
 		return nil, err
 	}

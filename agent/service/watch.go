@@ -70,14 +70,14 @@ type watcher struct {
 	listed []listed
 }
 
-// listed is a page of a list that was sent. It has the locks whose names come after from, up
-// to and including to, as they were at an index of the log.
+// listed records a page of locks that was sent to the watcher: the names in the range (from, to],
+// as of a log index.
 type listed struct {
 	from, to string // an empty to means that no names come after the page
 	index    uint64
 }
 
-// has reports whether the page has the effect of a change already.
+// has reports whether the page already reflects a change.
 func (l listed) has(c *linkpb.LockChange) bool {
 	return c.Position.Index <= l.index && c.Lock > l.from && (l.to == "" || c.Lock <= l.to)
 }
@@ -101,9 +101,9 @@ func (w *watcher) run(ctx context.Context, fresh bool) error {
 	}
 }
 
-// begin sends the current holds, page by page. Locks change meanwhile, so it then sends the changes
-// that the pages missed, and only then a position from which the watcher can resume. If missed is
-// true, some changes were already discarded, and the watcher must begin again.
+// begin sends the initial state: the current holds page by page, then the changes made during the
+// listing, and finally a position to resume from. If missed is true, some of those changes were
+// already discarded, and begin must be called again.
 func (w *watcher) begin(ctx context.Context) (missed bool, err error) {
 	w.listed = nil
 	for after := ""; ; {
@@ -131,7 +131,7 @@ func (w *watcher) begin(ctx context.Context) (missed bool, err error) {
 	return false, w.to.Send(&api.WatchResponse{Position: position(w.reader.At())})
 }
 
-// sendPage sends the locks on a page. The page counts as the user's memory until then.
+// sendPage sends the locks of a page, and charges the page to the user's memory meanwhile.
 func (w *watcher) sendPage(ctx context.Context, page *linkpb.QueryAnswer) error {
 	size := pageBytes(page)
 	w.s.countMemory(ctx, size)
@@ -144,9 +144,8 @@ func (w *watcher) sendPage(ctx context.Context, page *linkpb.QueryAnswer) error 
 	return nil
 }
 
-// page reads the locks whose names come after a name, without those that the caller may not
-// read. It does not use API.list, which can join pages of different indexes: listed has one
-// index for a page.
+// page reads the next page of locks that the caller may read. It avoids API.list, which can combine
+// reads at different log indexes: each page needs a single index to deduplicate changes.
 func (w *watcher) page(ctx context.Context, after string) (*linkpb.QueryAnswer, error) {
 	done, err := w.s.listTurn(ctx, false)
 	if err != nil {
@@ -197,8 +196,8 @@ func position(p watch.Position) *api.Position {
 	return &api.Position{Index: p.Index, Number: p.Number}
 }
 
-// begins returns the messages that list the current holds. A lock can have thousands of holders,
-// and clients accept 4 MiB at once.
+// begins splits the current holds into messages, because a lock can have thousands of holders and
+// clients limit a message to 4 MiB.
 func begins(locks []*linkpb.LockInfo) (out []*api.WatchResponse) {
 	for changes := range slices.Chunk(held(locks), watch.PageMax) {
 		out = append(out, &api.WatchResponse{Changes: changes})

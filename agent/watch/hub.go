@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// askTimeout is how long one question to the leader may take. The leader answers after
-	// half of it, even if nothing has changed.
+	// askTimeout is the timeout of one long poll. The leader answers after half of it, even if
+	// nothing has changed.
 	askTimeout = 20 * time.Second
 	// waitMax is how long the leader waits for changes before it answers.
 	waitMax = askTimeout / 2
 	// PageMax is the highest number of changes in one answer.
 	PageMax = 512
-	// retryPause is the pause after a question that was not answered.
+	// retryPause is the delay before a failed long poll is retried.
 	retryPause = 200 * time.Millisecond
 )
 
@@ -33,7 +33,7 @@ type frameLog = changeLog[*linkpb.LockChange]
 // Hub fetches changes from the leader for all watchers of this host.
 type Hub struct {
 	ask     func(context.Context, *linkpb.Query) (*linkpb.QueryAnswer, error)
-	open    context.Context // ends with Close, and so does the wait of every watcher
+	open    context.Context // cancelled by Close, which unblocks all watchers
 	close   context.CancelFunc
 	running sync.WaitGroup
 
@@ -41,7 +41,7 @@ type Hub struct {
 	watchers int
 	log      *frameLog // nil: nobody watches, or the leader has not answered yet
 	ready    chan struct{}
-	err      error // why there is no log although ready is closed
+	err      error // if ready is closed and log is nil, the reason
 	cancel   context.CancelFunc
 }
 
@@ -51,8 +51,7 @@ func NewHub(ask func(context.Context, *linkpb.Query) (*linkpb.QueryAnswer, error
 	return &Hub{ask: ask, open: open, close: closeHub}
 }
 
-// watch returns a log that has every change from now on. Call done when you do not read from
-// it any more.
+// watch returns a buffer that receives all future changes. Call done to stop watching.
 func (h *Hub) watch(ctx context.Context) (log *frameLog, done func(), err error) {
 	h.mu.Lock()
 	if h.open.Err() != nil {
@@ -93,7 +92,7 @@ func (h *Hub) leave() {
 	defer h.mu.Unlock()
 	if h.watchers--; h.watchers == 0 {
 		h.cancel()
-		h.log = nil // it can have some megabytes
+		h.log = nil // free the buffer, which can take megabytes
 	}
 }
 
@@ -101,11 +100,11 @@ func (h *Hub) leave() {
 func (h *Hub) Close() {
 	h.mu.Lock()
 	h.close()
-	h.mu.Unlock() // from here on, Watch starts nothing
+	h.mu.Unlock() // from here on, watch starts no goroutine
 	h.running.Wait()
 }
 
-// follow asks the leader for one change after another, until ctx ends.
+// follow long-polls the leader for changes until ctx ends.
 func (h *Hub) follow(ctx context.Context, ready chan struct{}) {
 	var log *frameLog
 	var at *linkpb.Position
@@ -129,8 +128,8 @@ func (h *Hub) follow(ctx context.Context, ready chan struct{}) {
 			log = newChangeLog[*linkpb.LockChange](PositionOf(at))
 			h.begin(ready, log, nil)
 		case changes.Missed:
-			// Every watcher is told, also one that was ahead of this: after a recovery, the
-			// history can go on at a lower position.
+			// Replace the buffer, so that every watcher resynchronizes, even one that is ahead of
+			// the new position: a disaster recovery can move the log backwards.
 			former := log
 			log = newChangeLog[*linkpb.LockChange](PositionOf(at))
 			h.replace(former, log, nil)
@@ -150,8 +149,7 @@ func (h *Hub) begin(ready chan struct{}, log *frameLog, err error) {
 	close(ready)
 }
 
-// replace gives all watchers a new log, because they have missed changes, or it gives them an
-// error.
+// replace moves all watchers to a new buffer after missed changes, or fails them with err.
 func (h *Hub) replace(former, log *frameLog, err error) {
 	h.mu.Lock()
 	if h.log == former {

@@ -16,32 +16,30 @@ func (p Position) Before(q Position) bool {
 	return p.Index < q.Index || p.Index == q.Index && p.Number < q.Number
 }
 
-// frame returns p in the form in which it is sent.
+// frame converts p to its protobuf form.
 func (p Position) frame() *linkpb.Position {
 	return &linkpb.Position{Index: p.Index, Number: p.Number}
 }
 
-// PositionOf returns the position that a frame has.
+// PositionOf converts a position from its protobuf form.
 func PositionOf(p *linkpb.Position) Position {
 	return Position{Index: p.GetIndex(), Number: p.GetNumber()}
 }
 
-// logMax is how many changes a changeLog remembers. They take some megabytes.
+// logMax is how many changes a changeLog keeps, which takes a few megabytes.
 const logMax = 1 << 14
 
-// changeLog has the newest changes. Its methods are safe for concurrent use. C is the type of
-// a change: a replica keeps them as the state machine made them, and makes frames only for
-// those who ask. A hub keeps the frames that it gets.
+// changeLog is a ring buffer of the newest changes, safe for concurrent use. C is fsm.Change in a
+// Replica, which converts changes only on demand, and the protobuf form in a Hub.
 type changeLog[C any] struct {
 	mu sync.Mutex // guards the rest
 	// changes is a ring: the oldest one is at start.
 	changes []placed[C]
 	start   int
-	// from is the position after which the log is complete, and last that of the newest
-	// change.
+	// The buffer has every change after from. last is the position of the newest change.
 	from, last Position
 	more       chan struct{} // closed when something is added
-	successor  *changeLog[C] // set when this log has ended; so is err if there is no successor
+	successor  *changeLog[C] // set by end; if it is nil then, err says why
 	err        error
 }
 
@@ -51,12 +49,12 @@ type placed[C any] struct {
 	change C
 }
 
-// newChangeLog returns a log that is complete from the given position on.
+// newChangeLog returns an empty buffer for the changes after from.
 func newChangeLog[C any](from Position) *changeLog[C] {
 	return &changeLog[C]{from: from, last: from, more: make(chan struct{})}
 }
 
-// Add adds changes that come after all others. at returns the position of each of them.
+// Add appends changes. at(i) returns the position of changes[i].
 func (l *changeLog[C]) Add(changes []C, at func(i int) Position) {
 	if len(changes) == 0 {
 		return
@@ -76,7 +74,7 @@ func (l *changeLog[C]) Add(changes []C, at func(i int) Position) {
 	l.wake()
 }
 
-// Restart forgets everything. The log is complete from this position on.
+// Restart empties the buffer, which then collects the changes after from.
 func (l *changeLog[C]) Restart(from Position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,8 +82,8 @@ func (l *changeLog[C]) Restart(from Position) {
 	l.wake()
 }
 
-// end ends the log. Its readers have missed changes, and go on in its successor. If there is none,
-// they get the error.
+// end closes the buffer. Its readers report missed changes and continue in successor, or get err if
+// successor is nil.
 func (l *changeLog[C]) end(successor *changeLog[C], err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,8 +91,7 @@ func (l *changeLog[C]) end(successor *changeLog[C], err error) {
 	l.wake()
 }
 
-// next returns the successor of the log, or why there is none. It returns nothing if the log has
-// not ended.
+// next returns the successor and error that end has set. Both are nil while the buffer is open.
 func (l *changeLog[C]) next() (*changeLog[C], error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,9 +110,8 @@ func (l *changeLog[C]) Last() Position {
 	return l.last
 }
 
-// After returns the changes after a position, at most limit of them, and the position to go
-// on from. If there are none yet, it waits for some, until ctx ends. ok is false if the log
-// does not have all changes after that position.
+// After returns up to limit changes after p, and the position to continue from. If there are none,
+// it blocks until one arrives or ctx ends. ok is false if the buffer lacks some changes after p.
 func (l *changeLog[C]) After(ctx context.Context, p Position, limit int) (changes []placed[C], next Position, ok bool) {
 	for {
 		l.mu.Lock()
@@ -156,7 +152,7 @@ func (l *changeLog[C]) has(p Position, match func(C) bool) (has, known bool) {
 	return has, !p.Before(l.from)
 }
 
-// firstAfter returns the place of the first change after p. The caller holds mu.
+// firstAfter returns the offset of the first change after p. The caller holds mu.
 func (l *changeLog[C]) firstAfter(p Position) int {
 	low, high := 0, len(l.changes) // the first change after p is in [low, high]
 	for low < high {

@@ -12,7 +12,7 @@ type Reader struct {
 	log  *frameLog
 	done func()
 	at   Position
-	// lost: the leader's history does not have the position after which the reader begins.
+	// lost is true if the requested start position is beyond the leader's log.
 	lost bool
 }
 
@@ -29,14 +29,14 @@ func (h *Hub) Reader(ctx context.Context, after *Position) (*Reader, error) {
 	}
 	r := &Reader{hub: h, log: log, done: done, at: log.Last()}
 	if after != nil && after.Index > now.Applied {
-		r.lost = true // it would wait until the history gets there, and hear nothing meanwhile
+		r.lost = true // otherwise the reader would silently skip all changes up to that position
 	} else if after != nil {
 		r.at = *after
 	}
 	return r, nil
 }
 
-// Close lets the hub stop if nobody else watches.
+// Close releases the reader. The hub stops polling when its last reader is closed.
 func (r *Reader) Close() { r.done() }
 
 // At returns the position up to which the reader has returned all changes.

@@ -16,7 +16,7 @@ type Replica struct {
 	applied atomic.Uint64
 }
 
-// NewReplica returns a Replica for a state without any entry.
+// NewReplica returns a Replica for an empty state.
 func NewReplica() *Replica { return &Replica{log: newChangeLog[fsm.Change](Position{})} }
 
 // Applied adds the changes that an entry has made.
@@ -28,8 +28,8 @@ func (r *Replica) Applied(index uint64, changes []fsm.Change) {
 // Index returns the index of the last entry that was applied.
 func (r *Replica) Index() uint64 { return r.applied.Load() }
 
-// Freed reports whether a session has lost or released a lock after this entry of the log. known is false
-// if the changes since then are not complete.
+// Freed reports whether a session has lost or released a lock since the log index after. known is
+// false if some changes since then were already discarded.
 func (r *Replica) Freed(session fsm.ID, after uint64) (freed, known bool) {
 	ended := func(c fsm.Change) bool { return c.Kind == fsm.ChangeFreed && c.Session == session }
 	return r.log.has(Position{Index: after + 1}, ended)
