@@ -27,7 +27,7 @@ type Contents struct {
 	Locks []raftlock.LockInfo `json:"locks"`
 }
 
-// Read reads a whole backup. If something is wrong with it, the error wraps ErrDamaged.
+// Read reads a whole backup. If the backup is invalid, the error wraps ErrDamaged.
 func Read(from io.Reader) (*Contents, error) {
 	s, err := fsm.Restore(from)
 	if err != nil {

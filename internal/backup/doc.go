@@ -2,6 +2,6 @@
 // state machine, in the format that Raft servers store. This is the only package of the CLI that
 // imports fsm, so that a backup can be inspected without an agent.
 //
-// A file either is a whole backup, or it does not exist: Save writes to a temporary file
-// and renames it. The package starts no goroutine.
+// Saving is atomic: Save writes a temporary file and renames it, so a partial backup never appears.
+// The package starts no goroutine.
 package backup

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// progressAfter is how long a copy may take without a progress bar.
+	// progressAfter is the delay before the progress bar appears.
 	progressAfter = 500 * time.Millisecond
 	// progressEvery is the interval between redraws.
 	progressEvery = 100 * time.Millisecond
 	barWidth      = 30
 )
 
-// Progress draws a progress bar on a terminal. The bytes that are written to it count as
-// done.
+// Progress draws a progress bar on a terminal. Each Write advances the bar by the number of bytes
+// written.
 type Progress struct {
 	terminal io.Writer
 	size     uint64

@@ -11,21 +11,21 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// ErrExists means that a file would have been replaced. Nothing was changed.
+// ErrExists means that the target file already exists. It was not changed.
 var ErrExists = errors.New("the file exists")
 
 // ErrDamaged means that the backup is incomplete, corrupt or in an unknown format.
 var ErrDamaged = fsm.ErrSnapshot
 
-// Copy copies a backup and checks it on the way. It returns the index of the last log entry
+// Copy copies a backup and verifies it while copying. It returns the index of the last log entry
 // that the backup includes. After an error, the copy is incomplete.
 func Copy(to io.Writer, from io.Reader) (index uint64, err error) {
 	return fsm.Verify(io.TeeReader(from, to))
 }
 
-// Save is Copy into a file, which only its owner can read: a backup has the metadata of all
-// locks. When Save returns nil, the file is whole, and on the disk. After an error there is
-// no new file. An existing one is replaced only if replace is true.
+// Save copies a backup to path and fsyncs it. Only the file's owner can read it, because a backup
+// has the metadata of all locks. A failed copy leaves no file. An existing file is replaced only if
+// replace is true.
 func Save(path string, replace bool, from io.Reader) (index uint64, err error) {
 	if err := checkTarget(path, replace); err != nil {
 		return 0, err
@@ -60,8 +60,8 @@ func Save(path string, replace bool, from io.Reader) (index uint64, err error) {
 	return index, syncDir(dir)
 }
 
-// checkTarget returns an error if the backup must not have this path. A device or a directory
-// is never replaced.
+// checkTarget returns an error if the backup may not be written to path. A device or a directory is
+// never replaced.
 func checkTarget(path string, replace bool) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -77,7 +77,7 @@ func checkTarget(path string, replace bool) error {
 	return nil
 }
 
-// syncDir makes the new name of a file survive a power failure.
+// syncDir fsyncs a directory, so that a rename in it survives a power failure.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 const (
 	// WorkersMax limits the number of workers, because each has a session of its own.
 	WorkersMax = 1000
-	// releaseMax limits the wait for a release, and closeMax the wait for the end of a
-	// session. If the agent does not get the request, it notices when this process ends.
+	// releaseMax is the timeout for releasing a lock, and closeMax for closing a session. If either
+	// request is lost, the agent cleans up when this process exits.
 	releaseMax = 10 * time.Second
 	closeMax   = 5 * time.Second
 	// progressEvery is how often the progress is reported.
 	progressEvery = time.Second
-	// refusedPause is how long a worker waits after a refusal because of too much load.
+	// refusedPause is a worker's backoff after the agent refuses a request because of load.
 	refusedPause = 10 * time.Millisecond
 )
 
@@ -38,8 +38,8 @@ type Config struct {
 	Duration time.Duration
 	// Clock returns the time. It must be monotonic.
 	Clock func() time.Duration
-	// Progress is called from time to time with the number of acquire/release operations; it may be
-	// nil. Run waits for the call to return.
+	// Progress, if not nil, is called periodically with the number of acquire/release operations so
+	// far. Run waits for the call to return.
 	Progress func(elapsed time.Duration, pairs uint64)
 }
 
@@ -56,14 +56,13 @@ type Report struct {
 	Refused uint64    `json:"refused"`
 	Acquire Quantiles `json:"acquire"`
 	Release Quantiles `json:"release"`
-	// HandOff is the time from the call of a release to the grant for the next worker, as
-	// measured by the worker that waited. It is measured only with Contend.
+	// HandOff is the latency from one worker's release call until the next waiting worker gets the
+	// lock. It is measured only with Contend.
 	HandOff Quantiles `json:"hand_off"`
 }
 
-// Run measures until the duration has passed or ctx ends; neither is an error. If there
-// is an error, the report contains what was measured before it. Errors: those of opening
-// sessions, of locking and of unlocking.
+// Run measures until the duration has passed or ctx ends; neither is an error. If opening a
+// session, locking or unlocking fails, Run returns the error and the results so far.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	r := &run{cfg: cfg}
 	defer r.close(ctx)

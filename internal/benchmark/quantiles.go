@@ -13,9 +13,8 @@ const (
 	bucketsMax = 2300
 )
 
-// Latencies counts latencies in buckets and does not store them, so a long run needs no
-// more memory than a short one. The zero value is ready to use. It is not safe for use by
-// several goroutines.
+// Latencies is a latency histogram of fixed size. The zero value is ready to use. It is not safe
+// for use by several goroutines.
 type Latencies struct {
 	counts [bucketsMax]uint64
 	n      uint64

@@ -49,8 +49,7 @@ func (w *worker) releaseLock(ctx context.Context, lock *raftlock.Lock, asked tim
 	clock := w.run.cfg.Clock
 	granted := clock()
 	w.acquire.Add(granted - asked)
-	// If the last release came after this worker's request, this worker was waiting for
-	// it. Otherwise the lock was free.
+	// Count a hand-off only if this worker had to wait: the last release came after its request.
 	if before := time.Duration(w.run.released.Load()); before > asked {
 		w.handOff.Add(granted - before)
 	}
@@ -68,8 +67,7 @@ func (w *worker) releaseLock(ctx context.Context, lock *raftlock.Lock, asked tim
 	return nil
 }
 
-// refused reports whether the request was refused because of the load, so that nothing
-// was done.
+// refused reports whether the request was refused because of load, and therefore had no effect.
 func refused(err error) bool {
 	return errors.Is(err, raftlock.ErrRateLimited) || errors.Is(err, raftlock.ErrQueueFull) || errors.Is(err, raftlock.ErrLimit)
 }

@@ -6,12 +6,12 @@ import "time"
 
 var start = time.Now()
 
-// After is like time.After for a whole number of seconds, but may be up to a second early. A loop that calls it again
-// after each check runs once in every d.
+// After is like time.After for a whole number of seconds, but may be up to a second early. A loop that
+// calls After on each iteration runs once every d.
 func After(d time.Duration) <-chan time.Time {
 	return time.After(until(d, time.Since(start)))
 }
 
-// until returns how long to wait in a process of this age. The age is negative on the virtual time of a test, which must
-// not depend on the real clock.
+// until returns d, shortened to end on a whole second of the process's age. A negative age, which occurs on
+// a test's virtual clock, counts as 0 to keep the test deterministic.
 func until(d, age time.Duration) time.Duration { return d - max(age, 0)%time.Second }

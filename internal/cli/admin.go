@@ -117,7 +117,7 @@ Exit status 76: the lock is not held, or not with this token. Safe to repeat wit
 	return cmd
 }
 
-// confirmed asks the person at the terminal. If there is no terminal, the answer is no.
+// confirmed prompts for "yes" on the terminal. Without a terminal it returns false.
 func confirmed(cmd *cobra.Command, question string) bool {
 	if in, ok := cmd.InOrStdin().(*os.File); ok && !runner.IsTerminal(in) {
 		return false
@@ -160,7 +160,7 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 			err = exit(runner.ExitLost, nil)
 		}
 	case !resp.GetHeld():
-		err = exit(runner.ExitLost, fmt.Errorf("%q is not held, or not under that token; nothing was done; raftlock get shows the holder", req.GetLock()))
+		err = exit(runner.ExitLost, fmt.Errorf("%q is not held, or is held with another token; nothing was done; raftlock get shows the holder", req.GetLock()))
 	case resp.GetUnused():
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: free now; nobody was using it\n", plain(req.GetLock()))
 	case req.GetNow():
@@ -200,8 +200,8 @@ Danger: if that agent did found the cluster and returns, there are two clusters.
 	}
 }
 
-// call connects to the socket for one call. If nobody listens there, it fails at once
-// instead of waiting, because an administrator wants to know that.
+// call makes one call on the admin socket. If no agent listens, it fails at once instead of
+// retrying, so that the administrator learns of the problem.
 func (a *admin) call(cmd *cobra.Command, f func(context.Context, raftlockv1.AdminClient) error) error {
 	return a.callOn(cmd, func(ctx context.Context, conn *grpc.ClientConn) error { return f(ctx, raftlockv1.NewAdminClient(conn)) })
 }
@@ -216,12 +216,12 @@ func (a *admin) callOn(cmd *cobra.Command, f func(context.Context, *grpc.ClientC
 	return a.dial(func(conn *grpc.ClientConn) error { return f(ctx, conn) })
 }
 
-// connected calls f with a client of the socket, and explains its error.
+// connected calls f with an admin client, and adds an exit status and advice to f's error.
 func (a *admin) connected(f func(raftlockv1.AdminClient) error) error {
 	return a.dial(func(conn *grpc.ClientConn) error { return f(raftlockv1.NewAdminClient(conn)) })
 }
 
-// dial calls f with a connection to the socket, and explains its error.
+// dial calls f with a connection to the socket, and adds an exit status and advice to f's error.
 func (a *admin) dial(f func(*grpc.ClientConn) error) error {
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", a.socket)
@@ -247,12 +247,12 @@ func (a *admin) explain(err error) error {
 	case errors.Is(told, raftlock.ErrDenied):
 		code, next = runner.ExitDenied, "run it as root (sudo)"
 	case errors.Is(told, raftlock.ErrNotFound):
-		code, next = runner.ExitUsage, "look for it with raftlock status and raftlock ls"
+		code, next = runner.ExitUsage, "check the name with raftlock status or raftlock ls"
 	case errors.Is(told, raftlock.ErrUnnamed):
 		told = err
 		switch status.Code(err) {
 		case codes.FailedPrecondition:
-			return &exitError{code: code, err: err} // the text says what to do first
+			return &exitError{code: code, err: err} // the agent's message already includes advice
 		case codes.Unavailable:
 			code, next = runner.ExitNoAgent, runner.NoAdminHint(a.socket)+socketHint(a.socket, err.Error())
 		}

@@ -33,7 +33,8 @@ Exit status 76: the lock is not held. 75: a holder that was asked still has it a
 				})
 			}
 			return g.call(cmd, 0, func(ctx context.Context, c *raftlock.Client) error {
-				// Read first: a holder may leave as soon as it is asked.
+				// Read the holders before asking, because a holder may release the lock as soon as
+				// it is asked.
 				info, unread := c.Get(ctx, args[0], raftlock.WithPeople())
 				held, err := c.AskRelease(ctx, args[0], why)
 				switch {
@@ -44,7 +45,7 @@ Exit status 76: the lock is not held. 75: a holder that was asked still has it a
 						err = exit(runner.ExitLost, nil)
 					}
 				case !held:
-					err = exit(runner.ExitLost, fmt.Errorf("nobody holds %q; raftlock acquire or run takes it", args[0]))
+					err = exit(runner.ExitLost, fmt.Errorf("nobody holds %q; to take the lock, use raftlock acquire or raftlock run", args[0]))
 				case unread != nil:
 					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the holder was asked\n", plain(args[0]))
 				default:
@@ -59,7 +60,7 @@ Exit status 76: the lock is not held. 75: a holder that was asked still has it a
 	return cmd
 }
 
-// askWithin asks for a lock, and waits until its holders have given it up.
+// askWithin asks a lock's holders to release it, and waits up to within for them to do so.
 func (g *global) askWithin(ctx context.Context, cmd *cobra.Command, c *raftlock.Client, lock, why string, within time.Duration) error {
 	released, err := c.AskReleaseWithin(ctx, lock, why, within)
 	switch {

@@ -77,8 +77,8 @@ func checkBench(cfg benchmark.Config) error {
 }
 
 func (g *global) bench(cmd *cobra.Command, cfg benchmark.Config, ttl time.Duration) error {
-	// The first signal ends the measurement. A second one kills this process, and the
-	// agent then notices that and releases the locks.
+	// The first signal ends the measurement. A second signal kills this process, and the agent then
+	// releases its locks.
 	ctx, done := interruptible(cmd.Context())
 	defer done()
 	if err := g.reach(ctx, g.timeout); err != nil {
@@ -141,7 +141,7 @@ func printQuantiles(b *strings.Builder, what string, q benchmark.Quantiles) {
 	fmt.Fprintf(b, "%-9s p50 %s, p90 %s, p99 %s, max %s\n", what+":", millis(q.P50), millis(q.P90), millis(q.P99), millis(q.Max))
 }
 
-// millis prints milliseconds in all lines, so that they are easy to compare.
+// millis formats d in milliseconds. One unit for all latencies makes them easy to compare.
 func millis(d time.Duration) string {
 	return fmt.Sprintf("%.2fms", float64(d)/float64(time.Millisecond))
 }

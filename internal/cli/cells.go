@@ -7,8 +7,8 @@ import (
 	"golang.org/x/text/width"
 )
 
-// cells returns how many columns of a terminal a text takes: two for a letter such as 漢, and none
-// for an accent that belongs to the letter before.
+// cells returns the width of text in terminal columns: a wide character such as 漢 takes two, and a
+// combining accent none.
 func cells(text string) int {
 	n := 0
 	for _, r := range text {

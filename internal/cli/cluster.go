@@ -116,7 +116,7 @@ Exit status 75: not finished yet; the output says why. Safe to repeat.`,
 func (a *admin) report(cmd *cobra.Command, done bool, text string, outlook []string, fields map[string]any) error {
 	out, err := cmd.OutOrStdout(), error(nil)
 	if a.json {
-		fields["outlook"] = append([]string{}, outlook...) // [] and not null
+		fields["outlook"] = append([]string{}, outlook...) // JSON [] instead of null
 		err = printJSON(out, fields)
 	} else {
 		lines := []string{text}

@@ -18,21 +18,20 @@ const (
 	completionsMax = 200
 )
 
-// lockNames offers the names of locks that the agent knows. If there is no agent, or if
-// it has a problem, lockNames offers nothing and prints no error.
+// lockNames completes lock names for the shell. If the agent is missing or fails, it silently
+// offers nothing.
 func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	const directive = cobra.ShellCompDirectiveNoFileComp
 	if len(args) > 0 {
 		return nil, directive
 	}
 	ctx := cmd.Context()
-	if _, limited := ctx.Deadline(); !limited { // tests set their own, because a busy host takes longer
+	if _, limited := ctx.Deadline(); !limited { // tests set a longer deadline for busy hosts
 		var cancel func()
 		ctx, cancel = context.WithTimeout(ctx, completionTimeout)
 		defer cancel()
 	}
-	// Check first whether there is an agent. The client would wait for one until the time
-	// is over.
+	// Fail fast if no agent listens. The SDK client would retry until the timeout.
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", g.socket)
 	if err != nil {
 		return nil, directive
@@ -54,8 +53,8 @@ func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]s
 	return names, directive
 }
 
-// files lists the flags whose values are paths. For other flags nothing is offered,
-// unless they have a list of words.
+// files lists the flags whose values the shell completes as paths. Other flags get no completion,
+// unless they are in words.
 var files = map[string]cobra.ShellCompDirective{
 	"socket":       cobra.ShellCompDirectiveDefault,
 	"admin-socket": cobra.ShellCompDirectiveDefault,
@@ -68,15 +67,14 @@ var words = map[string][]string{
 	"voters": {"1", "3", "5"},
 }
 
-// completeFlags sets what a shell offers after each flag of cmd and of all commands below
-// it.
+// completeFlags registers shell completion for the flags of cmd and its subcommands.
 func completeFlags(cmd *cobra.Command) {
 	complete := func(f *pflag.Flag) {
 		directive, ok := files[f.Name]
 		if !ok {
 			directive = cobra.ShellCompDirectiveNoFileComp
 		}
-		// It fails only for a flag that does not exist.
+		// Registering fails only for a flag that does not exist.
 		_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(words[f.Name], directive))
 	}
 	cmd.LocalFlags().VisitAll(complete)

@@ -85,8 +85,8 @@ Exit status: 0 stopped by Ctrl-C or TERM; 1 failed to start, or all agents exite
 	return cmd
 }
 
-// stopOnBrokenPipe calls stop when a write finds that the reader has gone. SIGPIPE would end the
-// process before it has cleaned up.
+// stopOnBrokenPipe calls stop when a write fails with EPIPE. The demo can then clean up, which it
+// could not if SIGPIPE killed it.
 type stopOnBrokenPipe struct {
 	out  io.Writer
 	stop context.CancelCauseFunc
@@ -122,7 +122,7 @@ func twoInterrupts(ctx context.Context) (context.Context, <-chan struct{}, func(
 	hurry, over, idle := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // by nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	go func() {

@@ -158,7 +158,7 @@ func (d *drain) progress(cmd *cobra.Command, now *raftlockv1.DrainResponse) {
 	text := strings.Join(lines, "\n")
 	if ageless := durations.ReplaceAllString(text, ""); ageless != d.printed && text != "" {
 		d.printed = ageless
-		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) // the exit status tells the result too
+		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) // a failed write is harmless: the exit status has the result
 	}
 }
 
@@ -180,7 +180,7 @@ func holdText(h *raftlockv1.LocalHold) string {
 func (d *drain) end(cmd *cobra.Command, now *raftlockv1.DrainResponse) error {
 	text, outlook := "this agent can be stopped", now.GetOutlook()
 	if !now.GetReady() {
-		text, outlook = "this agent should not be stopped yet", nil // progress has said why
+		text, outlook = "this agent should not be stopped yet", nil // d.progress has printed the reason
 	} else if now.GetWaits() > 0 {
 		outlook = append(outlook, fmt.Sprintf("requests that wait for a lock here: %d; they keep their place if the agent is back soon", now.GetWaits()))
 	}

@@ -25,7 +25,7 @@ func (d *duration) Set(text string) error {
 
 func (d *duration) String() string {
 	if *d == 0 {
-		return "0" // which pflag does not print as a default
+		return "0" // pflag omits a default of "0" from the help
 	}
 	return time.Duration(*d).String()
 }
@@ -35,8 +35,8 @@ func (d *duration) Type() string { return "duration" }
 // bareSeconds matches a number without a unit, alone ("5") or after the minutes ("1m30").
 var bareSeconds = regexp.MustCompile(`(^-?|[0-9]m)[0-9.]+$`)
 
-// parseDuration accepts what input.Duration accepts, and also numbers without a unit.
-// Those are seconds, as for sleep, timeout and flock: "5" is 5 s, and "1m30" is 90 s.
+// parseDuration accepts what input.Duration accepts. It also reads a number without a unit as
+// seconds, as for sleep, timeout and flock: "5" is 5 s, and "1m30" is 90 s.
 func parseDuration(text string) (time.Duration, error) {
 	if d, err := input.Duration(text + "s"); err == nil && bareSeconds.MatchString(text) {
 		return d, nil

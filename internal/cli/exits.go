@@ -17,8 +17,8 @@ const exitOutput = 74
 // exitInput is the exit status if a given file cannot be used: EX_DATAERR in sysexits.h.
 const exitInput = 65
 
-// exits lists the exit statuses that all commands share, as help prints them. 1 and 2 are
-// missing: they are for commands whose own help explains them.
+// exits lists the exit statuses that all commands share, as help prints them. Statuses 1 and 2
+// differ by command, so each command's help explains them.
 var exits = []struct {
 	status string
 	means  string
@@ -57,15 +57,15 @@ var adviceTable = []struct {
 	{raftlock.ErrNoLeader, runner.ExitNotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
 	{raftlock.ErrRateLimited, runner.ExitNotAcquired, "try again later"},
 	{raftlock.ErrQueueFull, runner.ExitNotAcquired, "try again later"},
-	{raftlock.ErrLimit, runner.ExitNotAcquired, "try again when some are released"},
+	{raftlock.ErrLimit, runner.ExitNotAcquired, "try again when there are fewer locks, waiters or sessions"},
 	{raftlock.ErrUnsupported, runner.ExitNotAcquired, runner.UpgradeHint},
 	{raftlock.ErrHeld, runner.ExitNotAcquired, "raftlock get shows the holder; a longer --wait waits for it"},
 	{raftlock.ErrNotHeld, runner.ExitLost, "its TTL ran out, or it was released; take it again with raftlock acquire"},
 	{raftlock.ErrNotOwner, runner.ExitLost, "raftlock get shows the holder; raftlock acquire waits for it"},
 	{raftlock.ErrStaleToken, runner.ExitLost, "the lock has since been granted again; raftlock get shows the token"},
 	{raftlock.ErrRevoked, runner.ExitLost, "an administrator revoked it; stop the work that it protects"},
-	{raftlock.ErrLost, runner.ExitLost, "stop the work that it protects; take it again with raftlock acquire"},
-	{raftlock.ErrExpired, runner.ExitLost, "stop the work that it protects; take it again with raftlock acquire"},
+	{raftlock.ErrLost, runner.ExitLost, "stop the work that the lock protects; take it again with raftlock acquire"},
+	{raftlock.ErrExpired, runner.ExitLost, "stop the work that the lock protects; take it again with raftlock acquire"},
 }
 
 // explain turns the error of a request into an exitError. It chooses the exit status and
@@ -97,8 +97,8 @@ func isWriteError(err error) bool {
 	return ok && file.Op == "write"
 }
 
-// withAdvice adds to an error what to do next, unless the agent's text says it already.
-// The agent writes it after a semicolon.
+// withAdvice appends next to err, unless the agent's message already has advice (after a
+// semicolon).
 func withAdvice(err error, next string) error {
 	var told *raftlock.Error
 	if errors.As(err, &told) && strings.Contains(told.Detail, "; ") {

@@ -12,7 +12,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// notGiven is the value of a number whose flag was not given.
+// notGiven is the default of a numeric flag, and means that the flag was not set.
 const notGiven = -1
 
 func metadataFlag(f *pflag.FlagSet, metadata *map[string]string) {
@@ -34,8 +34,8 @@ func checkExitStatuses(all ...int) error {
 	return nil
 }
 
-// checkPermits refuses --permits 0. It also protects scripts that compute the number: 0 must
-// not mean an ordinary lock.
+// checkPermits refuses --permits 0. If a script computes 0 permits, it must not silently get an
+// exclusive lock.
 func checkPermits(cmd *cobra.Command, permits int) error {
 	if permits == 0 && cmd.Flags().Changed("permits") {
 		return errors.New("--permits must be at least 1, got 0")

@@ -42,7 +42,7 @@ jobs with the same owner share the lock, and the first to end releases it.`,
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.IntVar(&pid, "pid", 0, "process to watch; $$ is this shell (required)")
-	_ = cmd.MarkFlagRequired("pid") // it fails only for a flag that does not exist
+	_ = cmd.MarkFlagRequired("pid") // fails only for an unknown flag
 	f.StringVar(&a.req.Owner, "owner", "", "holder's name (default: unique to PID)")
 	a.addFlags(f)
 	return cmd
@@ -80,7 +80,7 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	return err
 }
 
-// describe adds metadata by which people can find the process.
+// describe adds the process's PID and command name to the lock's metadata.
 func (a *acquisition) describe(pid int) {
 	metadata := map[string]string{"pid": strconv.Itoa(pid)}
 	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/internal/runner"
 )
 
-// interruptedBy is the signal that ended a context.
+// interruptedBy is the cause of a context that a signal cancelled.
 type interruptedBy struct{ signal syscall.Signal }
 
 func (c interruptedBy) Error() string { return fmt.Sprintf("interrupted (%v)", c.signal) }
@@ -24,7 +24,7 @@ func interruptible(ctx context.Context) (context.Context, func()) {
 	over, idle := make(chan struct{}), make(chan struct{})
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
-		if !signal.Ignored(s) { // as nohup does with HUP, and a script with INT for its background jobs
+		if !signal.Ignored(s) { // nohup ignores HUP, and a script's background jobs ignore INT
 			signal.Notify(signals, s)
 		}
 	}
@@ -45,8 +45,7 @@ func interruptible(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// withSignalStatus gives an error the exit status of the signal that ended ctx, if there
-// was one.
+// withSignalStatus sets err's exit status to 128+n if signal n cancelled ctx.
 func withSignalStatus(ctx context.Context, err error) error {
 	var by interruptedBy
 	if err == nil || !errors.As(context.Cause(ctx), &by) {
@@ -63,15 +62,16 @@ func withSignalStatus(ctx context.Context, err error) error {
 	return ending
 }
 
-// hasTerminal reports whether this process has a controlling terminal, so that SIGINT may be Ctrl-C.
+// hasTerminal reports whether this process has a controlling terminal, in which case a SIGINT may
+// come from Ctrl-C.
 func hasTerminal() bool {
 	tty, err := os.Open("/dev/tty")
 	return err == nil && tty.Close() == nil
 }
 
-// dieOf ends this process with INT, TERM or HUP. After Ctrl-C, bash goes on with its script unless
-// the command has died of the signal; the status 130 is not enough. dieOf returns if the signal has
-// no effect, as in the first process of a container.
+// dieOf kills this process with s (INT, TERM or HUP). After Ctrl-C, bash aborts a script only if
+// the command was killed by the signal; exit status 130 is not enough. dieOf returns if the signal
+// has no effect, as for PID 1 in a container.
 func dieOf(s syscall.Signal) {
 	if os.Getpid() == 1 {
 		return

@@ -162,7 +162,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	if l.Holders > 1 || l.Shared || l.Permit != nil {
 		for _, h := range l.HeldBy {
 			text := holderText(h)
-			if l.Shared && h.Session != "" { // the token does not tell them apart
+			if l.Shared && h.Session != "" { // shared holders all have the same token
 				text += ", session " + h.Session
 			}
 			fmt.Fprintf(&b, "holder:   %s\n", plain(text))
@@ -287,8 +287,8 @@ func waiterText(w raftlock.Waiter) string {
 	return text
 }
 
-// who names a holder or a waiter, as far as it is known. A lock that was taken without a session
-// has no agent.
+// who formats a holder or waiter from whichever fields are set. agent is empty for a lock taken
+// without a session.
 func who(owner, session, agent string) string {
 	name := cmp.Or(owner, "somebody")
 	if owner == "" && session != "" {

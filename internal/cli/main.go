@@ -7,9 +7,9 @@
 // without --json may change. The guarantees of "raftlock run" and "raftlock demo" are in
 // internal/runner and internal/demo.
 //
-// This package has a few goroutines of its own, and waits for all of them. One handles the
-// signals of a demo, a bench or an acquire. One reports what an acquire is waiting for.
-// "raftlock top" has three: they ask the agent, follow the changes, and read the keys.
+// This package starts a few goroutines, and waits for all of them: a signal handler, a progress
+// reporter for a waiting acquire, and three for "raftlock top" (polling the agent, watching
+// changes, reading keys).
 package cli
 
 import (
@@ -46,12 +46,13 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case isWriteError(err):
 		exit = &exitError{code: exitOutput, err: fmt.Errorf("the output could not be written: %w", err)}
 	default:
-		// The commands return no other errors, so this one comes from cobra.
+		// Our commands return only exitErrors and write errors, so this is a usage error from
+		// cobra.
 		exit = &exitError{code: runner.ExitUsage, err: errors.New(usage(cmd.CommandPath(), err.Error()))}
 	}
 	if exit.err != nil {
-		// Write through a Log. If nobody reads standard error, a plain write could block,
-		// and the program would never return its exit status.
+		// runner.Log never blocks. A direct write to a standard error that nobody reads could keep
+		// the program from exiting.
 		log := runner.OpenLog(stderr)
 		_, _ = fmt.Fprintf(log, "raftlock: %s\n", cleanError(exit.err.Error()))
 		log.Close()
@@ -62,8 +63,8 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return exit.code
 }
 
-// exitError ends the program with an exit status. err is nil if everything has been
-// printed already. If signal is not 0, the program dies of it instead.
+// exitError ends the program with an exit status. err is nil if everything has been printed
+// already. If signal is not 0, the program kills itself with that signal instead.
 type exitError struct {
 	code   int
 	err    error
@@ -74,7 +75,7 @@ func (e *exitError) Error() string { return fmt.Sprintf("exit status %d: %v", e.
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// exit makes the error that a command returns.
+// exit returns an exitError, or nil for status 0 without an error.
 func exit(code int, err error) error {
 	if code == 0 && err == nil {
 		return nil

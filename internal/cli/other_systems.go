@@ -15,8 +15,8 @@ const inContainer = ` needs Linux. To try it in a container, type in a clone of 
   docker run --detach --name raftlock --env RAFTLOCK_EXPECT=1 raftlock
   docker exec -it raftlock `
 
-// linuxOnly returns, for each command that works only on Linux, one that says what to do
-// instead. These commands use processes and terminals in ways that only Linux offers.
+// linuxOnly returns stubs for the Linux-only commands. Each stub fails and suggests an alternative.
+// The real commands use processes and terminals in ways that only Linux offers.
 func linuxOnly(*global) (all []*cobra.Command) {
 	for _, c := range []struct{ name, short, instead string }{
 		{"run", "Run a command while holding a lock", inContainer + "raftlock run hello -- raftlock get hello\nFor a script on this system, use raftlock acquire and raftlock release"},

@@ -18,7 +18,7 @@ import (
 // plainTTL is the TTL that the agent uses if the request has none.
 const plainTTL = 30 * time.Second
 
-// waitTTLMin is the TTL to which the agent raises a shorter one, if the request may wait.
+// waitTTLMin is the minimum TTL of an acquire that may wait. The agent raises shorter TTLs to it.
 const waitTTLMin = time.Second
 
 // acquisition is what raftlock acquire and raftlock hold have in common: most flags, the wait
@@ -106,8 +106,8 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 		if err == nil && a.granted != nil {
 			err = a.granted(ctx, c, l)
 		}
-		// Do this before explain sees the error. Its hint about the agent would be wrong
-		// here.
+		// Set the signal's exit status now. Otherwise g.explain would wrongly blame a missing agent
+		// for the interruption.
 		return l, withSignalStatus(ctx, err)
 	}))
 	var refused *exitError
@@ -120,7 +120,8 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 	return err
 }
 
-// await asks for the lock, and reports meanwhile what it waits for.
+// await acquires the lock. While waiting, it prints the holder or other cause of the delay to
+// stderr.
 func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.Writer) (raftlock.PlainLock, error) {
 	waiting, over := context.WithCancel(ctx)
 	var notice sync.WaitGroup
@@ -139,10 +140,10 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 			return l, exit(runner.ExitNotAcquired, explained{fmt.Sprintf("acquire %q: %s", a.req.Lock, blocked), err})
 		}
 	}
-	return l, adviseWait(adviseIfUnknown(err, fmt.Sprintf("%q may hold it: repeat the command, or raftlock release it", a.req.Owner)), a.req)
+	return l, adviseWait(adviseIfUnknown(err, fmt.Sprintf("%q may hold it: repeat the command, or run raftlock release", a.req.Owner)), a.req)
 }
 
-// explained is an error with a better text than that of its cause.
+// explained wraps an error and replaces its message.
 type explained struct {
 	text  string
 	cause error
@@ -152,7 +153,7 @@ func (e explained) Error() string { return e.text }
 
 func (e explained) Unwrap() error { return e.cause }
 
-// adviseWait adds to an ErrHeld how to wait, or to wait longer.
+// adviseWait appends a hint about --wait to an ErrHeld.
 func adviseWait(err error, req raftlock.PlainAcquire) error {
 	switch {
 	case !errors.Is(err, raftlock.ErrHeld):
@@ -163,8 +164,7 @@ func adviseWait(err error, req raftlock.PlainAcquire) error {
 	return fmt.Errorf("%w (more than --wait %v)", err, req.Wait)
 }
 
-// adviseIfUnknown adds to an error what to do next, if it is unknown whether the request
-// was applied.
+// adviseIfUnknown appends the advice next to err if the request may or may not have been applied.
 func adviseIfUnknown(err error, next string) error {
 	var failed *raftlock.Error
 	if errors.As(err, &failed) && failed.Applied == raftlock.AppliedUnknown {
@@ -259,7 +259,8 @@ func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask f
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), l.Token)
 		}
 		if err != nil {
-			// Do not release it: the owner may have held it before, and may be working under it.
+			// Do not release the lock: the same owner may have held it before this command, and may
+			// still be using it.
 			return exit(exitOutput, fmt.Errorf("the output could not be written: %w; %q holds %q with token %d: raftlock release frees it", err, l.Owner, l.Name, l.Token))
 		}
 		return nil
@@ -268,7 +269,7 @@ func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask f
 
 func ownerFlag(cmd *cobra.Command, owner *string) {
 	cmd.Flags().StringVar(owner, "owner", "", "holder's name (required)")
-	// It fails only for a flag that does not exist.
+	// MarkFlagRequired fails only for a flag that does not exist.
 	_ = cmd.MarkFlagRequired("owner")
 }
 
@@ -276,8 +277,8 @@ func tokenFlag(cmd *cobra.Command, token *uint64) {
 	cmd.Flags().Uint64Var(token, "token", 0, "only if held with this token")
 }
 
-// checkToken refuses --token 0, which no grant has. It also protects scripts in which the
-// variable for the token is empty: that must not mean "any token".
+// checkToken refuses --token 0, which no grant has. If a script's token variable is 0, that must
+// not mean "any token".
 func checkToken(cmd *cobra.Command, token uint64) error {
 	if token == 0 && cmd.Flags().Changed("token") {
 		return exit(runner.ExitUsage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))

@@ -24,7 +24,8 @@ const (
 	restartInterval = 500 * time.Millisecond
 
 	aboveUsage = "start above this `token`: the highest that any resource has seen"
-	// mayStillRun is the warning before a cluster without a leader is replaced.
+	// mayStillRun is the split-brain warning, printed before a cluster without a leader is
+	// replaced.
 	mayStillRun = "Hosts that do not answer may still run behind a network partition. Two clusters would then grant the same locks: make sure that these hosts are off."
 )
 
@@ -123,7 +124,8 @@ func (a *admin) followUp(cmd *cobra.Command, parent string, made *raftlockv1.Rec
 	})
 }
 
-// whatIsLeft asks the agent what is left of its cluster.
+// whatIsLeft does a dry run of a recovery: the agent lists the surviving agents and changes
+// nothing.
 func (a *admin) whatIsLeft(cmd *cobra.Command, req *raftlockv1.RecoverRequest) (*raftlockv1.RecoverResponse, error) {
 	var left *raftlockv1.RecoverResponse
 	err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
@@ -207,12 +209,12 @@ func printMade(w io.Writer, parent string, made *raftlockv1.RecoverResponse) err
 
 func leftBehind(made *raftlockv1.RecoverResponse) map[string]string {
 	if made.GetLeftBehind() == nil {
-		return map[string]string{} // {} and not null
+		return map[string]string{} // JSON {} instead of null
 	}
 	return made.GetLeftBehind()
 }
 
-// awaitReturn waits until this host's agent is back, belongs to the cluster and reaches its
+// awaitReturn waits until this host's agent has restarted, joined cluster clusterID and reached the
 // leader. It gives up after timeout.
 func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, timeout time.Duration) error {
 	_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "waiting until this host's agent is back")
@@ -230,7 +232,7 @@ func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, timeout time.D
 		case <-cmd.Context().Done():
 		}
 	}
-	return exit(runner.ExitNotAcquired, fmt.Errorf("this host belongs to cluster %s from now on, but its agent is not back yet; start it again, and look at raftlock status", plain(clusterID)))
+	return exit(runner.ExitNotAcquired, fmt.Errorf("this host now belongs to cluster %s, but its agent is not back yet; restart the agent, and check raftlock status", plain(clusterID)))
 }
 
 func newFollow(a *admin) *cobra.Command {

@@ -23,8 +23,8 @@ raftlock completion --help.
 Exit statuses, unless a command's help says otherwise:
 `
 
-// helpTemplate begins with the summary. cobra's own template leaves it out if there is a
-// description.
+// helpTemplate starts the help with the command's Short text, which cobra's default template omits
+// if there is a Long text.
 const helpTemplate = `{{.Short}}.
 {{with .Long}}
 {{.}}
@@ -120,7 +120,7 @@ func checkTimeout(timeout time.Duration) error {
 	return exit(runner.ExitUsage, fmt.Errorf("--timeout must be positive, got %v", timeout))
 }
 
-// read calls f with a client, within --timeout. It is for read-only commands: if no agent is running,
+// read calls f with a client, within --timeout. Read-only commands use it. If no agent is running,
 // they fail after readConnectTimeout, unless --timeout was set explicitly.
 func (g *global) read(cmd *cobra.Command, f func(context.Context, *raftlock.Client) error) error {
 	timeout := g.timeout
@@ -153,8 +153,8 @@ func (g *global) callWithin(cmd *cobra.Command, connectTimeout, requestTimeout t
 	return g.explain(f(ctx, client))
 }
 
-// checkAgent connects to the socket, and returns the dial error as obstacle. For a permission error it
-// also sets denied, because retrying would not help.
+// checkAgent dials the socket once, and returns any dial error as obstacle. A permission error also
+// sets denied, which means: do not retry.
 func (g *global) checkAgent(ctx context.Context) (obstacle, denied error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", g.socket)
 	switch {
@@ -167,7 +167,7 @@ func (g *global) checkAgent(ctx context.Context) (obstacle, denied error) {
 }
 
 const (
-	// dialInterval is the pause before the next try if nobody listens on the socket.
+	// dialInterval is the retry interval while no agent listens on the socket.
 	dialInterval = 50 * time.Millisecond
 	// readConnectTimeout is how long read-only commands try to connect.
 	readConnectTimeout = time.Second

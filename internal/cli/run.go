@@ -37,8 +37,7 @@ func newRun(g *global) *cobra.Command {
   raftlock run --wait 5m deploy -- sh -c 'deploy --fence "$RAFTLOCK_TOKEN"'`,
 		SuggestFor: []string{"lock", "exec", "with"},
 		Args:       lockAndCommand,
-		// After the lock's name come the command and its arguments, which are mostly
-		// files.
+		// After the lock name, complete file names for the command and its arguments.
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 			if len(args) == 0 {
 				return g.lockNames(cmd, args, typed)
@@ -91,7 +90,7 @@ func newRun(g *global) *cobra.Command {
 	durationVar(f, &cfg.Terms.AtMost, "hold-at-most", "", 0, "stop the command after this time")
 	metadataFlag(f, &metadata)
 	f.BoolVar(&anonymous, "anonymous", false, "hide pid, command, user and started from raftlock get")
-	// pflag would print this default as a number.
+	// Hide the default (-1) from the help: pflag omits a default of "0".
 	f.Lookup("error-exit-code").DefValue = "0"
 	return cmd
 }
@@ -118,7 +117,7 @@ func setTimeouts(cmd *cobra.Command, cfg *runner.Config, wait, timeout time.Dura
 	if given("timeout") {
 		cfg.Reach = timeout
 	}
-	if timeout > 0 { // an answer always takes some time
+	if timeout > 0 { // with --timeout 0, no answer could arrive in time
 		cfg.Answer = timeout
 	}
 	return nil
@@ -140,8 +139,8 @@ func lockAndCommand(cmd *cobra.Command, args []string) error {
 
 var errRunArguments = errors.New("raftlock run takes one lock name, then --, then a command: raftlock run nightly-report -- ./report.sh")
 
-// explainRunFlag recognizes a command that was given without "--", as flock takes it. Its flags
-// are then parsed as ours.
+// explainRunFlag replaces a flag error with the usage if "--" is missing before the command, as in
+// flock's syntax. The command's flags were then parsed as ours.
 func explainRunFlag(cmd *cobra.Command, err error) error {
 	if cmd.Flags().NArg() > 1 {
 		return errRunArguments

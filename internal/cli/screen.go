@@ -79,7 +79,8 @@ func (s *screen) close() {
 	}
 }
 
-// size returns the size in characters. Some terminals, such as serial lines, do not know it.
+// size returns the size in characters. It assumes 80x24 if the terminal reports no size, as serial
+// lines do.
 func (s *screen) size() (width, height int) {
 	size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ)
 	if err != nil || size.Col == 0 || size.Row == 0 {
@@ -91,7 +92,7 @@ func (s *screen) size() (width, height int) {
 // draw replaces the frame. It writes nothing if the frame is the same.
 func (s *screen) draw(p frame) error {
 	var b strings.Builder
-	width, height := s.size() // when the size changes, the terminal may move what is on it
+	width, height := s.size() // a resize may move the screen's contents, so it forces a redraw
 	b.WriteString(home)
 	for i := range height {
 		if i > 0 {
@@ -117,11 +118,12 @@ func (s *screen) lineText(line frameLine) string {
 	if s.colourless {
 		return withoutColours[line.style] + line.text + resetStyle
 	}
-	label := line.text[:min(line.label, len(line.text))] // it has only ASCII letters
+	label := line.text[:min(line.label, len(line.text))] // labels are ASCII, so slicing bytes is safe
 	return labelColour + label + resetStyle + colours[line.style] + line.text[len(label):] + resetStyle
 }
 
-// awaitKey returns true when the key is pressed, and false when ctx ends or there are no keys.
+// awaitKey returns true when the key is pressed, and false when ctx ends or standard input is not a
+// readable terminal.
 func (s *screen) awaitKey(ctx context.Context, key byte) bool {
 	if s.keys == nil {
 		return false

@@ -109,7 +109,7 @@ func isTerminal(w io.Writer) bool {
 	return ok && runner.IsTerminal(f)
 }
 
-// explainSave explains an error that did not come from the agent.
+// explainSave adds an exit status and advice to an error from verifying or writing the backup.
 func explainSave(err error) error {
 	switch {
 	case err == nil:
@@ -120,7 +120,7 @@ func explainSave(err error) error {
 		return exit(runner.ExitNotAcquired, fmt.Errorf("nothing was saved, because the agent sent a %w; try again", err))
 	}
 	if file, ok := errors.AsType[*fs.PathError](err); ok {
-		err = file // drop the offset in the backup
+		err = file // the wrapping error only adds a byte offset
 	}
 	return exit(exitOutput, fmt.Errorf("nothing was saved: %w", err))
 }
@@ -139,7 +139,7 @@ type download struct {
 	err    error // why the download ended too early
 }
 
-// start returns when the agent begins to send.
+// start requests the backup, and waits for its first chunk.
 func (d *download) start(ctx context.Context, c raftlockv1.AdminClient, req *raftlockv1.SaveSnapshotRequest) (err error) {
 	d.ctx, d.cancel = context.WithCancelCause(ctx)
 	d.late = time.AfterFunc(d.timeout, func() { d.cancel(fmt.Errorf("the agent sent nothing for %v", d.timeout)) })
@@ -322,13 +322,13 @@ func (a *admin) restoreRequest(cmd *cobra.Command, req *raftlockv1.RestoreSnapsh
 		for part := range slices.Chunk(file, 64<<10) {
 			if err == nil {
 				err = stream.Send(&raftlockv1.RestoreSnapshotRequest{Part: part})
-				_, _ = progress.Write(part) // it never fails
+				_, _ = progress.Write(part) // Progress.Write never fails
 			}
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		resp, err = stream.CloseAndRecv() // if Send returned io.EOF, this is the cause
+		resp, err = stream.CloseAndRecv() // returns the real error if Send returned io.EOF
 		return err
 	})
 	return resp, err

@@ -67,7 +67,7 @@ In a liveness probe use --want alive, or one missing voter restarts all the othe
 	})
 	cmd.Flags().StringVar(&want, "want", want,
 		"exit with 0 if alive (it answers), serving (as /readyz: started, caught up, granting locks) or healthy (also no voter missing)")
-	// It fails only for a flag that does not exist, which a test would see.
+	// Registering fails only for a flag that does not exist.
 	_ = cmd.RegisterFlagCompletionFunc("want", cobra.FixedCompletions(wantValues, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -81,9 +81,8 @@ const (
 
 var wantValues = []string{wantAlive, wantServing, wantHealthy}
 
-// agentAnswered reports whether the error comes from the agent itself, which refuses
-// requests when it has too many, for example. Here, only errors of the agent have a
-// Detail.
+// agentAnswered reports whether err is the agent's own response, such as a refusal under overload.
+// For a status request, only such errors have a Detail.
 func agentAnswered(err error) bool {
 	var told *raftlock.Error
 	return errors.As(err, &told) && told.Detail != ""
@@ -105,8 +104,8 @@ type health struct {
 	voters int
 	alive  int
 	gone   []string // voters that are missing
-	lost   bool     // the quorum is lost although this agent sees others, so a recovery may be needed
-	role   string   // of the agent that was asked
+	lost   bool     // no quorum although other agents are reachable, so a recovery may be needed
+	role   string   // of the local agent
 }
 
 func assessHealth(s raftlock.Status) health {
@@ -149,7 +148,7 @@ func assessHealth(s raftlock.Status) health {
 		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
 	case v.alive < v.voters:
 		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: %d of %d voters missing: %s", len(v.gone), v.voters, strings.Join(v.gone, ", "))
-	case v.alive < int(s.VotersWanted): // also while it grows: fewer may fail than an administrator wants
+	case v.alive < int(s.VotersWanted): // a cluster that is still growing also tolerates too few failures
 		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: only %d of %d voters", v.alive, s.VotersWanted)
 	default:
 		v.text = "yes"
@@ -193,7 +192,7 @@ func quorumText(s raftlock.Status, v health) string {
 		return "not known"
 	}
 	text := fmt.Sprintf("%s, %d there, %d needed", counted(v.voters, "voter", "voters"), v.alive, s.QuorumSize)
-	if s.HasQuorum { // without a leader, nobody knows yet who has just failed
+	if s.HasQuorum { // without a leader, the count of live voters may be out of date
 		text += fmt.Sprintf(": %d more may fail", max(v.alive-int(s.QuorumSize), 0))
 	}
 	return text
@@ -222,7 +221,7 @@ func changes(s raftlock.Status, v health) string {
 		lines = append(lines, "no other host can reach this agent, because it listens on a loopback address: set bind and join, and start it again")
 	}
 	b.WriteString(titled("outlook:", lines))
-	if v.lost { // last, because the lines above may name a reason that is easier to remove
+	if v.lost { // suggest recovery last: the lines above may offer an easier fix
 		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they are off for good, " +
 			"see \"When the majority is lost\" in recover.md\n")
 	}
@@ -261,8 +260,8 @@ const agentsNamed = 5
 // versionOlder is the version shown for agents that are too old to report theirs.
 const versionOlder = "older"
 
-// otherVersions names the agents that run another version than the one that was asked. It
-// leaves out those whose version is not known, for example because they were just started.
+// otherVersions names the live agents whose version differs from the local agent's. It skips agents
+// whose version is not known yet, as just after their start.
 func otherVersions(s raftlock.Status) []string {
 	var out []string
 	for _, n := range s.Nodes {
@@ -285,7 +284,8 @@ type column struct {
 	of    func(raftlock.Node) string
 }
 
-// columns returns the zones if any is set, and the versions if those of living agents differ.
+// columns returns the optional columns: ZONE if any agent has a zone, and VERSION if live agents
+// differ in version.
 func columns(nodes []raftlock.Node) []column {
 	var out []column
 	zoned, versions := false, map[string]bool{}
@@ -304,7 +304,7 @@ func columns(nodes []raftlock.Node) []column {
 	return out
 }
 
-// printColumns ends the line of a table. n is nil for the line with the titles.
+// printColumns prints the optional columns of a row, and the newline. n is nil for the header row.
 func printColumns(w io.Writer, all []column, n *raftlock.Node) {
 	for _, c := range all {
 		text := c.title
@@ -316,8 +316,8 @@ func printColumns(w io.Writer, all []column, n *raftlock.Node) {
 	fmt.Fprintln(w)
 }
 
-// printNodes prints the table of agents. Dead ones that have no part in Raft are only counted,
-// because gossip remembers short-lived hosts for a day.
+// printNodes prints the table of agents. Dead agents other than voters and standbys are counted but
+// not listed, because gossip remembers even short-lived hosts for a day.
 func printNodes(w io.Writer, all []raftlock.Node) error {
 	nodes := slices.DeleteFunc(slices.Clone(all), func(n raftlock.Node) bool { return !n.Alive && n.Role != "voter" && n.Role != "standby" })
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -9,8 +9,8 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// security returns the lines about keys and the certificate. There are none for agents that
-// talk in plaintext on one host.
+// security returns the status lines about cluster keys and the TLS certificate. It returns "" for a
+// plaintext cluster on a single host.
 func security(s raftlock.Status) string {
 	var b strings.Builder
 	var keys []string

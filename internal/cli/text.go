@@ -13,8 +13,8 @@ var (
 	unixDial  = regexp.MustCompile(`dial unix ([^:\s]+): `)
 )
 
-// cleanError removes from an error's text what is only useful to programmers, and what the
-// text says twice. If there are several problems, each one gets its own line.
+// cleanError strips gRPC prefixes and repeated socket paths from an error message. If there are
+// several problems, each one gets its own line.
 func cleanError(text string) string {
 	text = rpcDial.ReplaceAllString(rpcStatus.ReplaceAllString(text, ""), "$1")
 	for _, m := range unixDial.FindAllStringSubmatch(text, -1) {
@@ -37,15 +37,15 @@ func socketHint(socket string, text string) string {
 	return "; the socket is " + socket
 }
 
-// These match how package strconv refuses a value.
+// These match the parse errors of package strconv.
 var (
 	notANumber = regexp.MustCompile(`strconv\.Parse(?:Int|Uint): parsing (".*"): invalid syntax`)
 	outOfRange = regexp.MustCompile(`strconv\.Parse(?:Int|Uint): parsing (".*"): value out of range`)
 	notABool   = regexp.MustCompile(`strconv\.ParseBool: parsing (".*"): invalid syntax`)
 )
 
-// usage turns cobra's error into one line. If cobra suggests other commands, its error
-// has six lines. command is what the user typed, as far as cobra has recognized it.
+// usage rewrites a usage error from cobra as one line, including any "Did you mean" suggestions.
+// command is the command path that cobra recognized.
 func usage(command, text string) string {
 	text = strings.Replace(text, `required flag(s) "owner" not set`, "--owner is missing: a name of your choice for the lock's holder", 1)
 	text = strings.Replace(text, `required flag(s) "pid" not set`, "--pid is missing: the process for which the lock is held, such as $$", 1)
@@ -59,12 +59,12 @@ func usage(command, text string) string {
 	return what + didYouMean(strings.Fields(meant))
 }
 
-// didYouMean returns the end of an error about an unknown command.
+// didYouMean returns the hint to append to an "unknown command" error.
 func didYouMean(commands []string) string {
 	if len(commands) == 0 {
 		return "; raftlock help lists the commands"
 	}
-	slices.Sort(commands) // cobra repeats a command that is similar for two reasons
+	slices.Sort(commands) // cobra may suggest the same command twice
 	commands = slices.Compact(commands)
 	return "; did you mean raftlock " + strings.Join(commands, " or raftlock ") + "?"
 }

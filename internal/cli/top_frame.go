@@ -56,8 +56,8 @@ func (o *overview) frame(now time.Time, width, height int) frame {
 	changes := o.lastChanges()
 	locksMax := len(o.locks)
 	if height > 0 {
-		// Locks and changes have a heading each, and there is an empty line before both. One
-		// line says how many locks are left out.
+		// Reserve 5 lines: a blank line and a heading for each of the two sections, and the "and N
+		// more" line.
 		rest := max(0, height-len(p)-5)
 		locksMax = min(len(o.locks), max(rest*2/3, rest-len(changes)))
 		changes = changes[:min(len(changes), rest-locksMax)]
@@ -78,7 +78,7 @@ func (o *overview) frame(now time.Time, width, height int) frame {
 	return p
 }
 
-// cluster describes the agents.
+// cluster renders the top of the frame: health, leader, quorum and agents.
 func (o *overview) cluster(now time.Time, width int) frame {
 	s, v := o.status, assessHealth(o.status)
 	top := "RaftLock at agent " + plain(s.Agent) + ", " + now.Format(time.TimeOnly)
@@ -194,7 +194,8 @@ func (o *overview) lockTable(now time.Time, most, width int) frame {
 	return p
 }
 
-// heldByText names the holder of a lock, and says what is wrong with it.
+// heldByText names a lock's holder, and notes if the holder is revoked, unresponsive or waiting for
+// another lock.
 func heldByText(l raftlock.LockInfo) string {
 	text := severalText(l)
 	if text == "" {
@@ -221,7 +222,7 @@ func heldByText(l raftlock.LockInfo) string {
 	return text
 }
 
-// queueText says how many wait for a lock, and who is next.
+// queueText returns the number of waiters and the names of the first ones.
 func queueText(l raftlock.LockInfo) string {
 	if l.Waiters == 0 {
 		return "-"

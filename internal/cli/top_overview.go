@@ -18,7 +18,7 @@ const (
 	pollInterval = time.Second
 	// drawInterval is the interval at which the screen is redrawn.
 	drawInterval = 200 * time.Millisecond
-	// locksRead is the page size for contested locks, and again for all locks.
+	// locksRead is the page size of each of the two list requests (contested locks, all locks).
 	locksRead = 100
 	// changesKept is how many changes are remembered.
 	changesKept = 100
@@ -74,7 +74,8 @@ func (o *overview) askStatus(ctx context.Context, c *raftlock.Client) error {
 	return err
 }
 
-// askLocks reads the locks that somebody waits for, and the first ones of the others.
+// askLocks reads one page of contested locks and one page of all locks, and merges them, most
+// waiters first.
 func (o *overview) askLocks(ctx context.Context, c *raftlock.Client) error {
 	f := raftlock.Filter{Prefix: o.prefix, Limit: locksRead}
 	all, err := c.List(ctx, f, raftlock.WithPeople())

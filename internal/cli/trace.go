@@ -45,7 +45,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 				return exit(exitOutput, err)
 			}
 			var by interruptedBy
-			errors.As(context.Cause(ctx), &by) // nothing else ends it
+			errors.As(context.Cause(ctx), &by) // only a signal ends Serve without an error
 			return exit(runner.ExitSignal+int(by.signal), nil)
 		},
 	}

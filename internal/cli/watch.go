@@ -39,8 +39,8 @@ until Ctrl-C. --json prints one object per line.`,
 	return cmd
 }
 
-// watch prints changes until a signal arrives. --timeout applies only to the first response, and only
-// without --after: in that case the agent sends the current holders at once.
+// watch prints changes until a signal arrives. --timeout limits only the wait for the first response,
+// which lists the current holders. With --after there is no such list, and no timeout.
 func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
 	if err := checkTimeout(g.timeout); err != nil {
 		return err
@@ -85,7 +85,7 @@ func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
 		}
 	}
 	var by interruptedBy
-	if errors.As(context.Cause(ctx), &by) { // nothing else ends it
+	if errors.As(context.Cause(ctx), &by) { // only a signal ends the watch without an error
 		return exit(runner.ExitSignal+int(by.signal), nil)
 	}
 	return nil
@@ -122,7 +122,7 @@ func printChange(w io.Writer, c raftlock.Change, asJSON bool) error {
 	return err
 }
 
-// changeText describes a change to people. It returns "" for Current.
+// changeText formats a change as a line of text. It returns "" for Current.
 func changeText(c raftlock.Change) string {
 	line := plain(c.Lock) + ": "
 	by := plain(who(c.Owner, c.Session, c.Agent))

@@ -3,9 +3,9 @@ package completion
 
 import "github.com/spf13/cobra"
 
-// Strict makes the command "completion" fail for a shell that it does not know. cobra's own
-// command prints its help and succeeds. Call Strict after SetOut, because cobra asks for the
-// output when it makes the command.
+// Strict makes "completion" fail for an unknown shell; by default cobra prints the help and
+// succeeds. Call Strict after SetOut, because cobra captures the output writer when it creates the
+// command.
 func Strict(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {

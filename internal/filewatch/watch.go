@@ -55,15 +55,16 @@ func read(path string) (string, error) {
 	return string(content), nil
 }
 
-// Run reads the files every second until ctx ends. It calls changed with what Read
-// returned, when that differs from the last call. known is what the caller has read before.
+// Run reads the files every second until ctx ends. When the result of Read has changed and is the
+// same twice in a row, Run passes it to changed. known is the contents that the caller has already
+// read.
 func Run(ctx context.Context, known []string, changed func(contents []string, err error), paths ...string) {
 	reported := reading{contents: known}
 	previous := reported
 	for {
 		after := chore.After
 		if !previous.equal(reported) {
-			after = time.After // chore.After may be early, and the writer needs its whole second
+			after = time.After // confirm a change after a full second; chore.After may fire early
 		}
 		select {
 		case <-ctx.Done():
@@ -80,7 +81,7 @@ func Run(ctx context.Context, known []string, changed func(contents []string, er
 	}
 }
 
-// reading is what Read returned.
+// reading is the result of one call of Read.
 type reading struct {
 	contents []string
 	err      error

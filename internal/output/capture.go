@@ -6,26 +6,24 @@ import (
 	"os"
 )
 
-// captured keeps the files that Capture replaced. Without a reference to them, the os
-// package would close them, and with them descriptors 1 and 2.
+// captured keeps the files that Capture replaced. Without this reference, their finalizers would
+// close descriptors 1 and 2.
 var captured []*os.File
 
-// Capture passes everything that the process prints to f on to the Writer. f is
-// os.Stdout or os.Stderr. Libraries print there directly, and would block if nobody
-// reads. Call Capture at the start of the program, before anything is printed. It lasts
-// until the program ends.
+// Capture redirects f, which is os.Stdout or os.Stderr, to the Writer. Libraries print to those
+// files directly, and would block if nobody reads the output. Call Capture at the start of the
+// program, before anything is printed. The redirection lasts until the program ends.
 //
 // The returned function waits until everything that was printed is in the queue.
 // Printing after that fails.
 func (w *Writer) Capture(f *os.File) (end func(), err error) {
 	read, write, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("capture what is printed to %s: %w", f.Name(), err)
+		return nil, fmt.Errorf("create a pipe to capture %s: %w", f.Name(), err)
 	}
 	old := *f
 	captured = append(captured, &old)
-	// Libraries may have copied the pointer os.Stdout, so Capture replaces the file
-	// that the pointer points to.
+	// Overwrite *f in place, because libraries may have copied the pointer os.Stdout.
 	*f = *write
 	done := make(chan struct{})
 	go func() {

@@ -1,9 +1,8 @@
-// Package output writes a service's lines to its standard output and standard error,
-// and never makes the service wait. Both may be a pipe that nobody reads. A write to
-// such a pipe blocks until the reader reads again, and a lock service that waits for
-// its log misses votes and heartbeats.
+// Package output writes a service's standard output and standard error without blocking. Either may
+// be a pipe that nobody reads, and a lock service that blocks on its log misses votes and
+// heartbeats.
 //
-// It promises:
+// Guarantees:
 //
 //   - Writing a line never blocks and never fails. Lines wait in a queue in
 //     memory, and one goroutine writes them.
@@ -14,8 +13,7 @@
 //     without a reader, a closed terminal, a full disk. The write is tried again.
 //   - Close has a timeout.
 //
-// It does not promise that a line was written when Write returns. If the process
-// crashes, the last lines may be missing. The Go runtime prints the crash itself
-// straight to standard error. If standard error is blocked at that time, the text of
-// the crash is lost. This is on purpose: otherwise the process would never end.
+// Writes are asynchronous, so a crash may lose the last lines. The Go runtime prints a crash
+// directly to standard error. If standard error is blocked then, the crash report is deliberately
+// discarded, because the process could not exit otherwise.
 package output

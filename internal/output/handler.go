@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Handler returns a log handler that passes lines on to h, which must write to w. Half
-// of the queue is reserved for warnings and errors. If lines were left out, a warning
-// through h says how many.
+// Handler returns a log handler that passes lines on to h, which must write to w. Half of the queue
+// is reserved for warnings and errors. If lines were dropped, their number is logged to h as a
+// warning.
 func (w *Writer) Handler(h slog.Handler) slog.Handler {
 	log := slog.New(h)
 	w.mu.Lock()
@@ -32,8 +32,8 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-// hasRoom reports whether the queue has room for a line that is neither a warning nor
-// an error. If not, it counts the line as left out.
+// hasRoom reports whether the queue has room for a line that is neither a warning nor an error. If
+// not, it counts the line as dropped.
 func (w *Writer) hasRoom() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,13 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reopen opens the file again at the path that it had when the Writer was opened. If
-// there is no file at the path any more, Reopen creates it. So after logrotate has
-// renamed the old file, new lines go to the new one. Reopen returns the path.
+// Reopen supports logrotate: it reopens the output file at its original path, creating the file if
+// needed, and returns the path.
 //
-// If the Writer does not write to a regular file, but to a pipe, a terminal or the
-// journal, nothing happens and the path is empty. After an error, lines still go to the
-// old file.
+// If the output is not a regular file (a pipe, a terminal, the journal), Reopen does nothing and
+// returns "". After an error, lines still go to the old file.
 func (w *Writer) Reopen() (path string, err error) {
 	if w.path == "" {
 		return "", nil

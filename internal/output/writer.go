@@ -14,10 +14,10 @@ import (
 const (
 	// queueBytes is how many bytes of lines may wait to be written: about 5000 lines.
 	queueBytes = 1 << 20
-	// pieceBytes is how much is written at once. A pipe that is ready takes that much
-	// without blocking, and does not mix it with what other processes write (PIPE_BUF).
+	// pieceBytes is the maximum size of one write (PIPE_BUF). A writable pipe accepts this much
+	// atomically and without blocking.
 	pieceBytes = 4096
-	// pollEvery is how often the Writer tries again with a file that blocks or fails.
+	// pollEvery is the retry interval for a write that blocks or fails.
 	pollEvery = 100 * time.Millisecond
 	// blockedAfter is the time without any progress after which a file counts as
 	// blocked.
@@ -30,7 +30,7 @@ const (
 // goroutine. Each Writer that Open returned must be closed at the end.
 type Writer struct {
 	std  int    // the descriptor it was opened for
-	file int    // a duplicate of it, which only the Writer has
+	file int    // the Writer's private duplicate of std
 	null int    // /dev/null
 	path string // where the file was at the start; empty if it is not a regular file
 
@@ -63,8 +63,8 @@ func Open(std int) (*Writer, error) {
 	return w, nil
 }
 
-// Write queues a copy of line, or leaves it out if the queue is full. It never
-// blocks, and always reports success.
+// Write queues a copy of line, or drops it if the queue is full. It never blocks, and always
+// reports success.
 func (w *Writer) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -95,7 +95,7 @@ func (w *Writer) Close() {
 	w.mu.Unlock()
 	select {
 	case <-w.done:
-	case <-time.After(closeTimeout + pollEvery): // a write blocks if another process fills the pipe first
+	case <-time.After(closeTimeout + pollEvery): // a write can block despite poll if another process fills the pipe
 	}
 }
 
@@ -109,14 +109,13 @@ func (w *Writer) run() {
 	}
 }
 
-// next waits for a line. It reports false after the last one.
+// next waits for a line. It returns false once the Writer is closed and the queue is empty.
 func (w *Writer) next() (line []byte, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for {
-		// Report only when half of the queue is free again. Then there is room for the
-		// report itself, and a reader that is only slow does not get a report after
-		// every line.
+		// Report dropped lines only when the queue is at most half full. The report then fits, and
+		// a slow reader does not get one after every line.
 		if lines, since := w.leftOut, w.since; lines > 0 && w.report != nil && w.bytes <= queueBytes/2 {
 			w.leftOut = 0
 			w.mu.Unlock()
@@ -135,8 +134,8 @@ func (w *Writer) next() (line []byte, ok bool) {
 	}
 }
 
-// write writes a line, however long that takes. After Close it gives up when the time
-// is up, and reports false.
+// write writes a line, however long that takes. After Close, it returns false on a write error or
+// when closeTimeout expires.
 func (w *Writer) write(line []byte) bool {
 	last := time.Now() // when the file last accepted something
 	for len(line) > 0 {
@@ -159,25 +158,23 @@ func (w *Writer) write(line []byte) bool {
 			return false
 		}
 		if err != nil && err != unix.EINTR {
-			time.Sleep(pollEvery) // poll did not wait: a file that fails counts as ready
+			time.Sleep(pollEvery) // avoid a busy loop: poll returns at once for a failing file
 		}
 	}
 	return true
 }
 
-// goOn reports whether to try again. Before Close the answer is always yes. After
-// Close, a file that failed is not tried again, and one that blocks is tried until the
-// time in closing.
+// goOn reports whether to retry a write: always before Close, and afterwards only for a blocked
+// (not failed) write, until the deadline w.closing.
 func (w *Writer) goOn(failed bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.closing.IsZero() || !failed && time.Now().Before(w.closing)
 }
 
-// setBlocked replaces standard output or standard error by /dev/null while the file
-// accepts nothing, and puts the file back when it accepts lines again. This is for
-// crashes: the Go runtime prints them to descriptor 2 itself. If that blocked, a
-// process that crashed would never end, and its supervisor would not start it again.
+// setBlocked points descriptor w.std at /dev/null while the output is blocked, and restores it
+// afterwards. The Go runtime prints a crash directly to descriptor 2. If that write blocked, the
+// crashed process would never exit or be restarted.
 func (w *Writer) setBlocked(blocked bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -189,5 +186,5 @@ func (w *Writer) setBlocked(blocked bool) {
 	if blocked {
 		to = w.null
 	}
-	_ = unix.Dup3(to, w.std, 0) // all three are open
+	_ = unix.Dup3(to, w.std, 0) // cannot fail: both descriptors are open
 }

@@ -1,4 +1,4 @@
-// Small helpers. Everything is put into the page as text.
+// DOM helpers. They insert only text, never HTML.
 
 export const $ = (id) => document.getElementById(id);
 
@@ -9,17 +9,17 @@ export function make(tag, className = '', text = '') {
   return e;
 }
 
-// These characters turn round the text that follows, also that of others on the same line.
+// Unicode bidirectional controls, which could reverse the text that follows them on the line.
 const turning = /[\u202a-\u202e\u2066-\u2069]/g;
 
-// Changes only what is different, so that screen readers do not repeat themselves.
+// Sets an element's text, but only if it has changed, so that screen readers do not repeat it.
 export function write(e, text) {
   const plain = text.replace(turning, '\ufffd');
   if (e.textContent !== plain) e.textContent = plain;
 }
 
-// After a restart of the whole cluster, tokens go on at a number with 16 digits. The last ones are
-// enough to compare them.
+// Shortens a long token to its last four digits, which are enough to compare tokens. Tokens have 16
+// digits after a restart of the whole cluster.
 export function short(token) {
   return token < 1e6 ? String(token) : `…${String(token).slice(-4)}`;
 }
@@ -27,7 +27,7 @@ export function short(token) {
 const time = new Intl.DateTimeFormat([], { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' });
 export const clock = (date) => time.format(date);
 
-// Shows what is wrong above everything else, or nothing.
+// Shows text in the error banner. Empty text hides the banner.
 export function trouble(text) {
   write($('trouble'), text);
   $('trouble').hidden = !text;
@@ -35,9 +35,9 @@ export function trouble(text) {
 
 const againAfter = 3000; // milliseconds
 
-// Reads events while the page can be seen: a browser has six connections to an address, for all
-// its tabs together. The server begins anew each time. After an interruption, it goes on after the
-// last event if resumes() says that the page can use that.
+// Reads server-sent events, but only while the tab is visible: a browser allows six connections per
+// origin across all tabs. Each new stream starts from the beginning. An interrupted stream resumes
+// after the last event if resumes() returns true.
 export function listen(address, { begins, receives, resumes, fails }) {
   let events = null;
   const close = () => {

@@ -1,8 +1,7 @@
-// Package page serves web pages whose files are part of the program. A page loads nothing from
-// anywhere else, and its browser refuses to run any other script. All pages share the files
-// look.css, icon.svg and dom.js.
+// Package page serves web pages from embedded files. A Content-Security-Policy keeps the browser
+// from loading or running anything else. All pages share the files look.css, icon.svg and dom.js.
 //
-// It starts no goroutine.
+// The package starts no goroutine.
 package page
 
 import (
@@ -49,7 +48,7 @@ type file struct {
 }
 
 // New makes a page from the files of one directory. The file index.html is the page itself. New
-// panics if a file has an unknown type, because the files are part of the program.
+// panics if a file has an unknown type, which is a bug in the embedded files.
 func New(dir fs.FS) *Page {
 	p := &Page{files: map[string]file{}}
 	for _, from := range []fs.FS{shared, dir} {
@@ -62,7 +61,7 @@ func New(dir fs.FS) *Page {
 			return err
 		})
 		if err != nil {
-			panic(fmt.Sprintf("the files of a page: %v", err))
+			panic(fmt.Sprintf("read the embedded files of a web page: %v", err))
 		}
 	}
 	return p
@@ -71,7 +70,7 @@ func New(dir fs.FS) *Page {
 func (p *Page) add(name string, content []byte) {
 	kind, known := types[path.Ext(name)]
 	if !known {
-		panic("a page has no files of this type: " + name)
+		panic("unknown file extension in a web page: " + name)
 	}
 	sum := sha256.Sum256(content)
 	p.files[name] = file{kind: kind, tag: `"` + hex.EncodeToString(sum[:8]) + `"`, content: content}
@@ -86,8 +85,8 @@ func (p *Page) Has(name string) bool {
 // Names returns the names of all files.
 func (p *Page) Names() []string { return slices.Sorted(maps.Keys(p.files)) }
 
-// Serve answers with a file, which must exist. The browser asks each time whether its copy is still
-// the same, because the next version of the program has other files at the same address.
+// Serve sends the named file, which must exist. The browser must revalidate its cached copy each
+// time, because another version of the program serves different files at the same URL.
 func (p *Page) Serve(w http.ResponseWriter, r *http.Request, name string) {
 	f := p.files[name]
 	h := w.Header()
@@ -102,9 +101,9 @@ func (p *Page) Serve(w http.ResponseWriter, r *http.Request, name string) {
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(f.content))
 }
 
-// LoopbackHost reports whether a Host header names this host by a loopback address or
-// as localhost. A web page may give its own host name the address 127.0.0.1, but the
-// browser still sends that name in the Host header.
+// LoopbackHost reports whether a Host header is localhost or a loopback address. This defeats DNS
+// rebinding: a site can resolve its name to 127.0.0.1, but the browser still sends that name as
+// Host.
 func LoopbackHost(header string) bool {
 	host := header
 	if h, _, err := net.SplitHostPort(header); err == nil {
@@ -117,8 +116,8 @@ func LoopbackHost(header string) bool {
 	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// Foreign reports whether a web page of another origin sent the request. Browsers name
-// the page's origin in each write. Other programs send no Origin header.
+// Foreign reports whether a request is cross-origin. Browsers send an Origin header with every
+// write request; other clients send none, and are not foreign.
 func Foreign(r *http.Request) bool {
 	origins := r.Header.Values("Origin")
 	if len(origins) == 0 {

@@ -19,8 +19,8 @@ import (
 
 var errNoAgent = errors.New("no agent on the socket")
 
-// awaitLock waits for the lock. If it returns neither a lock nor an error, a signal or the
-// runner's death ended the wait, and the exit status says which signal.
+// awaitLock waits for the lock. If a signal or the death of the runner (the parent process)
+// interrupts the wait, it returns no lock and the exit status 128 + signal.
 func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lock, int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -80,7 +80,7 @@ func wasSuspended(continued <-chan os.Signal) bool {
 	select {
 	case <-continued:
 		return true
-	case <-time.After(checkInterval): // the signal may still be on its way
+	case <-time.After(checkInterval): // SIGCONT may not have been delivered yet
 		return false
 	}
 }
@@ -93,7 +93,7 @@ func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, 
 	}
 	noticed, answered := context.WithCancel(ctx)
 	var notices sync.WaitGroup
-	if !r.cfg.Try && r.cfg.Quiet == 0 { // a try is short, and reports at its end
+	if !r.cfg.Try && r.cfg.Quiet == 0 { // --try is quick, so it prints no progress
 		notices.Go(func() { r.waiting().Report(noticed) })
 	}
 	defer notices.Wait()
@@ -131,8 +131,9 @@ func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, 
 	return session, lock, nil
 }
 
-// tryFirst returns a taker for a --wait that may be shorter than one round trip. It first tries the
-// lock, so that a free lock is always granted, and then queues until the given time.
+// tryFirst handles a --wait that may be shorter than one round trip to the leader. The returned
+// function first tries the lock, so that a free lock is always granted, and then queues until the
+// given time.
 func (r *run) tryFirst(wait func(*raftlock.Session) taker, until time.Time) func(*raftlock.Session) taker {
 	try := r.cfg
 	try.Try = true
@@ -153,10 +154,9 @@ func (r *run) tryFirst(wait func(*raftlock.Session) taker, until time.Time) func
 	}
 }
 
-// reach waits until an agent listens on the socket, because the agent may be starting. It
-// does not wait until the agent can answer; that is part of the wait for the lock. If
-// this user may not open the socket, reach fails at once, because waiting does not change
-// that.
+// reach retries until an agent listens on the socket, because the agent may be starting. It does
+// not wait for the agent to be ready. A permission error is returned at once, since retrying cannot
+// help.
 func (r *run) reach(ctx context.Context) error {
 	timeout := r.cfg.Reach
 	if r.cfg.Wait >= 0 {
@@ -170,11 +170,12 @@ func (r *run) reach(ctx context.Context) error {
 		case err == nil:
 			return conn.Close()
 		case errors.Is(err, syscall.EAGAIN):
-			return nil // there is an agent, but too many clients are connecting
+			return nil // an agent listens, but its accept queue is full
 		case errors.Is(err, fs.ErrPermission):
 			return err
 		}
-		// A timeout does not say why the dial failed. The dialer can time out just before ctx does.
+		// Keep the last dial error other than a timeout, which names no cause. The dialer can time
+		// out just before ctx does.
 		if n, ok := errors.AsType[net.Error](err); ctx.Err() == nil && (!ok || !n.Timeout()) {
 			obstacle = err
 		}
@@ -187,21 +188,20 @@ func (r *run) reach(ctx context.Context) error {
 			}
 		}
 		if obstacle == nil {
-			return ctx.Err() // it is not certain that there is no agent
+			return ctx.Err() // no dial has shown that the agent is missing
 		}
 		return fmt.Errorf("%w: %w", errNoAgent, obstacle)
 	}
 }
 
-// explainRefusal returns the exit status if the lock was not acquired, and the error with
-// what to do next. If the reason is that somebody else holds the lock, the error is an
-// ErrHeld.
+// explainRefusal maps a failed acquire to an exit status and an error with advice. The error
+// matches ErrHeld if somebody else holds the lock.
 func (r *run) explainRefusal(err error) (int, error) {
 	code, next := ExitNotAcquired, "try again later"
 	switch {
 	case errors.Is(err, errNested):
 		err = fmt.Errorf("%q: %w; use another lock, or leave out the inner raftlock run", r.cfg.Lock, err)
-		if r.cfg.Wait >= 0 { // with a timeout, it ends like a wait for any other holder
+		if r.cfg.Wait >= 0 { // with --wait, report the deadlock as an ordinary conflict
 			return r.cfg.ConflictExit, heldError(err.Error())
 		}
 		return ExitUsage, err

@@ -32,15 +32,16 @@ type BackgroundHolder struct {
 	Polled bool `json:"polled"`
 }
 
-// Start starts the background holder for a process. program is the command line that calls
-// RunBackgroundHolder; Start appends h to it as JSON.
+// Start starts a background holder that watches the process of. program is the command line that
+// calls RunBackgroundHolder; Start appends h to it as JSON.
 func (h BackgroundHolder) Start(program []string, of *Process) error {
 	h.Socket, h.Polled = absolute(h.Socket), of.polled
 	config, err := json.Marshal(h)
 	if err != nil {
 		return fmt.Errorf("start the background holder: %w", err)
 	}
-	// Use a new login session, so that signals from the script's terminal or shell do not reach it.
+	// Use a new login session, so that signals from the script's terminal or shell do not reach the
+	// background holder.
 	process, err := startHelper("raftlock", append(program, string(config)), of.file, &syscall.SysProcAttr{Setsid: true})
 	if err != nil {
 		return fmt.Errorf("start the background holder: %w", err)
@@ -71,7 +72,7 @@ func RunBackgroundHolder(ctx context.Context, config string) (int, error) {
 	if h.renew(living, client) {
 		return ExitLost, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.TTL) // then the lock is free anyway
+	ctx, cancel := context.WithTimeout(ctx, h.TTL) // after one TTL the lock has expired anyway
 	defer cancel()
 	return 0, h.release(ctx, client)
 }

@@ -17,8 +17,8 @@ import (
 // of /proc, which need not be the namespace of this process.
 type descendant struct {
 	pid, parent, group, session int
-	started                     uint64 // with pid, it identifies the process
-	ignored                     uint64 // bit n-1 is set if it ignores signal n
+	started                     uint64 // start time; detects PID reuse
+	ignored                     uint64 // bit n-1 is set if the process ignores signal n
 	exited                      bool   // a zombie
 }
 
@@ -38,12 +38,13 @@ func parseStat(stat string) (d descendant, ok bool) {
 	return descendant{
 		pid: int(number(pid)), parent: int(number(fields[parent])), group: int(number(fields[group])), session: int(number(fields[session])),
 		started: number(fields[started]), ignored: number(fields[ignored]),
-		// If only the first thread has ended, the state is Z too.
+		// A process whose main thread has exited also shows state Z, so count its threads too.
 		exited: fields[state] == "X" || fields[state] == "Z" && number(fields[threads]) <= 1,
 	}, true
 }
 
-// readStat returns false if the process is gone. name is its id, or "self".
+// readStat reads /proc/NAME/stat, where name is a PID or "self". It returns false if the process is
+// gone.
 func readStat(name string) (descendant, bool) {
 	stat, _ := os.ReadFile("/proc/" + name + "/stat")
 	return parseStat(string(stat))
@@ -52,15 +53,15 @@ func readStat(name string) (descendant, bool) {
 // listings is how many times allProcesses lists /proc.
 const listings = 3
 
-// allProcesses returns the processes in /proc. On a big host, reading them takes longer than a
-// short-lived process lives, so a script that keeps starting its successor would never be caught.
-// Each further listing reads only the processes that have started since the one before.
+// allProcesses returns the processes in /proc. It lists /proc several times, reading only new PIDs
+// each time. A single pass on a big host is slow, and would always miss a script that keeps forking
+// a successor and exiting.
 func allProcesses() (all []descendant) {
 	seen := map[string]bool{}
 	for range listings {
 		dir, err := os.Open("/proc")
 		if err != nil {
-			break // newFamily has checked that it is readable
+			break // unlikely: newFamily has read from /proc
 		}
 		names, _ := dir.Readdirnames(0)
 		_ = dir.Close()
@@ -83,7 +84,8 @@ func (d descendant) is(other descendant) bool {
 
 func (d descendant) ignores(s syscall.Signal) bool { return s > 0 && d.ignored&(1<<(s-1)) != 0 }
 
-// isWarden reports whether the process is the warden of a run, and has started its job.
+// isWarden reports whether the process is the warden (lock-holding child) of a raftlock run that
+// has started its command.
 func (d descendant) isWarden() bool {
 	if d.session != d.pid {
 		return false
@@ -92,8 +94,8 @@ func (d descendant) isWarden() bool {
 	return strings.HasPrefix(string(args), "raftlock\x00"+WardenCommand+"\x00")
 }
 
-// signal sends signals to the process, and never to a later one with the same id. Errors are
-// dropped: the process is gone or belongs to another user, and the next scan shows which.
+// signal sends signals to the process, and is safe against PID reuse. Errors are ignored: the
+// process has exited or belongs to another user, and the next scan of /proc shows which.
 func (d descendant) signal(signals ...syscall.Signal) {
 	if d.exited {
 		return
@@ -125,8 +127,8 @@ func procIsOurs() bool {
 // whose parent exits, so none of them can escape.
 type family struct {
 	self descendant // this process as newFamily saw it, with the caller's group and session
-	// strangers are children that this process already had at its start, inherited from a shell that ran
-	// it with exec. They and their descendants are not part of the family.
+	// strangers are the descendants that this process had at its start, inherited from a shell that ran
+	// it with exec. They and their own descendants are never signalled.
 	strangers []descendant
 }
 
@@ -145,11 +147,11 @@ func newFamily() (*family, error) {
 	return f, nil
 }
 
-// members returns the family, parents before their children: a shell that is killed after its
-// child would start its next command.
+// members returns the descendants, parents first. Killing in this order keeps a shell from starting
+// its next command when its child dies.
 //
-// A child of this process counts until it is reaped. It may have forked after /proc was listed,
-// so the caller must reap it and look again.
+// A direct child is included until it is reaped, even as a zombie. It may have forked after /proc
+// was listed, so the caller must reap it and scan again.
 func (f *family) members() []descendant {
 	children := map[int][]descendant{}
 	for _, d := range allProcesses() {
@@ -167,7 +169,7 @@ func (f *family) members() []descendant {
 	return slices.DeleteFunc(found, func(d descendant) bool { return d.exited && d.parent != f.self.pid })
 }
 
-// signal sends signals to the chosen members, and returns those.
+// signal sends signals to the descendants that chosen selects, and returns those descendants.
 func (f *family) signal(chosen func(descendant) bool, signals ...syscall.Signal) []descendant {
 	members := slices.DeleteFunc(f.members(), func(d descendant) bool { return !chosen(d) })
 	for _, d := range members {
@@ -176,8 +178,9 @@ func (f *family) signal(chosen func(descendant) bool, signals ...syscall.Signal)
 	return members
 }
 
-// kill kills the chosen members, and returns those. The caller repeats it until none is left. The
-// warden of an inner run is spared while it has children, because its death would free its lock.
+// kill sends SIGKILL to the descendants that chosen selects, and returns them. The caller repeats
+// until none is left. A nested run's warden, which holds that run's lock, is spared until its
+// children are gone, so that the lock is not freed early.
 func (f *family) kill(chosen func(descendant) bool) (left []descendant) {
 	members, parents := f.members(), map[int]bool{}
 	for _, d := range members {
@@ -197,10 +200,11 @@ func (f *family) kill(chosen func(descendant) bool) (left []descendant) {
 
 func everybody(descendant) bool { return true }
 
-// inGroup reports whether a member is still in the caller's process group.
+// inGroup reports whether a descendant is still in the caller's process group.
 func (f *family) inGroup(d descendant) bool { return d.group == f.self.group }
 
-// inSession reports whether a member is still in the caller's login session. A daemon is not.
+// inSession reports whether a descendant is still in the caller's login session. A daemon has left
+// it with setsid.
 func (f *family) inSession(d descendant) bool { return d.session == f.self.session }
 
 // reap collects the children that have exited, and reports whether any child is left.

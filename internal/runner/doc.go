@@ -8,28 +8,28 @@
 //	└─ warden        holds the lock; leaves the group and its login session when the job starts
 //	   └─ command    in the caller's group; with its descendants, it is the job
 //
-// The job stays in the caller's process group, so terminals, pipelines and job control need
-// no code here. The lock is held from outside that group, so it is renewed while the job is
-// suspended, and a SIGKILL to the group leaves the warden to clean up. The warden also leaves the
-// login session, because a parent in the same session would change whether the kernel takes the
-// caller's group for orphaned.
+// The job stays in the caller's process group, so terminals, pipelines and job control need no code
+// here. The warden holds the lock from outside that group, so it keeps renewing while the job is
+// suspended, and survives a SIGKILL to the group to clean up. It also leaves the login session: a
+// parent in another group of the same session would keep the kernel from treating the caller's
+// group as orphaned.
 //
 // The runner passes on signals that were sent to it alone (see relay and Witness). The warden
 // and the runner are subreapers, and find the job's processes in /proc (see family).
 //
-// # What it promises
+// # Guarantees
 //
 // The command starts only after the lock was granted and the runner has joined the warden's
-// session. If the lock is not renewed, the whole job gets a SIGTERM and, after the stop timeout,
-// a SIGKILL. Both come before the holder's deadline. The lock is released when the job is gone.
-// Only daemons live on, and only if the command has ended by itself.
+// session. If the lock is not renewed, the whole job gets a SIGTERM and, after the stop timeout, a
+// SIGKILL. Both signals come before the holder deadline. The lock is released when the job is gone.
+// Daemons that the command started keep running, but only if the command exited on its own.
 //
 // If the runner dies, the warden kills the job and then releases the lock. If the warden dies, the
 // kernel kills the command's own process (PDEATHSIG), and the runner inherits and kills the rest.
 // The session ends only when the runner has exited too. If the warden is paused or delayed, a
-// timer that both share makes the runner kill the warden and the job before the deadline.
+// shared watchdog timer makes the runner kill the warden and the job before the deadline.
 //
-// # What it does not promise
+// # Limits
 //
 // In the following cases only the token protects the resource. The command has the token in its
 // environment, and the resource should refuse lower ones.
@@ -49,11 +49,11 @@
 //
 // # Goroutines
 //
-// In the runner, one goroutine relays signals, one reads the witness, one the timer, and one joins
-// the session. Run waits for all of them.
+// The runner has four goroutines: to relay signals, read the witness's reports, wait for the
+// watchdog timer, and join the session. Run waits for all of them.
 //
-// In the warden, the main goroutine makes all decisions and reaps the children. Its thread is the
-// parent that the kernel watches (PDEATHSIG). Of the others:
+// In the warden, the main goroutine makes all decisions and reaps the children. PDEATHSIG is tied
+// to its thread. Of the other goroutines:
 //
 //   - one reads the runner's orders, and one passes the warden's own signals to the runner; both
 //     end with the process
@@ -61,6 +61,6 @@
 //   - one finds out why the lock is not renewed
 //   - the Log writes to standard error, which may block
 //
-// The witness has one, which ends with its process. Process.While has one, which waits for the
-// watched process to exit.
+// The witness has one goroutine, which ends with its process. Process.While starts one goroutine,
+// which waits for the watched process to exit.
 package runner

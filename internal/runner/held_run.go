@@ -31,8 +31,8 @@ const silenceMax = 5 * time.Second
 const exitPoll = 20 * time.Millisecond
 
 // daemonsAfter is how long the lock is kept after the command exits, if only daemons are left. The
-// command may have exited because of a signal that the runner has not reported yet, and in that case
-// the daemons must be stopped too.
+// delay lets the runner report a signal that may have ended the command; after a signal, the daemons
+// are stopped too.
 const daemonsAfter = 100 * time.Millisecond
 
 // never is a time that the clock does not reach.
@@ -52,23 +52,23 @@ func unkillableError(left []descendant) error {
 	return fmt.Errorf("%w; inspect them with ps -o pid,user,stat,args -p %s", errUnkillable, idsOf(left))
 }
 
-// heldRun is one held lock and its job. Only the goroutine of hold uses it.
+// heldRun is one held lock and its job. Only the goroutine that runs warden.hold uses it.
 type heldRun struct {
 	*warden
 	lock *raftlock.Lock
 	job  *job
 
-	endAt   time.Duration // when the command has to be told to stop, because of Terms.AtMost
-	killAt  time.Duration // when the job is killed; never, until it is told to stop
+	endAt   time.Duration // when --hold-at-most expires
+	killAt  time.Duration // when the job gets SIGKILL; never, until it has got SIGTERM
 	alarmAt time.Duration // when the runner kills the job
 	endedAt time.Duration // when the command's own process ended, or never
 
-	cause              error          // why we told the command to stop; nil if we did not
-	interruptedBy      syscall.Signal // the last ending signal that the runner got
+	cause              error          // why the command was stopped; nil if it was not
+	interruptedBy      syscall.Signal // the last termination signal that the runner got
 	endDaemons         bool           // the job was stopped or interrupted, so its daemons must end too
 	killed             bool
 	unkillableReported bool // the user was told that killed processes do not end
-	warned             bool // the user is told that the lock is not renewed
+	warned             bool // a warning about failed renewals is pending or printed
 
 	cancelWarning context.CancelFunc // cancels that warning, if it is not printed yet
 }
@@ -89,8 +89,9 @@ func (w *warden) hold(session *raftlock.Session, lock *raftlock.Lock) (int, erro
 	return code, err
 }
 
-// start starts the job when the runner has joined the session, unless it is too late by then. If
-// there is no job afterwards, it returns the exit status.
+// start waits for the runner to join the session, then starts the job. If a signal or an error
+// comes first, or the holder deadline is too close, it leaves h.job nil and returns the exit
+// status.
 func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 	const notStarted = "%w; the command was not started"
 	h.line.send(report{Pass: session.Pass().Encode()})
@@ -114,7 +115,7 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 	if err != nil {
 		return ExitLost, fmt.Errorf(notStarted, err)
 	}
-	catch(suspending...) // until now, Ctrl-Z has suspended the warden too
+	catch(suspending...) // from here on, Ctrl-Z must not suspend the warden
 	if signal.Stop(h.early); len(h.early) > 0 {
 		return ExitSignal + int((<-h.early).(syscall.Signal)), nil
 	}
@@ -171,7 +172,7 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 			h.printMessage("%q: %q asks for the lock%s; the command goes on", h.cfg.Lock, cmp.Or(by.By, "somebody"), whyText(by))
 		case <-revoked:
 			revoked = nil
-			// The deadline of a revoked hold no longer moves.
+			// A revoked lock cannot be renewed, so its current deadline is final.
 			h.stop(fmt.Errorf("%w%s", errRevoked, whyText(h.lock.Wanted())), h.lastKill())
 		case <-lost:
 			lost = nil
@@ -234,13 +235,13 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 	if now-h.endedAt >= 0 && now-h.endedAt < daemonsAfter {
 		next = min(next, h.endedAt+daemonsAfter)
 	}
-	// Check at least every TTL/9, so that the alarm is moved long before it matters.
+	// Check at least every TTL/9, so that the runner's watchdog timer is reset well before it
+	// fires.
 	return min(max(next-now, 0), checkInterval, h.cfg.TTL/9), nil
 }
 
-// warn tells the user that the lock is not renewed and that the command will be stopped,
-// while there is still time to do something about it. It does so once for each such
-// period.
+// warn prints an early warning that renewals are failing and that the command will be stopped. It
+// warns once per outage.
 func (h *heldRun) warn(now, stopAt time.Duration) {
 	renewed := h.lock.Deadline() - h.cfg.TTL/100*98
 	switch silent := now-renewed > silenceMax; {
@@ -262,7 +263,7 @@ func (h *heldRun) warn(now, stopAt time.Duration) {
 	}
 }
 
-// stopAt returns when the command must be told to stop, if the lock is not renewed.
+// stopAt returns when the command must get SIGTERM if the lock is not renewed.
 func (h *heldRun) stopAt() time.Duration {
 	return h.lock.Deadline() - h.cfg.stopReserve()
 }
@@ -271,8 +272,8 @@ func (h *heldRun) stopAt() time.Duration {
 // current deadline.
 func (h *heldRun) lastKill() time.Duration { return h.lock.Deadline() - h.cfg.killMargin() }
 
-// moveAlarm tells the runner when to kill the job: after the warden should have done it, and
-// before the lock's deadline.
+// moveAlarm resets the watchdog timer that makes the runner kill the job. The timer fires after the
+// warden's own SIGKILL is due, but before the holder deadline.
 func (h *heldRun) moveAlarm() {
 	at := h.lastKill() + h.cfg.killMargin()/2
 	if h.killed { // SIGKILL was sent; leave time for the job to exit
@@ -284,8 +285,8 @@ func (h *heldRun) moveAlarm() {
 	}
 }
 
-// stop tells the job to end, and sets when it will be killed. If stop is called again,
-// the first cause is kept, and the time can only become earlier.
+// stop sends SIGTERM to the job and schedules SIGKILL for killAt. A repeated call keeps the first
+// cause, and can only bring the SIGKILL forward.
 func (h *heldRun) stop(cause error, killAt time.Duration) {
 	told := h.killAt != never
 	h.killAt = min(h.killAt, killAt, max(h.lastKill(), clock()))
@@ -321,8 +322,9 @@ func (h *heldRun) leftoversGone() bool {
 	}
 	if !h.endDaemons && (h.interruptedBy != 0 || h.job.status.Signaled()) {
 		h.endDaemons = true
-		// Skip the processes that the signal has reached: a second one could interrupt their clean-up.
-		// The warden of an inner run would pass it on to them.
+		// Send SIGTERM only to processes that missed or ignore the first signal: a second signal could
+		// interrupt a clean-up. Also skip a nested run's warden, which would forward SIGTERM to its
+		// job.
 		by := cmp.Or(h.interruptedBy, h.job.status.Signal())
 		unreached := func(d descendant) bool { return (!h.job.inGroup(d) || d.ignores(by)) && !d.isWarden() }
 		h.job.signal(unreached, syscall.SIGTERM, syscall.SIGCONT)
@@ -330,8 +332,9 @@ func (h *heldRun) leftoversGone() bool {
 	return !h.endDaemons && now-h.endedAt >= daemonsAfter && !slices.ContainsFunc(h.job.members(), h.mustEnd)
 }
 
-// outcome returns the exit status and the error. If the command ended by itself, its own
-// exit status is returned, even if the lock was lost while its leftovers were still running.
+// outcome returns the exit status and the error. If the command ended by itself, its own exit
+// status is returned, even if the lock was lost while processes that it left behind were still
+// running.
 func (h *heldRun) outcome(unkillable error) (int, error) {
 	how := "stopped"
 	if h.killed {

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inheritedLine is the only descriptor that the witness and the background holder inherit,
-// besides the standard ones, which are /dev/null.
+// inheritedLine is the descriptor that startHelper passes to a helper process (the signal witness
+// or the background holder). The helper's standard streams are /dev/null.
 const inheritedLine = 3
 
-// startHelper starts a program under another name, with line as its descriptor inheritedLine.
-// Nobody reads its output.
+// startHelper starts program with name as its argv[0], line as descriptor 3, and its output
+// discarded.
 func startHelper(name string, program []string, line *os.File, sys *syscall.SysProcAttr) (*os.Process, error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -32,15 +32,14 @@ func startHelper(name string, program []string, line *os.File, sys *syscall.SysP
 func socketPair() (near, far *os.File, err error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a socket pair: %w", err)
+		return nil, nil, fmt.Errorf("create a Unix socket pair: %w", err)
 	}
 	return os.NewFile(uintptr(ends[0]), "near"), os.NewFile(uintptr(ends[1]), "far"), nil
 }
 
-// closeInherited closes the inherited descriptors except inheritedLine.
-// Otherwise a program that waits for the end of a pipe would also wait for this process.
-// Descriptors that this process has opened itself stay open: they are marked
-// close-on-exec, and closeInherited recognizes them by that.
+// closeInherited closes inherited descriptors above inheritedLine, so that this process does not
+// keep the caller's pipes from reaching EOF. It skips close-on-exec descriptors, which this process
+// opened itself.
 func closeInherited() error {
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

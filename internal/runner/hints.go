@@ -29,7 +29,7 @@ func NoAgentHint(socket string) string {
 
 // NoAdminHint returns the advice if no agent answers on the admin socket.
 func NoAdminHint(socket string) string {
-	_, err := os.Stat(socket) // if it is there, only root may open it
+	_, err := os.Stat(socket) // if the socket exists, the problem is probably permission
 	if dev := devSocket("admin.sock"); dev != "" && errors.Is(err, fs.ErrNotExist) {
 		return "is the agent running? You have started one with make run: export RAFTLOCK_ADMIN_SOCKET=" + dev
 	}

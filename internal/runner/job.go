@@ -24,9 +24,9 @@ type job struct {
 	status syscall.WaitStatus
 }
 
-// startJob starts the command in the caller's process group, and then takes this process out of
-// that group and its login session. From then on nothing that the terminal or the shell does to
-// the job hits the warden. If it fails, it returns the exit status.
+// startJob starts the command in the caller's process group. This process (the warden) then calls
+// setsid, so that terminal and job control signals no longer reach it. On failure, startJob returns
+// the exit status to use.
 func startJob(command, env []string) (*job, int, error) {
 	program, err := lookup(command[0])
 	if err != nil {
@@ -36,8 +36,8 @@ func startJob(command, env []string) (*job, int, error) {
 	if j.family, err = newFamily(); err != nil {
 		return nil, ExitNotRunnable, err
 	}
-	// The kernel sends Pdeathsig when the thread that forked ends, not when the process does. So
-	// this goroutine keeps its thread for good.
+	// Pin this goroutine to its thread permanently: the kernel sends Pdeathsig when the forking
+	// thread exits, even if the process lives on.
 	runtime.LockOSThread()
 	attr := &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}}
 	j.pid, err = syscall.ForkExec(program, command, attr)
@@ -47,7 +47,7 @@ func startJob(command, env []string) (*job, int, error) {
 	if err != nil {
 		return nil, statusOf(err), fmt.Errorf("%s: %w", program, err)
 	}
-	_, _ = unix.Setsid() // it fails only for the leader of a group, and the warden leads none
+	_, _ = unix.Setsid() // cannot fail: this process is not a process group leader
 	return j, 0, nil
 }
 
@@ -60,9 +60,9 @@ func (j *job) reap() bool {
 	})
 }
 
-// forward passes on a signal that the runner got. It is meant for the command, and for those of
-// its descendants that have stayed in the caller's process group. If it was sent to that whole
-// group, they have it already.
+// forward sends a signal that the runner received to the command, and to its descendants in the
+// caller's process group. If sentToGroup is true, processes in that group already got the signal
+// and are not sent it again.
 func (j *job) forward(s syscall.Signal, sentToGroup bool) {
 	if s == syscall.SIGTSTP && !sentToGroup {
 		s = syscall.SIGSTOP // the kernel drops SIGTSTP where no shell has job control, as under cron
@@ -74,7 +74,7 @@ func (j *job) forward(s syscall.Signal, sentToGroup bool) {
 	all := append([]syscall.Signal{s}, wake...)
 	if group, err := unix.Getpgid(j.pid); !j.ended && err == nil && group != j.group {
 		for _, s := range all {
-			_ = unix.Kill(j.pid, s) // it is not reaped, so the id is still its own
+			_ = unix.Kill(j.pid, s) // no PID reuse: the command is not reaped yet
 		}
 	}
 	if !sentToGroup {

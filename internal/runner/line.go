@@ -14,22 +14,23 @@ type order struct {
 	// Joined is true when the runner has joined the session. Failure is the error if it could not.
 	Joined  bool
 	Failure string
-	// Arrived is a signal that the runner has just got. Forward follows with the same signal when the
-	// runner knows whether it was sent to the whole process group.
+	// Arrived is a signal that the runner has just received. A later message repeats the signal in
+	// Forward, once the runner knows whether the whole process group received it.
 	Arrived, Forward syscall.Signal
 	SentToGroup      bool
 }
 
-// report is a message from the warden to the runner. The goroutine that supervises the job sends
-// none, so a suspended runner never makes it wait.
+// report is a message from the warden to the runner. None is sent while supervising the job, except
+// from a separate goroutine, so a suspended runner cannot block supervision.
 type report struct {
-	// Signal was sent to the warden. The runner decides whether to forward it.
+	// Signal is a signal that the warden received. The runner decides whether to forward it.
 	Signal syscall.Signal
-	// Pass asks the runner to join the session. It is never put in an argument or an environment
-	// variable, because others can read those.
+	// Pass is the secret with which the runner joins the session. It is sent here because other
+	// processes can read arguments and environment variables.
 	Pass string
 	// Done is true when the job is gone and the warden is about to exit. Code is the exit status and Error
-	// the message. Failed is true if Code is not the command's own, even if --quiet omits Error.
+	// the message. Failed is true if the run itself reported an error, even when --quiet leaves Error
+	// empty.
 	Done, Failed bool
 	Code         int
 	Error        string
@@ -49,7 +50,7 @@ func newLine(file *os.File) *line {
 	return &line{Decoder: gob.NewDecoder(file), file: file, encoder: gob.NewEncoder(file)}
 }
 
-// send drops errors: if the other process is gone, the next read says so.
+// send ignores errors: if the other process has exited, the next read fails too.
 func (l *line) send(message any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

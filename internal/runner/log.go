@@ -16,9 +16,9 @@ const (
 	logCloseMax = time.Second
 )
 
-// Log writes lines to the standard error without ever waiting for it. A lock is
-// held whether or not anybody reads: the standard error may be a pipe that is full
-// or has no reader, a terminal that was closed, or a file on a full disk.
+// Log writes lines to standard error without blocking, so that output problems cannot delay work on
+// the lock. Standard error may be a full or broken pipe, a closed terminal, or a file on a full
+// disk.
 //
 // One goroutine writes the lines. Close waits for it, with a timeout.
 type Log struct {
@@ -53,8 +53,7 @@ func (l *Log) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Close returns when all lines are written, or a second later. Nothing may be
-// written after it.
+// Close returns when all lines are written, or a second later. Do not call Write after Close.
 func (l *Log) Close() {
 	close(l.lines)
 	select {

@@ -14,12 +14,12 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// commandBytesMax is how much of the command's name other users see.
+// commandBytesMax limits the length of the command name in the lock's metadata.
 const commandBytesMax = 64
 
-// ProcessMetadata returns metadata by which people can find this process. The owner of a
-// lock alone names only a user. The command's arguments are left out, because they may
-// contain secrets, and every host can read the metadata of a lock.
+// ProcessMetadata returns metadata by which people can find this process. The lock's owner field
+// identifies only the user. The command's arguments are left out, because they may contain secrets,
+// and every host can read the metadata of a lock.
 func ProcessMetadata(command string) map[string]string {
 	name := filepath.Base(command)
 	m := map[string]string{
@@ -33,7 +33,7 @@ func ProcessMetadata(command string) map[string]string {
 	return m
 }
 
-// holderOf returns a text for people that says who holds a lock.
+// holderOf describes a lock's holder for messages.
 func holderOf(l raftlock.LockInfo) string {
 	text := strconv.Quote(cmp.Or(l.Owner, "somebody"))
 	if l.Agent != "" { // a lock without a session has no agent
@@ -45,14 +45,14 @@ func holderOf(l raftlock.LockInfo) string {
 	return text
 }
 
-// KeptText returns a text for people if nobody uses a lock any more, but it stays taken for its
-// minimum time. Otherwise it returns "". The read must have been made with WithPeople.
+// KeptText describes a lock that has no user left and is only kept by --hold-at-least. It returns
+// "" for other locks. l must have been read with WithPeople.
 func KeptText(l raftlock.LockInfo) string {
 	isPresent := func(h raftlock.Holder) bool { return h.Process != "gone" }
 	switch {
 	case l.Kept > 0:
 		return fmt.Sprintf("used by nobody, but kept for %v more (--hold-at-least)", l.Kept.Round(time.Second))
-	case len(l.HeldBy) > 0 && !slices.ContainsFunc(l.HeldBy, isPresent): // a stale read, which does not know the time
+	case len(l.HeldBy) > 0 && !slices.ContainsFunc(l.HeldBy, isPresent): // a stale read does not report the time left
 		return "used by nobody, but kept for its minimum time (--hold-at-least)"
 	}
 	return ""

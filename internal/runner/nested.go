@@ -24,10 +24,10 @@ const runsVariable = "RAFTLOCK_RUNS"
 
 var (
 	errNested = errors.New("this raftlock run is part of the command that holds the lock, so it would wait for ever")
-	errBehind = fmt.Errorf("somebody waits until all permits are free: %w", errNested)
+	errBehind = fmt.Errorf("somebody waits until all permits are free, and is ahead in the queue: %w", errNested)
 )
 
-// withRun adds a run to the variable's value.
+// withRun appends this run's entry to runs, a value of RAFTLOCK_RUNS.
 func withRun(runs string, token uint64) string {
 	own := strconv.Itoa(loginSession()) + "/" + strconv.FormatUint(token, 10)
 	if runs == "" {
@@ -42,9 +42,9 @@ func loginSession() int {
 	return id
 }
 
-// outerTokens returns the tokens of the runs that wait for this process to end. Runs of
-// another login session are left out: a process that has left the session (setsid) can
-// live longer than the run that started it, so it can safely wait for that run's lock.
+// outerTokens returns the fencing tokens of the enclosing runs, which wait for this process to
+// exit. It skips runs in other login sessions: they do not wait for a process that called setsid,
+// so waiting for their locks cannot deadlock.
 func outerTokens(environ []string) (tokens []uint64) {
 	for _, run := range strings.Split(variable(environ, runsVariable), ",") {
 		id, word, _ := strings.Cut(run, "/")
@@ -66,10 +66,11 @@ func variable(environ []string, name string) string {
 	return ""
 }
 
-// checkNested returns errNested if this run would wait for a run that waits for it.
+// checkNested detects deadlock between nested runs: it returns errNested if this run would wait for
+// a lock that an enclosing run holds.
 //
-// If both runs share the lock or hold permits of it, a waiter ahead of this run may be waiting for the
-// outer run, and queueing behind it would deadlock. So checkNested also returns how to take the lock.
+// It also returns the function with which to take the lock. For a shared lock or semaphore, ordinary
+// queueing could deadlock behind a waiter that is waiting for the enclosing run.
 func (r *run) checkNested(ctx context.Context) (take func(*raftlock.Session) taker, err error) {
 	tokens := outerTokens(os.Environ())
 	if len(tokens) == 0 {
@@ -82,7 +83,7 @@ func (r *run) checkNested(ctx context.Context) (take func(*raftlock.Session) tak
 		return r.cfg.take, nil // the wait for the lock will report the problem
 	}
 	holders := info.HeldBy
-	if len(holders) == 0 { // agents of 0.1.0 do not list them
+	if len(holders) == 0 { // agents of 0.1.0 do not list the holders
 		holders = []raftlock.Holder{{Token: info.Token}}
 	}
 	outer, taken := false, 0 // taken counts the permits within this run's limit that outer runs hold
@@ -120,8 +121,8 @@ func (r *run) isBehind(info raftlock.LockInfo) bool {
 	return info.Permit != nil && free > 0 && len(info.Queue) > 0 && uint64(len(info.HeldBy)) == max(1, info.Holders)
 }
 
-// besideOuter returns a taker for a further permit of a lock that an outer run holds. It stops waiting
-// if an exclusive waiter is ahead.
+// besideOuter returns a function that takes another permit of a semaphore that an enclosing run holds.
+// To avoid deadlock, the function gives up if an exclusive waiter is ahead in the queue.
 func (r *run) besideOuter(s *raftlock.Session) taker {
 	return func(ctx context.Context, name string, options ...raftlock.LockOption) (*raftlock.Lock, error) {
 		var looking sync.WaitGroup
@@ -148,7 +149,8 @@ func (r *run) besideOuter(s *raftlock.Session) taker {
 	}
 }
 
-// joinOuter returns a taker for a shared lock that an outer run holds. It never waits.
+// joinOuter returns a function that takes a shared lock that an enclosing run holds. The function
+// never waits, because waiting could deadlock.
 func joinOuter(s *raftlock.Session) taker {
 	return func(ctx context.Context, name string, options ...raftlock.LockOption) (*raftlock.Lock, error) {
 		lock, err := s.TryRLock(ctx, name, options...)

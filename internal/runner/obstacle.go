@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// obstacleAfter is how long a run waits before it looks for a problem. Most elections
-	// are over by then.
+	// obstacleAfter is how long a run waits before it checks the agent and cluster for a problem.
+	// Most elections are over by then.
 	obstacleAfter = 2 * time.Second
 	// obstacleConfirm is the delay before a problem is checked again. It is reported only if it is still
 	// there.
@@ -30,8 +30,8 @@ const (
 	holderLookupTimeout = 500 * time.Millisecond
 )
 
-// A waiting run reports the lock's holder after noticeAfter on a terminal, and after logNoticeAfter in
-// a log, where the message reveals jobs that pile up.
+// A waiting run prints the lock's holder after noticeAfter on a terminal. In a log it waits for
+// logNoticeAfter, so that only long waits, such as jobs piling up, are recorded.
 const (
 	noticeAfter    = 400 * time.Millisecond
 	logNoticeAfter = 10 * time.Second
@@ -49,7 +49,8 @@ func (r *run) waiting() Waiting {
 	return Waiting{Client: r.client, Socket: r.cfg.Socket, Lock: r.cfg.Lock, Terms: r.cfg.Terms, Log: r.log}
 }
 
-// Report prints reports until ctx ends, which must happen when the wait ends.
+// Report prints the lock's holder and any agent or cluster problem until ctx ends. The caller must
+// cancel ctx when the wait ends.
 func (w Waiting) Report(ctx context.Context) {
 	var both sync.WaitGroup
 	both.Go(func() {
@@ -86,7 +87,8 @@ func reportHolder(ctx context.Context, to *Log, terms Terms, get func(context.Co
 	}
 }
 
-// watchObstacle reports why there is no answer, as long as that lasts.
+// watchObstacle periodically prints any agent or cluster problem that delays the lock, until ctx
+// ends.
 func (w Waiting) watchObstacle(ctx context.Context) {
 	seen := false
 	for pause := obstacleAfter; ; {
@@ -116,7 +118,7 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, obstacleTimeout)
 	defer cancel()
 	nobody := "no agent answers on " + w.Socket
-	// Check this first, because the client would wait for an agent.
+	// Dial first to detect a missing agent at once. The SDK client would retry until the timeout.
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", w.Socket)
 	if err != nil {
 		return nobody
@@ -181,9 +183,8 @@ func (r *run) overdue(err error) error {
 	return errors.New(text + next)
 }
 
-// held adds the name of the holder to the error of a run that did not want to wait. The
-// name is useful in a log: when somebody reads it later, another process may hold the
-// lock.
+// held adds the holder's name to the error of a failed --try. By the time somebody reads the log,
+// the lock may have another holder.
 func (r *run) held(err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), holderLookupTimeout) // the try's context may have ended
 	defer cancel()

@@ -20,7 +20,8 @@ import (
 // Process is a handle to a process of this host, which need not be a child. It is safe against PID
 // reuse.
 type Process struct {
-	// file is a pidfd or, if polled, the process's stat file in /proc. Both stay with their process.
+	// file is a pidfd or, if polled, the process's stat file in /proc. Neither can refer to another
+	// process after PID reuse.
 	file   *os.File
 	polled bool
 }
@@ -28,7 +29,8 @@ type Process struct {
 // statPoll is how often a process without a pidfd is checked.
 const statPoll = 100 * time.Millisecond
 
-// OpenProcess returns the process with this id. While must be called later, to free it.
+// OpenProcess opens the process with this PID. To close the handle, call While and then the
+// function that it returns.
 func OpenProcess(id int) (*Process, error) {
 	fd, err := unix.PidfdOpen(id, 0)
 	if err == unix.ENOSYS || err == unix.EPERM { // before Linux 5.3, or under a seccomp filter
@@ -48,8 +50,8 @@ func OpenProcess(id int) (*Process, error) {
 	return &Process{file: os.NewFile(uintptr(fd), "process")}, nil
 }
 
-// While returns a context that ends when the process has ended. The returned function frees
-// the process and the context, and waits for the goroutine.
+// While returns a context that ends when the process has ended. The returned function closes the
+// handle, cancels the context, and waits for the goroutine.
 func (p *Process) While(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -90,8 +92,8 @@ func hasEnded(pidfd uintptr) bool {
 	return n > 0
 }
 
-// NameProcess returns a name for a process that no other process has, on any host and in any
-// container: the same id can exist in several of them, and again after a restart.
+// NameProcess returns a globally unique name for a process. A PID alone is not unique across hosts,
+// containers, reboots or PID reuse.
 func NameProcess(id int) (string, error) {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

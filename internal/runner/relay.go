@@ -11,10 +11,12 @@ import (
 )
 
 const (
-	// gatherFor is how long the runner keeps a signal before it asks the witness. systemd and
-	// timeout(1) signal the runner first, and the other processes a moment later.
+	// gatherFor is how long the runner delays a signal before checking whether the whole process
+	// group received it. systemd and timeout(1) signal the runner first, and the other processes a
+	// moment later.
 	gatherFor = 50 * time.Millisecond
-	// sameWithin is how much earlier than the runner the witness may report the same signal.
+	// sameWithin is the window for matching signals: one that the witness process reported up to
+	// this long before the runner's copy counts as the same signal.
 	sameWithin = 500 * time.Millisecond
 )
 
@@ -24,11 +26,11 @@ type wardenSignal struct{ number syscall.Signal }
 func (s wardenSignal) Signal()        {}
 func (s wardenSignal) String() string { return s.number.String() }
 
-// relay passes the runner's signals to the warden until ctx ends, so that the job gets each of
-// them once.
+// relay forwards this process's signals to the warden, the command's parent, until ctx ends. It
+// marks signals that went to the whole process group, so that the job does not get them twice.
 func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *line) {
-	// own records when the runner itself last got each signal. A signal that only its children (the
-	// witness and the warden) got has not reached the job.
+	// own records when the runner itself last got each signal. A signal that reached only the
+	// runner's children (as with pkill -P) was not sent to the group, and must be forwarded.
 	own := map[syscall.Signal]time.Time{}
 	for {
 		var gathered []syscall.Signal
@@ -59,7 +61,8 @@ func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *li
 			since := first.Add(-sameWithin)
 			toGroup := w.saw(s).After(since) && own[s].After(since)
 			warden.send(order{Forward: s, SentToGroup: toGroup})
-			// After Ctrl-Z the shell waits for this process to stop, unless "fg" has come already.
+			// After Ctrl-Z, suspend this process too, because the shell waits for it to stop. Skip
+			// that if SIGCONT ("fg") has already arrived.
 			if s == syscall.SIGTSTP && toGroup && w.saw(s).After(w.saw(syscall.SIGCONT)) {
 				raise(s)
 			}

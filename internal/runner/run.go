@@ -22,7 +22,7 @@ var errNoWarden = errors.New("the warden, the process that holds the lock for ra
 // Outcome is how a run has ended.
 type Outcome struct {
 	Code int
-	// Err is for people and ends with what to do next. It is nil if Code says everything.
+	// Err is the message for the user, including advice. It is nil if there is nothing to print.
 	Err error
 	// Signal, if not 0, ended the run and was sent to the caller's whole process group or service. The
 	// process should die of this signal: only then does a shell abort its script, and systemd treat the
@@ -30,8 +30,9 @@ type Outcome struct {
 	Signal syscall.Signal
 }
 
-// Run is the runner. It starts the warden, which waits for the lock, runs the command and releases
-// the lock. It passes on the signals of this process, and kills the job if the warden cannot.
+// Run is the main process of raftlock run (the runner). It starts a child, the warden, which waits
+// for the lock, runs the command and releases the lock. Run forwards signals, and kills the job if
+// the warden cannot.
 func Run(ctx context.Context, cfg Config) Outcome {
 	if err := cfg.Validate(); err != nil {
 		return Outcome{Code: ExitUsage, Err: err}
@@ -47,7 +48,8 @@ func Run(ctx context.Context, cfg Config) Outcome {
 	return o
 }
 
-// supervise returns an error if the command was not started, and the warden has not said why.
+// supervise starts the helper processes and waits for the run to end. It returns an error only if
+// the command was not started and the warden reported no outcome.
 func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 	family, err := newFamily()
 	if err != nil {
@@ -58,7 +60,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer witness.dismiss()
-	signals := catch(forwarded...) // after the witness has started, so that it gets every signal that we catch
+	signals := catch(forwarded...) // only now, so that the witness sees every signal that this process catches
 	w, err := startWarden(cfg)
 	if err != nil {
 		return Outcome{}, fmt.Errorf("start the warden: %w", err)
@@ -75,7 +77,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 	goroutines.Go(func() {
 		if _, err := w.alarm.Read(make([]byte, 8)); err == nil {
 			close(late)
-			_ = w.process.Kill() // this ends the read below
+			_ = w.process.Kill() // unblocks Decode below
 		}
 	})
 
@@ -92,7 +94,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 		if r.Signal != 0 {
 			select {
 			case signals <- wardenSignal{r.Signal}:
-			default: // see signalsMax
+			default: // the channel is full: drop the signal
 			}
 			continue
 		}
@@ -100,7 +102,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 		goroutines.Go(func() { w.line.send(join(ctx, cfg, r.Pass, witness)) })
 	}
 	if !granted {
-		if state, err := w.process.Wait(); err == nil { // a signal may have come before the warden could catch it
+		if state, err := w.process.Wait(); err == nil { // a signal may have killed the warden during its startup
 			if s := state.Sys().(syscall.WaitStatus).Signal(); ends(s) {
 				return outcomeOf(report{Code: ExitSignal + int(s)}, witness), nil
 			}
@@ -121,7 +123,8 @@ func outcomeOf(r report, w *witness) Outcome {
 	}
 	w.catchUp()
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
-		// A command that cleans up after Ctrl-C and then fails must end the script too.
+		// After Ctrl-C, abort the calling script even if the command caught SIGINT and exited with
+		// its own error status.
 		if !w.saw(s).IsZero() && (r.Code == ExitSignal+int(s) || s == syscall.SIGINT && !r.Failed) {
 			o.Signal = s
 		}
@@ -129,8 +132,9 @@ func outcomeOf(r report, w *witness) Outcome {
 	return o
 }
 
-// takeOver kills the job of a warden that has died, or has missed its time. It returns when
-// nothing of the job is left. It gives up only after late is closed, because the lease is over then.
+// takeOver kills the job after the warden has died or missed the watchdog timer. It retries until no
+// process is left. It gives up only killTimeout after the timer has fired (late is closed), when the
+// lease has ended anyway.
 func takeOver(f *family, late <-chan struct{}) error {
 	cause := errNoWarden
 	select {
@@ -155,9 +159,9 @@ func takeOver(f *family, late <-chan struct{}) error {
 	}
 }
 
-// join adds this process to the session, so that the lock outlives a warden that is killed. It
-// closes the stream again: the agent knows the process without it, and an open stream would renew
-// the lease after the warden's death.
+// join adds this process to the session, so that the lock stays held if the warden is killed. It
+// then closes its stream, which would otherwise keep renewing the lease after the warden's death.
+// The agent still tracks this process.
 func join(ctx context.Context, cfg *Config, encoded string, w *witness) order {
 	ctx, cancel := context.WithTimeout(ctx, cfg.TTL)
 	defer cancel()
@@ -176,7 +180,7 @@ func join(ctx context.Context, cfg *Config, encoded string, w *witness) order {
 	}
 	member.Close()
 	select {
-	case <-w.ready: // from the command's start on, each signal must be witnessed
+	case <-w.ready: // the witness must be catching signals before the command starts
 	case <-ctx.Done():
 	}
 	return order{Joined: true}
@@ -186,13 +190,15 @@ func join(ctx context.Context, cfg *Config, encoded string, w *witness) order {
 type wardenProcess struct {
 	process *os.Process
 	line    *line
-	// alarm is a timer that the warden sets and the runner reads. It expires if the warden has
-	// not killed the job in time. Unlike Go's timers, it goes on while the host is suspended.
+	// alarm is a watchdog timer (timerfd) that the warden resets and the runner reads. It fires if
+	// the warden has not killed the job in time. Unlike Go's timers, it keeps counting while the
+	// host is suspended.
 	alarm *os.File
 }
 
-// startWarden starts the warden. It inherits the line and the alarm under the numbers that they
-// have here. So descriptors that the caller has passed on for the command keep their numbers.
+// startWarden starts the child that holds the lock. The child inherits the socket pair's end and
+// the timerfd without renumbering, so they cannot overwrite descriptors that the caller passed for
+// the command.
 func startWarden(cfg *Config) (*wardenProcess, error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -212,7 +218,7 @@ func startWarden(cfg *Config) (*wardenProcess, error) {
 	if err != nil {
 		return nil, errors.Join(err, w.line.file.Close(), w.alarm.Close())
 	}
-	w.process, _ = os.FindProcess(pid) // it never fails on Linux
+	w.process, _ = os.FindProcess(pid) // never fails on Linux
 	_ = far.Close()                    // otherwise send could block forever if the warden has died
 	w.line.send(cfg)
 	return w, nil

@@ -59,19 +59,20 @@ type Config struct {
 	// Reach is how long to wait if there is no agent on the socket. 0 means that the
 	// agent must be there already.
 	Reach time.Duration
-	// Answer is the timeout of the first try, even if Wait is shorter.
+	// Answer is the timeout for the agent's first response. It applies even if Wait is shorter.
 	Answer time.Duration
 	// Wait limits the wait for the lock. A negative value means to wait forever.
 	Wait     time.Duration
 	Priority int32
-	// Terms say how the lock is held.
+	// Terms select shared or semaphore mode, and the minimum and maximum hold time.
 	Terms Terms
 	// Metadata is what other users can see about the holder, and about a run that waits.
 	Metadata map[string]string
 	// StopTimeout is the time between SIGTERM and SIGKILL if the command is stopped. The
 	// SIGKILL must come before the lock's deadline, so this is at most half of the TTL.
 	StopTimeout time.Duration
-	// Linger is how long the processes that the command leaves behind may go on under the lock.
+	// Linger is how long processes left behind by the command may keep running, with the lock held,
+	// before they are stopped.
 	Linger time.Duration
 	// ConflictExit is the exit status if somebody else holds the lock.
 	ConflictExit int
@@ -82,18 +83,18 @@ type Config struct {
 	// Quiet says which messages Run leaves out. 1: that somebody else holds the lock, and
 	// what a run is waiting for. 2: all messages.
 	Quiet int
-	// Warden and Witness are the command lines of the processes that call Warden and Witness.
+	// Warden and Witness are the command lines that start the two helper processes, which call the
+	// functions of the same names.
 	Warden, Witness []string
 }
 
-// DefaultTTL is longer than that of the SDKs. If an agent is away for too long, the
-// command is stopped. That may cost hours of work, and the command cannot simply take the
-// lock again. The only cost of the longer TTL is that the locks of dead hosts are free
+// DefaultTTL is longer than the SDKs' default, because an agent outage that outlasts the lease
+// stops the command, which may lose hours of work. The cost is that a dead host's locks are freed
 // later.
 const DefaultTTL = 30 * time.Second
 
-// DefaultLinger is the default of Linger. It is meant for a filter that still has to write the
-// rest of the command's output.
+// DefaultLinger is the default of Linger. It lets a filter, such as tee, finish writing the
+// command's output.
 const DefaultLinger = 5 * time.Second
 
 // DefaultStopTimeout returns the default of StopTimeout for a TTL.
@@ -125,7 +126,7 @@ func (c *Config) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// lockBytesMax is a limit of the cluster.
+// lockBytesMax is the cluster's limit on the length of a lock name.
 const lockBytesMax = 512
 
 // validName uses the same rules as the agent, so that a wrong name is reported even if
@@ -150,11 +151,11 @@ func (c *Config) killMargin() time.Duration {
 	return min(max(c.TTL/10, 20*time.Millisecond), time.Second)
 }
 
-// stopReserve is how long before the lock's deadline a command must be told to stop, so that it
-// can be killed in time.
+// stopReserve is how long before the lock's deadline the command must get SIGTERM, so that SIGKILL
+// can still follow in time.
 func (c *Config) stopReserve() time.Duration { return c.StopTimeout + c.killMargin() }
 
-// failureStatus returns the exit status for a failure whose own status is code.
+// failureStatus returns the value of --error-exit-code if it is set, and otherwise code.
 func (c *Config) failureStatus(code int) int {
 	if c.FailureExit < 0 {
 		return code
@@ -162,7 +163,7 @@ func (c *Config) failureStatus(code int) int {
 	return c.FailureExit
 }
 
-// run is what the warden needs to talk to the agent and to the user.
+// run holds the settings, agent client and log of one raftlock run.
 type run struct {
 	cfg    Config
 	client *raftlock.Client
@@ -176,6 +177,6 @@ func printMessage(to io.Writer, format string, args ...any) {
 	_, _ = fmt.Fprintf(to, "raftlock: "+format+"\n", args...)
 }
 
-// IsTerminal reports whether f is a terminal, so that a person may be there. /dev/null is
-// not one.
+// IsTerminal reports whether f is a terminal. Other character devices, such as /dev/null, do not
+// count.
 func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }

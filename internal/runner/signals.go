@@ -16,7 +16,7 @@ import (
 var (
 	// ending lists the signals that are meant to end a job.
 	ending = []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
-	// messages lists the ending signals, and those that a job may use for its own purposes.
+	// messages lists the termination signals, plus SIGUSR1 and SIGUSR2.
 	messages = append([]syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2}, ending...)
 	// forwarded lists the signals that the runner passes on.
 	forwarded = append([]syscall.Signal{syscall.SIGWINCH, syscall.SIGTSTP, syscall.SIGCONT}, messages...)
@@ -31,13 +31,13 @@ func ends(s syscall.Signal) bool { return slices.Contains(ending, s) }
 // lost. The kernel also merges equal signals.
 const signalsMax = 32
 
-// catch catches signals, except those that were ignored when this process started. So signals
-// that nohup ignores stay ignored, for the command too. The others have their default action in
-// the programs that this process starts.
+// catch returns a channel that receives the given signals. Signals ignored at startup, as under
+// nohup, stay ignored here and in the command. Caught signals revert to their default action in
+// child programs.
 func catch(signals ...syscall.Signal) chan os.Signal {
 	c := make(chan os.Signal, signalsMax)
 	for _, s := range signals {
-		// signal.Ignored does not know about the signals of job control.
+		// Ask the kernel, because signal.Ignored does not track job control signals.
 		if sigaction(s, nil)[0] != ignoreAction {
 			signal.Notify(c, s)
 		}
@@ -54,13 +54,13 @@ const ignoreAction = 1 // SIG_IGN
 // sigaction sets the action of a signal, unless next is nil, and returns the one that it had.
 func sigaction(s syscall.Signal, next *action) (old action) {
 	const maskBytes = 8
-	// It fails only for a signal that does not exist or cannot be caught.
+	// rt_sigaction fails only for a signal that does not exist or cannot be caught.
 	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(next)), uintptr(unsafe.Pointer(&old)), maskBytes, 0, 0)
 	return old
 }
 
-// raise does to this process what the signal does by default, which os/signal cannot do for a
-// signal that it has caught. After SIGTSTP, raise returns when the process is continued.
+// raise delivers s to this process with its default action, which os/signal cannot restore after
+// catching s. For SIGTSTP, raise returns when the process is continued.
 func raise(s syscall.Signal) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

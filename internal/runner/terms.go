@@ -10,7 +10,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// permitsMax is a limit of the cluster.
+// permitsMax is the cluster's limit on the permits of a semaphore.
 const permitsMax = 4096
 
 // permitVariable names the variable in which the command finds the number of its permit.

@@ -18,25 +18,27 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// WardenCommand is the hidden command that calls Warden. A run recognizes the wardens of inner runs by it.
+// WardenCommand is the hidden command that calls Warden. A run also uses it to recognize the wardens of
+// nested runs in /proc.
 const WardenCommand = "__warden"
 
-// warden is the state of a Warden.
+// warden is the state of the child process that holds the lock and runs the command.
 type warden struct {
 	*run
 	line     *line
 	orders   chan order // closed when the runner is gone
 	alarm    int        // see wardenProcess.alarm
 	executed bool       // the command was executed, so its work may have begun
-	// early receives the ending signals that arrive before the job starts. The job would miss
-	// them, so it is not started.
+	// early receives termination signals that arrive before the job starts. If one has arrived, the
+	// job is not started, because it would never see that signal.
 	early      chan os.Signal
 	background sync.WaitGroup // for warnings
 }
 
-// Warden runs in a child of the runner. It waits for the lock, runs the command, and releases the
-// lock when the job is gone. If the runner dies, it kills the job. lineFD and alarmFD are the
-// descriptors that it has inherited. It returns an error only if it has no runner.
+// Warden is the main function of the child that raftlock run (the runner) starts. It waits for the
+// lock, runs the command, and releases the lock when the job is gone. If the runner dies, it kills
+// the job. lineFD and alarmFD are the descriptors that it has inherited. It returns an error only
+// if it cannot read its configuration from the runner.
 func Warden(ctx context.Context, lineFD, alarmFD int) error {
 	runner := os.Getppid()
 	own := catch(messages...)
@@ -53,7 +55,7 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 		return err
 	}
 	go func() {
-		for s := range own { // as from "kill $PPID" in the job, or "pkill -P" with the runner's id
+		for s := range own { // for example from "kill $PPID" in the job, or "pkill -P RUNNER_PID"
 			w.line.send(report{Signal: s.(syscall.Signal)})
 		}
 	}()
@@ -65,7 +67,7 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 	}
 	w.line.send(r)
 	if os.Getppid() == runner {
-		_ = unix.Kill(runner, syscall.SIGCONT) // a suspended runner has nothing left to wait for
+		_ = unix.Kill(runner, syscall.SIGCONT) // wake a suspended runner, so that it can exit
 	}
 	return nil
 }
@@ -81,7 +83,8 @@ func (w *warden) readOrders() {
 	}
 }
 
-// work returns the exit status, and an error for people.
+// work acquires the lock, runs the command and releases the lock. It returns the exit status, and
+// an error to print.
 func (w *warden) work(ctx context.Context) (code int, err error) {
 	w.client, err = raftlock.NewClient(raftlock.WithSocket(w.cfg.Socket), raftlock.WithTTL(w.cfg.TTL))
 	if err != nil {
@@ -110,15 +113,15 @@ func (w *warden) work(ctx context.Context) (code int, err error) {
 	return code, cmp.Or(err, releaseErr)
 }
 
-// setAlarm sets when the runner kills the job. 0 means never.
+// setAlarm sets the watchdog timer that makes the runner kill the job. 0 disarms it.
 func (w *warden) setAlarm(at time.Duration) {
-	// It fails only for a descriptor that is not a timer.
+	// timerfd_settime fails only for a descriptor that is not a timer.
 	_ = unix.TimerfdSettime(w.alarm, unix.TFD_TIMER_ABSTIME, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(at))}, nil)
 }
 
 // releaseLock releases the lock and ends the session. It waits for releaseTimeout at most, and not
-// past the lock's deadline. If the agent does not get the request, it notices when runner and
-// warden end.
+// past the lock's deadline. If the request is lost, the agent frees the lock when the runner and
+// the warden have exited.
 func (w *warden) releaseLock(ctx context.Context, session *raftlock.Session, lock *raftlock.Lock) error {
 	left := lock.Left()
 	if left == 0 {
@@ -127,8 +130,8 @@ func (w *warden) releaseLock(ctx context.Context, session *raftlock.Session, loc
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(left, releaseTimeout))
 	defer cancel()
 	if w.cfg.Terms.AtLeast > 0 && !w.executed {
-		// The command never ran, so do not keep the lock for its minimum time. Unlock waits for
-		// the answer.
+		// The command never ran, so do not keep the lock for its minimum time. Discard does not
+		// wait for the cluster's response; Unlock below does.
 		lock.Discard()
 	}
 	err := lock.Unlock(ctx)

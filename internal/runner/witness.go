@@ -12,22 +12,24 @@ import (
 	"time"
 )
 
-// WitnessName is the name under which the witness runs. It must not contain "raftlock": a signal
-// from "pkill -f raftlock" would then look as if the job had got it too.
+// WitnessName is the process name of the helper that detects signals sent to the whole process
+// group. It must not contain "raftlock", or "pkill -f raftlock" would look like such a signal and
+// not be forwarded to the job.
 const WitnessName = "signal-witness"
 
 const (
-	// roundTrip is a signal that only the runner sends to the witness. Signals with lower numbers
-	// are delivered first, so when it is reported, all earlier signals have been reported.
+	// roundTrip is the signal with which the runner flushes the witness's reports. Lower-numbered
+	// signals are delivered first, so once the witness reports roundTrip, it has reported all
+	// earlier signals.
 	roundTrip = syscall.Signal(60)
-	// witnessTimeout limits the wait for that report.
+	// witnessTimeout limits the wait for the witness to report roundTrip.
 	witnessTimeout = time.Second
 )
 
-// Witness runs in a process that stays in the caller's process group, and reports each signal that it
-// gets as one byte. Nobody has a reason to signal only the witness, so such a signal was sent to the
-// whole group or service, and the job got it too. The kernel gives the runner no other way to find
-// that out.
+// Witness is the main function of a helper process that detects signals sent to the whole process
+// group or service, which the kernel does not distinguish from others. It stays in the caller's
+// group, and reports each signal to the runner as one byte. Nobody signals this helper alone, so the
+// job has received each reported signal too.
 //
 // Witness returns when the runner is gone.
 func Witness() error {
@@ -38,7 +40,7 @@ func Witness() error {
 	}
 	line := os.NewFile(inheritedLine, "runner")
 	go func() {
-		for s := roundTrip; ; s = (<-signals).(syscall.Signal) { // the first report says that it is ready
+		for s := roundTrip; ; s = (<-signals).(syscall.Signal) { // the first report means "ready"
 			_, _ = line.Write([]byte{byte(s)}) // if the runner is gone, the read below ends
 		}
 	}()
@@ -49,7 +51,7 @@ func Witness() error {
 // witness is the runner's side of a Witness.
 type witness struct {
 	process *os.Process
-	ready   chan struct{} // closed when it reports signals, or is gone
+	ready   chan struct{} // closed when the witness is catching signals, or has exited
 	gone    chan struct{}
 	answers chan struct{} // gets a value for each roundTrip
 
@@ -88,7 +90,7 @@ func (w *witness) read(line *os.File) {
 		}
 	}
 	if state, err := w.process.Wait(); err == nil {
-		w.note(state.Sys().(syscall.WaitStatus).Signal()) // it may have come before the witness could catch it
+		w.note(state.Sys().(syscall.WaitStatus).Signal()) // a signal may have killed the witness during its startup
 	}
 }
 
@@ -114,7 +116,7 @@ func (w *witness) catchUp() {
 		return
 	}
 	select {
-	case <-w.answers: // a late one
+	case <-w.answers: // discard a late answer to an earlier call
 	default:
 	}
 	_ = w.process.Signal(roundTrip) // if it fails, the witness is gone

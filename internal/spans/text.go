@@ -13,7 +13,7 @@ import (
 // barWidth is the width of the bar that shows when a span began and ended.
 const barWidth = 24
 
-// meanings says what the agents' spans mean.
+// meanings maps the names of the agents' spans to descriptions for display.
 var meanings = map[string]string{
 	"serve":     "the request at its agent",
 	"forward":   "ask the leader",
@@ -25,7 +25,7 @@ var meanings = map[string]string{
 	"wait":      "in the lock's queue",
 }
 
-// acquires has the names of spans that are an acquire without a session.
+// acquires lists the span names of acquires made without a session.
 var acquires = []string{"POST /locks/acquire", "raftlock.v1.RaftLock/Acquire", "raftlock.v1.RaftLock/Take"}
 
 // IsAcquire reports whether an agent made the span for an application's acquire.
@@ -38,7 +38,7 @@ func (s *Span) IsWhole() bool {
 	return s.Find(func(s *Span) bool { return s.GetName() == "forward" && len(s.Below) == 0 }) == nil
 }
 
-// attribute returns the first value that a span of the tree has for an attribute of ours.
+// attribute returns the first value of the attribute "raftlock."+key in the span tree.
 func (s *Span) attribute(key string) string {
 	has := func(s *Span) bool { return Attribute(s.GetAttributes(), "raftlock."+key) != "" }
 	if found := s.Find(has); found != nil {
@@ -47,13 +47,13 @@ func (s *Span) attribute(key string) string {
 	return ""
 }
 
-// Step is a span as a person reads it. Its JSON has durations in nanoseconds.
+// Step is a span prepared for display. In JSON, its durations are in nanoseconds.
 type Step struct {
 	Name string `json:"name"`
-	// Means says what the step is. It is empty for the spans of other programs.
+	// Means describes the step. It is empty for the spans of other programs.
 	Means   string `json:"means"`
 	Process string `json:"process"`
-	// Holder names who had the lock when the step began, if the span says it.
+	// Holder names who had the lock when the step began, if the span records that.
 	Holder string `json:"holder"`
 	// Depth is the nesting level: 0 for the root span, 1 for its children, and so on.
 	Depth int `json:"depth"`
@@ -79,8 +79,8 @@ func (s *Span) Steps() []Step {
 	return steps
 }
 
-// Lines describes a tree to a person, with a line for each span. Names in it come from other
-// users, so the caller has to replace what is not printable.
+// Lines formats a span tree, one line per span. The names are untrusted, so the caller must replace
+// unprintable characters.
 func (s *Span) Lines() []string {
 	lines := []string{}
 	for _, x := range s.Steps() {
@@ -96,7 +96,8 @@ func (s *Span) Lines() []string {
 	return append(lines, fmt.Sprintf("trace %x", s.GetTraceId()))
 }
 
-// Summary says in one line how an acquire went, and who was in the way.
+// Summary returns one line with an acquire's outcome, its duration and the holder that it waited
+// for.
 func (s *Span) Summary() string {
 	text := fmt.Sprintf("%q: %s after %s", s.Lock(), s.Outcome(), durationText(s.Took()))
 	if wait := s.Named("wait"); wait != nil {
@@ -117,8 +118,8 @@ func (s *Span) Outcome() string {
 	return outcome
 }
 
-// Granted returns the token that ended a wait, and when that was, as the time since 1970. The token
-// is 0 if s is not such a wait.
+// Granted returns the fencing token and Unix time of the grant that ended a wait span. The token is
+// 0 if s has no "granted" event.
 func (s *Span) Granted() (token uint64, at time.Duration) {
 	for _, e := range s.GetEvents() {
 		if e.GetName() == "granted" {
@@ -128,14 +129,14 @@ func (s *Span) Granted() (token uint64, at time.Duration) {
 	return 0, 0
 }
 
-// HeldBy returns the token of the lock's holder when the span began, and a short name: the holder's
-// agent or, if it belongs to none, its owner. The token is 0 if the span does not say it.
+// HeldBy returns the token and a short name of the lock's holder when the span began. The name is
+// the holder's agent or, without an agent, its owner. The token is 0 if the span records no holder.
 func (s *Span) HeldBy() (token uint64, who string) {
 	a := s.GetAttributes()
 	return number(Attribute(a, "raftlock.holder.token")), cmp.Or(Attribute(a, "raftlock.holder.agent"), Attribute(a, "raftlock.holder.owner"))
 }
 
-// Holder names who had the lock when the span began. It returns "" if the span does not say it.
+// Holder names who had the lock when the span began. It returns "" if the span records no holder.
 func (s *Span) Holder() string {
 	token, _ := s.HeldBy()
 	if token == 0 {

@@ -27,7 +27,7 @@ func Trees(received []*otlp.ResourceSpans) []*Span {
 		for _, scope := range from.GetScopeSpans() {
 			for _, s := range scope.GetSpans() {
 				id := idOf(s.GetTraceId(), s.GetSpanId())
-				if byID[id] == nil { // an exporter may send it again
+				if byID[id] == nil { // an exporter may send a span twice
 					byID[id] = &Span{Span: s, Process: process}
 					all = append(all, byID[id])
 				}
@@ -47,7 +47,7 @@ func Trees(received []*otlp.ResourceSpans) []*Span {
 
 func idOf(trace, span []byte) string { return string(trace) + string(span) }
 
-// Began returns when the span began, as the time since 1970.
+// Began returns when the span began, as Unix time.
 func (s *Span) Began() time.Duration { return time.Duration(s.GetStartTimeUnixNano()) }
 
 // Took returns how long the span lasted.

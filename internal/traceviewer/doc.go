@@ -1,6 +1,5 @@
-// Package traceviewer receives spans over OTLP, as a collector does, and picks out the acquires that
-// were slow. It also serves a web page that draws them: where the time went, and who had the lock
-// meanwhile.
+// Package traceviewer receives spans over OTLP, as a collector does, and selects the slow acquires.
+// It also serves a web page that draws them: where the time went, and who had the lock meanwhile.
 //
 // Spans are kept in memory only, and the oldest are forgotten. Serve starts one goroutine, and
 // waits for it.

@@ -16,7 +16,7 @@ const (
 	grantsKept = 10_000
 )
 
-// drawing is an acquire as the page gets it. Durations are in nanoseconds.
+// drawing is the JSON form of an acquire for the web page. Durations are in nanoseconds.
 type drawing struct {
 	ID      string        `json:"id"`
 	Trace   string        `json:"trace"`
@@ -39,7 +39,7 @@ type holding struct {
 	To   time.Duration `json:"to"`
 }
 
-// grant is a lock that was granted to somebody who waited for it.
+// grant records that a waiter was granted a lock.
 type grant struct {
 	lock          string
 	token         uint64
@@ -48,8 +48,7 @@ type grant struct {
 	at            time.Duration // since 1970
 }
 
-// noteGrant remembers the grant that s ended with, if it is the span of such a wait. The caller
-// holds the mutex.
+// noteGrant records the grant if s is a wait span that ended in one. The caller holds r.mu.
 func (r *receiver) noteGrant(s *spans.Span) {
 	if token, at := s.Granted(); token != 0 {
 		r.grants = append(r.grants, grant{s.Lock(), token, s.Process, string(s.GetTraceId()), string(s.GetParentSpanId()), at})
@@ -77,11 +76,11 @@ func (r *receiver) drawings() []drawing {
 	return all
 }
 
-// holders returns who had the lock during a wait of the acquire s. The span of the wait names only
-// the first of them. The others waited too, so they are among the grants.
+// holders returns the lock's successive holders while the acquire s waited. The wait span names
+// only the first holder. Later holders were waiters themselves, so they are found in r.grants.
 //
-// Tokens tell who they were, and in which order: each holder's is higher than the one before. The
-// clocks of their hosts may differ, so the times are only good for drawing.
+// Holders are selected and ordered by fencing token, which rises with each grant. Timestamps are
+// less reliable, because the hosts' clocks may differ.
 func (r *receiver) holders(s, wait *spans.Span) []holding {
 	first, who := wait.HeldBy()
 	if first == 0 {
@@ -105,7 +104,7 @@ func (r *receiver) holders(s, wait *spans.Span) []holding {
 	return all
 }
 
-// who returns the name that the owner of a lock has chosen, or its agent if there is none.
+// who returns the owner name of a grant's request or, if that is unknown, the waiter's agent.
 func (r *receiver) who(g grant) string {
 	for _, received := range r.all[g.trace] {
 		if request := received.ScopeSpans[0].Spans[0]; string(request.GetSpanId()) == g.parent {

@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	// tracesKept is how many traces are remembered, and spansKept is how many spans of each. A
-	// program whose main loop has a span puts all of its acquires into one trace.
+	// tracesKept is how many traces are remembered, and spansKept is how many spans of each. The
+	// second limit is needed because a program with a span around its main loop puts all its
+	// acquires into one trace.
 	tracesKept = 10_000
 	spansKept  = 1000
-	// requestMax limits one request.
+	// requestMax limits the size of an OTLP request body, in bytes.
 	requestMax = 16 << 20
 	// spansTimeout is how long to wait for the spans of other agents. They send theirs every
 	// five seconds, unless OTEL_BSP_SCHEDULE_DELAY is set.
@@ -34,16 +35,17 @@ type receiver struct {
 
 	mu     sync.Mutex // guards the other fields
 	all    map[string][]*otlp.ResourceSpans
-	ids    []string // of the traces, the oldest first
+	ids    []string // trace ids, the oldest first
 	slow   []slowAcquire
-	ready  []*spans.Span // the slow acquires whose spans are there, the oldest first
+	ready  []*spans.Span // the slow acquires that are ready to show, the oldest first
 	grants []grant       // grants to waiters, the oldest first
 }
 
-// slowAcquire is an acquire that is shown as soon as the other agents have sent their spans.
+// slowAcquire is a slow acquire that is not shown yet, because spans from other agents may still
+// arrive.
 type slowAcquire struct {
 	trace, span string
-	until       time.Time // it is shown at this time, even if spans are missing
+	until       time.Time // when to show the acquire even if spans are missing
 }
 
 // receive answers a request of an OTLP exporter.
@@ -58,7 +60,7 @@ func (r *receiver) receive(w http.ResponseWriter, request *http.Request) {
 		return
 	}
 	r.add(received, time.Now())
-	w.Header().Set("Content-Type", "application/x-protobuf") // of an empty answer
+	w.Header().Set("Content-Type", "application/x-protobuf") // the response is an empty protobuf message
 }
 
 func readSpans(r *http.Request) (*otlp.TracesData, error) {
@@ -77,7 +79,7 @@ func readSpans(r *http.Request) (*otlp.TracesData, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A request to export traces has the form of TracesData.
+	// An OTLP export request has the same wire format as TracesData.
 	received := &otlp.TracesData{}
 	return received, proto.Unmarshal(text, received)
 }
@@ -96,7 +98,7 @@ func (r *receiver) add(received *otlp.TracesData, now time.Time) {
 				if slices.ContainsFunc(r.all[id], func(known *otlp.ResourceSpans) bool {
 					return bytes.Equal(known.ScopeSpans[0].Spans[0].GetSpanId(), s.GetSpanId())
 				}) {
-					continue // an exporter may send it again
+					continue // an exporter may send a span twice
 				}
 				if r.all[id] == nil {
 					r.ids = append(r.ids, id)
@@ -117,8 +119,8 @@ func (r *receiver) add(received *otlp.TracesData, now time.Time) {
 	}
 }
 
-// next returns the slow acquires whose spans have all arrived, or which have waited for them
-// long enough. It returns each one once.
+// next returns the slow acquires whose spans have all arrived, or whose spansTimeout has expired.
+// It returns each acquire once.
 func (r *receiver) next(now time.Time) []*spans.Span {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -37,20 +37,20 @@ type Server struct {
 func New(l net.Listener, slower time.Duration) *Server {
 	folder, err := fs.Sub(files, "files")
 	if err != nil {
-		panic(err) // the directory is part of the program
+		panic(err) // cannot happen: the directory is embedded
 	}
 	return &Server{receiver: receiver{slower: slower}, listener: l, secret: rand.Text(), page: page.New(folder)}
 }
 
-// Link is the address of the page. It has a secret, so that other users cannot read the names of
-// locks.
+// Link returns the page's URL. The URL contains a secret, so that other local users cannot read the
+// lock names.
 func (s *Server) Link() string { return fmt.Sprintf("http://%s/%s/", s.listener.Addr(), s.secret) }
 
 // Serve calls show for each slow acquire, until ctx ends or show returns an error.
 func (s *Server) Serve(ctx context.Context, show func(*spans.Span) error) error {
 	server := &http.Server{Handler: s, ReadHeaderTimeout: spansTimeout, ReadTimeout: time.Minute}
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(s.listener) }) // it fails only when it is closed
+	serving.Go(func() { _ = server.Serve(s.listener) }) // returns when the server is closed
 	defer func() { _ = server.Close(); serving.Wait() }()
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
@@ -78,12 +78,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1:
 		http.Error(w, "This is raftlock trace. It receives traces at /v1/traces. To see them, open the whole link that it has printed.", http.StatusNotFound)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
-		http.Error(w, "There is nothing to send to here.", http.StatusMethodNotAllowed)
+		http.Error(w, "This page accepts only GET and HEAD.", http.StatusMethodNotAllowed)
 	case name == "acquires":
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		_ = json.NewEncoder(w).Encode(s.drawings()) // it fails only if the browser has gone
+		_ = json.NewEncoder(w).Encode(s.drawings()) // fails only if the browser has disconnected
 	case s.page.Has(name):
 		s.page.Serve(w, r, name)
 	default:

@@ -1,9 +1,8 @@
-// Package typed reads values in the forms that people type. It exists so that flags,
-// environment variables, settings files and the JSON API accept the same forms, and
-// refuse others with the same words.
+// Package typed parses values that people type, so that flags, environment variables, settings
+// files and the JSON API accept the same forms and give the same errors.
 //
-// It never guesses. If a text has two possible meanings, the result is an error that
-// says what to write instead. The package starts no goroutine.
+// Ambiguous input is an error, and the error says what to write instead. The package starts no
+// goroutine.
 package typed
 
 import (
@@ -28,9 +27,9 @@ var units = map[string]time.Duration{
 // part matches a number, and the unit after it if there is one.
 var part = regexp.MustCompile(`^([0-9]+(?:\.[0-9]*)?|\.[0-9]+)\s*([\p{L}]*)\s*`)
 
-// Duration reads a length of time. It accepts all that [time.ParseDuration] accepts,
-// and also "10 s", "10sec", "5 minutes", "1h 30min" and "2d". The error quotes the text
-// and says what to write instead.
+// Duration parses a duration. It accepts all that [time.ParseDuration] accepts, and also "10 s",
+// "10sec", "5 minutes", "1h 30min" and "2d". The error quotes the text and says what to write
+// instead.
 func Duration(text string) (time.Duration, error) {
 	text = strings.Join(strings.Fields(text), " ") // tabs and repeated spaces become one space
 	if d, err := time.ParseDuration(text); err == nil {

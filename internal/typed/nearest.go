@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Nearest returns the name that was probably meant, or "" if none is similar.
+// Nearest returns the name most similar to a mistyped word, or "" if none is close.
 func Nearest(word string, names []string) string {
 	best, least := "", max(2, len(word)/3)+1
 	for _, name := range names {
@@ -22,8 +22,7 @@ func Nearest(word string, names []string) string {
 	return best
 }
 
-// distance returns how many letters must be added, removed or changed to turn one word
-// into the other.
+// distance returns the Levenshtein (edit) distance between two words.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

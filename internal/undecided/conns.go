@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// Conns is a list of such connections. The code that accepts a connection adds it, and
-// removes it after the handshake. Its methods may be called from any goroutine.
+// Conns is a bounded list of connections that are still in their handshake. The code that accepts a
+// connection adds it, and removes it after the handshake. Its methods may be called from any
+// goroutine.
 type Conns struct {
 	max int
 
@@ -20,9 +21,9 @@ type Conns struct {
 // New makes a list that has room for max connections.
 func New(max int) *Conns { return &Conns{max: max} }
 
-// Add adds a connection. If the list is full, Add closes the connection that has been in
-// it longest, so that many silent connections cannot keep out one that does speak. The
-// goroutine that reads from the closed connection gets an error.
+// Add adds a connection. If the list is full, Add closes the oldest connection, so that idle
+// connections cannot lock out real clients. The goroutine that reads from the closed connection
+// gets an error.
 //
 // After Close, Add closes the new connection and returns false.
 func (c *Conns) Add(conn net.Conn) bool {

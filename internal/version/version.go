@@ -21,8 +21,8 @@ type Info struct {
 // String returns the version as "version" prints it after the program's name.
 func (v Info) String() string { return fmt.Sprintf("%s (%s, %s)", v.Version, v.Commit, v.Go) }
 
-// Get returns the version of this program: that of the release, or else that of the module,
-// the commit, or "devel".
+// Get returns the version of this program: the first available of the release version, the module
+// version, the commit and "devel".
 func Get() Info {
 	build, ok := debug.ReadBuildInfo()
 	if !ok {

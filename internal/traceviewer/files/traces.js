@@ -2,10 +2,10 @@
 
 import { $, make, write, short, clock } from './dom.js';
 
-const pause = 1000; // milliseconds between two questions
-const quick = 0.01; // a step that took a smaller part of the time is hidden at first
+const pause = 1000; // polling interval in milliseconds
+const quick = 0.01; // steps below this fraction of the total time are hidden by default
 
-const items = new Map(); // of the list, by the id of their acquire
+const items = new Map(); // list elements by acquire id
 let acquires = [];
 let chosen = ''; // the id of the acquire that is shown
 let drawn = '';
@@ -17,7 +17,7 @@ function time(d) {
   return ms >= 1000 ? `${(ms / 1000).toFixed(2)}\u00a0s` : `${ms.toFixed(ms < 10 ? 2 : 0)}\u00a0ms`;
 }
 
-// place puts e where a piece of the acquire's time belongs.
+// Positions e on the timeline, given its start, its duration and the total duration.
 function place(e, from, took, all) {
   const part = (d) => Math.min(Math.max(d / Math.max(all, 1), 0), 1) * 100;
   e.style.left = `min(${part(from)}%, 100% - 3px)`;
@@ -34,7 +34,7 @@ function makeItem(a) {
   return e;
 }
 
-// An item stays the same element, so that it keeps the keyboard's focus.
+// Reuses existing list elements, so that keyboard focus survives a redraw.
 function drawList() {
   acquires.forEach((a, i) => {
     if (!items.has(a.id)) items.set(a.id, makeItem(a));
