@@ -53,12 +53,12 @@ type Agent struct {
 	publishing sync.Mutex // keeps an older state from being published after a newer one
 
 	wakeTicker chan struct{}      // capacity 1
-	askTicker  chan chan struct{} // questions to the ticker; see Progress
+	askTicker  chan chan struct{} // liveness probes of the ticker; see Progress
 	ended      chan struct{}      // closed when Run stops
 
 	clusterID atomic.Pointer[string]  // nil: this agent belongs to no cluster yet
 	problem   atomic.Pointer[string]  // see ReportProblem
-	stop      context.CancelCauseFunc // ends Run, which sets it before it starts anything
+	stop      context.CancelCauseFunc // cancels Run; set before any part starts
 }
 
 // New makes an Agent. It starts nothing.
@@ -82,9 +82,8 @@ func New(cfg Config) (*Agent, error) {
 	if cluster := a.bootstrap.ClusterID(); cluster == "" {
 		cfg.Gossip.Publish(id, "", false)
 	} else {
-		// Another agent may run on a copy of this data directory. Until belong knows
-		// that none does, this agent publishes no server id, so that nobody looks for
-		// the Raft server here.
+		// Publish no server id until belong has checked that no other agent runs on a copy of this
+		// data directory. Otherwise peers would look for the Raft server here.
 		cfg.Gossip.Publish("", cluster, false)
 	}
 	tracer := tracing.Of(cfg.TracerProvider)
@@ -121,7 +120,7 @@ func New(cfg Config) (*Agent, error) {
 		Network:   cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Disk: cfg.Store,
 		Clock: cfg.Clock, Wall: cfg.Wall, Rand: cfg.Rand, Stop: func(err error) { a.stop(err) }, Log: cfg.Log,
 	}); err != nil {
-		return nil, fmt.Errorf("load the record of recoveries: %w", err)
+		return nil, fmt.Errorf("load the cluster recovery history: %w", err)
 	}
 	a.router = route.New(route.Config{
 		Self: self, ClusterID: a.ClusterID, Server: a.server, Network: cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Parts: uplink.Parts{a.sessions, a.plain},
@@ -141,7 +140,7 @@ func (a *Agent) server() *linkpb.HelloServer {
 	}
 }
 
-// report adds to a heartbeat what the leader has to know of this agent's Raft server.
+// report adds the status of this agent's Raft server, disk and startup to a heartbeat.
 func (a *Agent) report(b *linkpb.Beat) {
 	if node := a.Node(); node != nil {
 		b.Applied = node.AppliedIndex()
@@ -171,12 +170,12 @@ func (a *Agent) nameOf(serverID string) string {
 	return ""
 }
 
-// consensus returns the configuration of the Raft server, except for what the server sets
-// itself when it starts.
+// consensus returns the Raft server's configuration. The server fills in the remaining fields when
+// it starts.
 func (a *Agent) consensus() consensus.Config {
 	cfg := a.cfg.Consensus
 	cfg.Address, cfg.Wall, cfg.Log = a.cfg.Address, a.cfg.Wall, a.cfg.Log
-	if a.cfg.Metrics != nil { // an interface that holds a nil pointer is not nil
+	if a.cfg.Metrics != nil { // a nil pointer would make a non-nil interface
 		cfg.Metrics = a.cfg.Metrics
 	}
 	cfg.Fatal = func(err error) { a.stop(fmt.Errorf("consensus: %w", err)) }
@@ -196,8 +195,8 @@ func (a *Agent) Watching() *watch.Hub { return a.watching }
 // lost.
 func (a *Agent) Recovery() *recovery.Recovery { return a.recovery }
 
-// Bootstrap returns the part that finds or founds the cluster. It reports the progress of the first
-// start.
+// Bootstrap returns the part that joins or creates the cluster, and reports the progress of the
+// first start.
 func (a *Agent) Bootstrap() *membership.Bootstrap { return a.bootstrap }
 
 // ReportProblem sets a text that says what is wrong with this agent. The status shows it
@@ -239,8 +238,8 @@ func (a *Agent) Doing() string {
 	return ""
 }
 
-// ForgetFounder abandons a bootstrap whose founder will not return, so that this agent is free to
-// join another cluster.
+// ForgetFounder abandons a bootstrap whose founder (the agent that creates the cluster) will not
+// return, so that this agent can join another cluster.
 func (a *Agent) ForgetFounder(clusterID string) error { return a.bootstrap.Forget(clusterID) }
 
 // Reach tells whether this agent reaches a leader: OK, NO_LEADER or NO_QUORUM.
@@ -250,8 +249,8 @@ func (a *Agent) Reach() api.Reason { return a.sessions.Reach() }
 // had applied when it answered the last heartbeat. 0 means that this agent has caught
 // up, to within the newest entries, or that it is not a voter.
 //
-// An agent that is behind still serves its applications. But do not stop another
-// voter now: this one cannot replace it yet.
+// An agent that is behind still serves its applications. But no other voter should be stopped until
+// this agent has caught up.
 func (a *Agent) Behind() uint64 { return a.raft.Behind() }
 
 // LeaderLink returns the leader that this agent is connected to: its server id, its address, and
@@ -290,7 +289,7 @@ func (a *Agent) HasReplica() bool { return a.raft.Replica() != nil }
 // applied.
 func (a *Agent) Leading() bool { return a.raft.Leader() != nil }
 
-// HandOver gives leadership to another voter, if this agent has it. See replica.Server.
+// HandOver transfers leadership to another voter, if this agent leads. See replica.Server.
 func (a *Agent) HandOver(ctx context.Context) error { return a.raft.HandOver(ctx) }
 
 // ReadStale reads from this agent's replica. If it has none, ReadStale asks other agents
@@ -322,7 +321,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer a.stop(nil)
 	stopObserving, err := a.cfg.Metrics.Observe(a.observed)
 	if err != nil {
-		return fmt.Errorf("metrics: %w", err)
+		return fmt.Errorf("register the agent's metrics: %w", err)
 	}
 	defer stopObserving()
 	var group sync.WaitGroup
@@ -347,9 +346,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	<-ctx.Done()
 	close(a.ended)
-	// The order matters. The streams end first, so that no application is told about
-	// the parts that stop after them. Raft ends last, because the other parts read
-	// from it.
+	// Close the application streams first, so that applications see no errors from the other parts'
+	// shutdown. Stop Raft last, because the other parts read from it.
 	a.sessions.Close()
 	a.plain.Close()
 	a.watching.Close()
@@ -361,9 +359,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	return err
 }
 
-// belong waits until it is decided to which cluster this agent belongs. If the agent
-// is a Raft member there, belong starts its Raft server. After that it runs the
-// bootstrap watch until ctx ends.
+// belong waits until bootstrap has chosen this agent's cluster, and starts the Raft server if the
+// agent is a member. It then runs the bootstrap watch until ctx ends.
 func (a *Agent) belong(ctx context.Context) error {
 	d, err := a.bootstrap.Run(ctx)
 	if err != nil {

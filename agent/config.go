@@ -20,18 +20,16 @@ import (
 	"github.com/raftlock/raftlock/telemetry"
 )
 
-// Gossip tells which other agents exist. Its answers may be old or wrong: they are
-// hints only.
+// Gossip lists the other agents. Its answers may be stale or wrong, so they are only hints.
 type Gossip interface {
 	membership.View
 	membership.Locator
-	// Publish tells the other agents which Raft server this agent is, and to which
-	// cluster it belongs. clusterID is empty as long as it belongs to none. While
-	// serverID is empty, the others do not look for a Raft server here. noRaft says that
-	// this agent runs none, so that nobody asks it who leads.
+	// Publish gossips this agent's Raft server id and its cluster id ("" if it has no cluster yet).
+	// While serverID is empty, peers do not look for a Raft server here. If noRaft is true, this
+	// agent runs no Raft server, and peers avoid asking it who leads.
 	Publish(serverID, clusterID string, noRaft bool)
-	// Claims returns the peer addresses of other agents that say they are that Raft
-	// server. These are hints: an earlier run of this same agent may be among them.
+	// Claims returns the peer addresses of other agents that gossip this server id. They are only
+	// hints, and may include an earlier run of this agent.
 	Claims(serverID string) []string
 	// Join merges this agent's gossip pool with that of the agent at a gossip address.
 	Join(ctx context.Context, gossipAddress string) error
@@ -43,9 +41,9 @@ type Config struct {
 	// Name is unique among agents. Address is where other agents reach the peer port.
 	Name    string
 	Address string
-	// Incarnation is a random number, drawn anew each time the agent starts.
+	// Incarnation is a random number, generated each time the agent starts.
 	Incarnation uint64
-	// Zone says where the host is. Voters are spread over the zones. Empty: unknown.
+	// Zone is the host's availability zone, or "" if unknown. Voters are spread across zones.
 	Zone string
 	// Software is the version of this program, as shown in the status. It may be empty.
 	Software string
@@ -66,11 +64,11 @@ type Config struct {
 
 	Network link.Network
 	Gossip  Gossip
-	// Store is the data directory. It has the small files of packages membership and
-	// recovery, and the one that Progress writes.
+	// Store is the data directory. It has the state files of packages membership and recovery, and
+	// the test file that Progress writes.
 	Store recovery.Disk
-	// Open opens the Raft stores. It is called each time the Raft server starts, so only
-	// if this agent is a Raft member.
+	// Open opens the Raft stores. It is called each time the Raft server starts, and so only on
+	// Raft members.
 	Open func() (*hraft.Stores, error)
 	// Transport returns the transport for the Raft messages of the given server. It
 	// must refuse messages that are meant for another server.
@@ -84,10 +82,9 @@ type Config struct {
 	Consensus consensus.Config
 	Log       *slog.Logger
 
-	// Gone reports whether a process that the log lists has certainly ended. After a
-	// restart the agent ends the sessions of dead processes on this proof. Gone is
-	// called from one goroutine and must be quick. If it is nil, no process is ever
-	// proven dead.
+	// Gone reports whether a process recorded in the Raft log has certainly exited. After a
+	// restart, the agent uses it to end the sessions of dead processes. Gone is called from one
+	// goroutine and must be quick. If it is nil, no process counts as dead.
 	Gone func(*command.Process) bool
 	// Admit says whether an identity may open a session or acquire a lock now (see
 	// session.Config). If it is nil, the answer is always yes.
@@ -104,8 +101,8 @@ type Config struct {
 	UDPProblem    func() string
 	NameOfStopped func(serverID string) string
 
-	// TracerProvider makes the spans of requests and of commits. If it is nil, this
-	// agent makes no spans, but still passes on the trace contexts of others.
+	// TracerProvider creates the spans of requests and commits. If it is nil, this agent creates no
+	// spans, but still propagates trace contexts.
 	TracerProvider trace.TracerProvider
 
 	// Metrics records the measurements. If it is nil, nothing is measured.

@@ -1,6 +1,6 @@
 // Package agent builds RaftLock on one host. It creates, starts and stops the parts, and dispatches
 // requests on the peer port to them. An [Agent] has these parts:
-//   - agent/membership finds the agent's cluster, or founds it, remembers the addresses of other
+//   - agent/membership joins or creates the agent's cluster, remembers the addresses of other
 //     agents, and looks for agents that run on a copy of this agent's data.
 //   - agent/replica runs the Raft server, if the agent is a member of the cluster's Raft group.
 //     While that server leads, agent/leader does the leader's work.

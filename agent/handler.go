@@ -84,9 +84,8 @@ func (a *Agent) Snapshot(ctx context.Context, q *linkpb.SnapshotRequest, send fu
 	return a.stale.SnapshotForOthers(ctx, q, send)
 }
 
-// Members returns the Raft configuration, and what the leader is going to change. It asks the
-// leader at this address. If that fails, it returns the configuration that this agent's own
-// replica has, and nothing else.
+// Members asks the leader at this address for the Raft configuration and its planned changes. If
+// that fails, Members returns only the configuration in this agent's own replica.
 func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswer {
 	if leader != "" && leader != a.cfg.Address {
 		if members, err := a.askMembers(ctx, leader); err == nil {

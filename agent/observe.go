@@ -9,8 +9,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry"
 )
 
-// censusAge is how long one count of sessions and holds is used for all scrapes.
-// Counting blocks the sessions, so it must not be done for every scrape.
+// censusAge is how long the count of sessions and holds is cached between scrapes. Counting locks
+// the session table, so it must not run for every scrape.
 const censusAge = 100 * time.Millisecond
 
 // census caches the last count of sessions, waits and holds.
@@ -20,7 +20,7 @@ type census struct {
 	last session.Census
 }
 
-// of returns the last count, or calls count if that one is too old.
+// of returns the cached result, or calls count if the result is too old.
 func (c *census) of(count func() session.Census) session.Census {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,7 +49,7 @@ func (a *Agent) observed() telemetry.State {
 		s.Serving = s.Serving && a.diskObstacle(members, a.ServerID()) == ""
 		s.Missing = make(map[string]bool)
 		for _, m := range members.Servers {
-			if name := a.nameOfMember(m); m.Voter { // a wiped host may have the name of its former server
+			if name := a.nameOfMember(m); m.Voter { // a wiped host's old and new server can share a name
 				s.Missing[name] = s.Missing[name] || m.Silent || m.Stalled || m.Unlinked
 			}
 		}

@@ -7,13 +7,13 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// seesNobody is the status of an agent that is either partitioned or the last one alive. It cannot
-// tell which, so it does not suggest a recovery.
+// seesNobody is the status of an agent that is either partitioned or the last one alive. The agent
+// cannot tell which, so the text does not suggest a recovery.
 const seesNobody = "sees no other agent, and the cluster may work without this host: " +
 	"check the network, and that --join names a host that runs"
 
-// findsNobody is appended to the status of a new agent whose join hosts do not answer. Without it,
-// the operator would start more new agents or change --initial, and get a second cluster.
+// findsNobody is appended to the status of a new agent whose join hosts do not answer. Without this
+// hint, the operator might start more new agents or change --initial, and get a second cluster.
 const findsNobody = "; sees no other agent: if the cluster exists already, check that --join names a host of it that runs"
 
 // newPeers makes the part that remembers the addresses of other agents.

@@ -49,11 +49,11 @@ type asked struct {
 //
 // No other agent is needed: an agent that is alone makes progress.
 //
-// ErrNoProgress names the part that had not answered when ctx ended, or gives the error with which
-// a part answered. The caller may ask again. Each probe costs two fsyncs.
+// The error wraps ErrNoProgress, and names the part that failed or had not answered when ctx ended.
+// The caller may retry. Each probe costs two fsyncs.
 //
-// An agent that is not a Raft member can serve without its disk. If the disk hangs there, the agent
-// only logs it. Progress works only while Run runs.
+// An agent that is not a Raft member can serve without its disk. A hung disk on such an agent is
+// only logged. Progress works only while Run runs.
 func (a *Agent) Progress(ctx context.Context) error {
 	q := a.ask()
 	select {
@@ -82,8 +82,7 @@ func (a *Agent) ask() *asked {
 	p.asked = q
 	p.count++
 	value := []byte(strconv.FormatUint(p.count, 10))
-	// Only the callers of Progress wait for this goroutine. If Run waited for it, a
-	// disk that hangs would keep the agent from stopping.
+	// Run does not wait for this goroutine, because a hung disk would then block shutdown.
 	go func() {
 		q.err = a.askParts(q, value)
 		p.mu.Lock()
@@ -144,7 +143,7 @@ func (a *Agent) probeConsensus() error {
 	if node == nil {
 		return nil
 	}
-	err := node.Probe(context.Background()) // it returns at the latest when the node is closed
+	err := node.Probe(context.Background()) // closing the node unblocks Probe
 	if a.Node() != node {
 		return nil // the server was stopped on purpose meanwhile
 	}
@@ -162,11 +161,11 @@ func (a *Agent) probeLeases() error {
 // disk that hangs could stay unnoticed: a leader with nothing to write goes on leading, and its
 // followers still receive its heartbeats.
 //
-// An error, such as a full disk, counts as an answer. The parts that need to write stop by
+// A write error, such as a full disk, does not fail the probe: parts that need to write stop by
 // themselves, and a forwarder can work with a full disk.
 //
-// An agent that is not a Raft member does not wait for its disk at all. If the disk hangs, the
-// agent logs this when the next probe finds the last write still unfinished.
+// An agent that is not a Raft member does not wait for its disk at all. It logs a warning if the
+// previous probe's write is still unfinished.
 func (a *Agent) probeDisk(value []byte) error {
 	if a.Node() != nil {
 		a.write(value)

@@ -11,7 +11,7 @@ import (
 type startup struct {
 	mu     sync.Mutex // guards the rest
 	over   bool
-	awaits string // what the leader said last
+	awaits string // what the agent waits for, as last reported
 }
 
 // heard records what the leader says this agent is waiting for; "" means that it is ready. Leaders
@@ -39,7 +39,7 @@ func (s *startup) waitsFor() string {
 // its log, and "" otherwise. An election that needs such a voter takes seconds longer.
 func (a *Agent) awaitsVerification(b *linkpb.BeatAnswer) string {
 	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE {
-		return "" // a voter that was replaced while it was away does not learn that from Raft
+		return "" // removed while offline, although the local Raft state may still say voter
 	}
 	node := a.Node()
 	if node == nil || a.startup.waitsFor() == "" || node.LogVerified() || a.raft.Role() != telemetry.Voter {
@@ -48,9 +48,9 @@ func (a *Agent) awaitsVerification(b *linkpb.BeatAnswer) string {
 	return "waiting until this voter has verified its log"
 }
 
-// Starting says why this agent is not ready yet. It becomes empty, and stays so, once the leader
-// has found that the cluster can tolerate stopping another host. The agent serves applications
-// before that too.
+// Starting says why this agent is not ready yet. The result is "" for good once the leader has
+// found that the cluster can tolerate stopping another host. The agent serves applications even
+// before it is ready.
 func (a *Agent) Starting() string {
 	if a.startup.waitsFor() != "" && a.Leading() && len(a.raft.Servers()) == 1 {
 		a.startup.heard("") // there is nobody to wait for

@@ -15,9 +15,9 @@ import (
 // namedMax is how many agents one message lists.
 const namedMax = 7
 
-// Survey returns the members for raftlock status, with their names, and adds blocked ports and hung
-// disks to the outlook. If no leader is reachable, it asks the voters directly and marks those that
-// do not answer as silent. obstacle says why this host cannot get locks, if Reach does not explain
+// Survey returns the named members for raftlock status, and adds blocked ports and hung disks to
+// members.Outlook. If no leader is reachable, Survey asks the voters directly, and sets Silent on
+// any that do not answer. obstacle says why this host cannot get locks, if Reach does not explain
 // it.
 func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string) {
 	members = a.Members(ctx, leader)
@@ -68,8 +68,8 @@ const (
 	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)"
 )
 
-// askVoters asks all agents that may vote who leads. It marks the members that do not answer. If
-// this agent has no list of the members, it fetches one from another agent.
+// askVoters asks every possible voter who the leader is, and sets Silent on members that do not
+// answer. If this agent has no member list, it fetches one from another agent.
 func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (causes []string, obstacle string) {
 	asking, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
@@ -104,7 +104,7 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 	if len(blocked) > 0 {
 		cause := "this agent gets no answer from " + someOf(blocked) + checkPeerPort
 		if len(members.Servers) == 0 {
-			return nil, cause // nothing says that a voter is down
+			return nil, cause // without a member list, no voter is known to be down
 		}
 		causes = append(causes, cause)
 	}

@@ -31,7 +31,7 @@ const (
 
 var errTooLong = fmt.Errorf("the line is longer than %d MiB, which is the limit", lineBytesMax>>20)
 
-// Host keeps the sessions: *session.Host.
+// Host manages the sessions. *session.Host implements it.
 type Host interface {
 	Serve(context.Context, session.Stream, session.Peer) error
 	Refused(p session.Peer, acquire bool, why api.Reason, detail string)
@@ -49,7 +49,7 @@ type Config struct {
 	CountMemory func(bytes int)
 }
 
-// conn is one connection. To the Host it is a session.CountedStream.
+// conn is one client connection. It implements session.CountedStream.
 type conn struct {
 	cfg    Config
 	socket net.Conn
@@ -121,7 +121,7 @@ func (c *conn) read() {
 	}
 }
 
-// readLine returns the next line, and the memory that it has counted for it.
+// readLine returns the next line, and the bytes charged to CountMemory for that line.
 func (c *conn) readLine(in *bufio.Reader) (line []byte, counted int, err error) {
 	for {
 		part, err := in.ReadSlice('\n')
@@ -160,7 +160,7 @@ func (c *conn) say(m reply) {
 	if c.closed {
 		return
 	}
-	line, _ := json.Marshal(m) // it has only strings and whole numbers
+	line, _ := json.Marshal(m) // cannot fail: a reply has only strings and integers
 	if len(c.unsent)+len(line) >= unsentBytesMax {
 		c.giveUp()
 		return
@@ -183,7 +183,8 @@ func (c *conn) write() {
 		if len(lines) == 0 {
 			return
 		}
-		// If this fails, the client has hung up. The reader finds that out after the client's last lines.
+		// A write error means that the client hung up. The reader detects that after reading the
+		// remaining lines.
 		_, _ = c.socket.Write(lines)
 		c.CountMemory(-len(lines))
 	}

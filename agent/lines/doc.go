@@ -2,8 +2,8 @@
 // is an adapter for session.Host, and does for a client what an SDK does on a session stream.
 // Design section 7 has its rules.
 //
-// It keeps nothing beyond one connection. A client's ids are the sequences in the log, and each
-// hello lists the client's holds and waits.
+// No state outlives a connection. A client's request ids serve as the session's sequence numbers in
+// the Raft log, and each hello lists the client's holds and waits.
 //
 //   - conn.go reads and writes lines, with size limits.
 //   - messages.go decodes them.

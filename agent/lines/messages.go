@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// numberMax is the highest whole number that every JSON parser keeps exact.
+	// numberMax is the largest integer that every JSON parser represents exactly.
 	numberMax = 1<<53 - 1
-	// requestBytesMax limits every message but hello. The longest valid one has less than half of
-	// it.
+	// requestBytesMax limits every message but hello. The longest valid message is under half this
+	// size.
 	requestBytesMax = 64 << 10
 	keyBytesMin     = 32
 	keyBytesMax     = 128
-	// listedMax exceeds locksMax, because a disconnected client can add locks without learning that
-	// they are refused.
+	// listedMax limits the locks listed in a hello. It exceeds locksMax, because a disconnected
+	// client can request more locks without learning that they are refused.
 	listedMax = command.NamedMax
 )
 
@@ -77,7 +77,7 @@ type pingMessage struct {
 	Now *float64 `json:"now"`
 }
 
-// reply is any message of the agent.
+// reply is any message from the agent to the client.
 type reply struct {
 	Op       string  `json:"op"`
 	ID       uint64  `json:"id,omitempty"`
@@ -92,7 +92,7 @@ type reply struct {
 }
 
 func decodeHead(line []byte) (h head, err error) {
-	if !utf8.Valid(line) { // the decoder would replace the bytes, and two names would become one
+	if !utf8.Valid(line) { // the decoder would replace invalid bytes, so lock names could collide
 		return h, errors.New("the line is not valid UTF-8")
 	}
 	err = json.Unmarshal(line, &h)
@@ -107,7 +107,8 @@ func decodeRequest(line []byte, m any) error {
 	return explain(strictDecoder(line).Decode(m))
 }
 
-// strictDecoder refuses unknown fields: a typing error must not change the kind of a lock.
+// strictDecoder refuses unknown fields: a misspelled field such as "shared" must not silently
+// change the lock's mode.
 func strictDecoder(data []byte) *json.Decoder {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
@@ -118,11 +119,11 @@ func strictDecoder(data []byte) *json.Decoder {
 func (l *list) UnmarshalJSON(data []byte) error {
 	d := strictDecoder(data)
 	if first, _ := d.Token(); first != nil && first != json.Delim('[') {
-		return errors.New("locks must be a list")
+		return errors.New(`hello: "locks" must be a list`)
 	}
 	for d.More() {
 		if len(*l) == listedMax {
-			return fmt.Errorf("locks has more than %d entries, which is the limit", listedMax)
+			return fmt.Errorf(`hello: "locks" must have at most %d entries`, listedMax)
 		}
 		var x listed
 		if err := d.Decode(&x); err != nil {
@@ -147,19 +148,19 @@ func decodeHello(line []byte) (*helloMessage, error) {
 	case m.TTL < ttlMin || m.TTL > ttlMax:
 		return nil, fmt.Errorf("ttl_ms must be from %d to %d, got %d", int(ttlMin), int(ttlMax), m.TTL)
 	case m.ID > 1 && m.Until == nil:
-		return nil, fmt.Errorf("until is missing: id %d resumes a session, and only id 1 opens one", m.ID)
+		return nil, fmt.Errorf(`hello: "until" is required to resume a session (id is %d; a new session has id 1)`, m.ID)
 	}
 	seen := make(map[uint64]bool)
 	for _, x := range m.Locks {
 		if seen[x.ID] {
-			return nil, fmt.Errorf("locks has id %d twice", x.ID)
+			return nil, fmt.Errorf(`hello: id %d appears twice in "locks"`, x.ID)
 		}
 		seen[x.ID] = true
 		if x.ID == 0 || x.ID >= m.ID {
-			return nil, fmt.Errorf("locks has id %d: it must be at least 1, and below the id of hello, %d", x.ID, m.ID)
+			return nil, fmt.Errorf(`hello: id %d in "locks" must be at least 1 and less than hello's id (%d)`, x.ID, m.ID)
 		}
 		if complaint := command.ValidName(x.Name); complaint != "" && x.Token != 0 {
-			return nil, fmt.Errorf("locks has id %d with a token and an invalid name: %s", x.ID, complaint)
+			return nil, fmt.Errorf(`hello: the held lock with id %d in "locks" has an invalid name: %s`, x.ID, complaint)
 		}
 	}
 	return m, checkNow(m.Now)
@@ -167,10 +168,10 @@ func decodeHello(line []byte) (*helloMessage, error) {
 
 func checkNow(now *float64) error {
 	if now == nil {
-		return errors.New("now is missing")
+		return errors.New(`the field "now" is missing`)
 	}
 	if *now < 0 || *now > numberMax {
-		return fmt.Errorf("now must be from 0 to 2^53 - 1, got %v", *now)
+		return fmt.Errorf(`the field "now" must be from 0 to 2^53 - 1, got %v`, *now)
 	}
 	return nil
 }
@@ -203,7 +204,7 @@ func (t traced) trace() *api.Trace {
 	return &api.Trace{Traceparent: t.Traceparent, Tracestate: t.Tracestate}
 }
 
-// wanted says in JSON's words what a field of each type takes.
+// wanted describes each Go field type in JSON terms, for error messages.
 var wanted = map[reflect.Kind]string{
 	reflect.String:  "a string",
 	reflect.Bool:    "true or false",

@@ -17,8 +17,8 @@ import (
 const (
 	// locksMax limits the holds and waits of one connection.
 	locksMax = 4096
-	// window limits the acquires sent beyond the acknowledged mark, so that their stored answers
-	// stay within command.AnswersMax.
+	// window limits how many acquires are sent after the oldest unanswered one. The cluster stores
+	// answers until they are acknowledged, and keeps at most command.AnswersMax.
 	window = command.AnswersMax / 2
 	// entryBytes is the memory overhead of a lock, a request or a metadata pair.
 	entryBytes = 128
@@ -26,36 +26,37 @@ const (
 
 // state is what one connection knows of the session.
 type state struct {
-	hello   *helloMessage // nil: it has not come yet
+	hello   *helloMessage // nil until hello is received
 	highest uint64        // the highest id that was read
 	locks   map[uint64]*lock
 	// greeted is the clock reading from hello, and pinged the latest one.
 	greeted, pinged reading
 
 	listAnswered, welcomed bool
-	// deadline is the holder deadline, and until is its last value sent to the client, on the
-	// client's clock.
+	// deadline is the holder deadline on the agent's clock. until is the deadline last sent to the
+	// client, on the client's clock.
 	deadline time.Duration
 	until    int64
 
 	// Requests queued for the Host: at most one acquire and one release or cancel for each lock.
-	first          *api.SessionRequest // the open or resume, and then the list
+	first          *api.SessionRequest // the open or resume, then the reconcile
 	ends, acquires []*api.SessionRequest
 	beat, ack      bool
 	// closing is set when the client sends close, and ended when the Host has received it.
 	closing, ended bool
 
-	// Every id up to mark is answered. above are the later ones that the Host has got.
+	// All request ids up to mark are answered. above lists the higher ids already passed to the
+	// Host.
 	mark  uint64
 	above []uint64
 }
 
 // lock is a hold or a wait of the client.
 type lock struct {
-	queued   *api.SessionRequest // its acquire, until the Host gets it
+	queued   *api.SessionRequest // the acquire, until it is passed to the Host
 	answered bool
-	hold     *api.Standing // nil: it is not granted
-	token    uint64        // the client has it, or was sent it
+	hold     *api.Standing // nil until the lock is granted
+	token    uint64        // the fencing token, once sent to the client
 	unlocked bool
 	revoked  bool
 	asked    *reply // the last "asked" message that was sent
@@ -94,8 +95,8 @@ func (c *conn) takeHello(line []byte) error {
 	c.hello, c.highest = m, m.ID
 	c.greeted = reading{*m.Now, c.cfg.Clock()}
 	c.pinged = c.greeted
-	// The resume itself acknowledges every older id. So an acquire that has not arrived never will,
-	// and a hold that the client does not list any more keeps its minimum time.
+	// A resume acknowledges every older id. The cluster then rejects a delayed acquire with such an
+	// id, and a hold missing from the client's list still keeps its minimum hold time.
 	c.mark = m.ID - 1
 	c.CountMemory(len(line))
 	for _, x := range m.Locks {
@@ -119,7 +120,8 @@ func (c *conn) takeHello(line []byte) error {
 	return nil
 }
 
-// SessionID returns the id of the session with this key. Everybody can see the id, but not the key.
+// SessionID returns the id of the session with this key. The id is public, so it is a hash of the
+// secret key.
 func SessionID(key string) session.ID {
 	sum := sha256.Sum256([]byte("raftlock session id\x00" + key))
 	return session.ID(sum[:])
@@ -136,7 +138,7 @@ func (c *conn) add(id uint64, l *lock) {
 // request and not the connection.
 func (c *conn) takeLock(id uint64, line []byte) error {
 	if id <= c.highest || id > numberMax {
-		return fmt.Errorf("id must be above the last one, %d, and below 2^53, got %d", c.highest, id)
+		return fmt.Errorf("lock: id must be greater than the previous id (%d) and less than 2^53, got %d", c.highest, id)
 	}
 	c.highest = id
 	c.add(id, &lock{})
@@ -163,16 +165,16 @@ func (c *conn) takeUnlock(line []byte) error {
 	l := c.locks[m.ID]
 	switch {
 	case m.ID == 0 || m.ID > c.highest:
-		return fmt.Errorf("unlock has id %d, which no lock request has used: the last id was %d", m.ID, c.highest)
-	case l == nil || l.unlocked: // it is gone, or will be
+		return fmt.Errorf("unlock: no lock request has id %d (the highest id so far is %d)", m.ID, c.highest)
+	case l == nil || l.unlocked: // already released, or the release is in progress
 	case m.Token != 0 && m.Token != l.token:
-		return fmt.Errorf("unlock has token %d, which id %d was not given: send the token of held, or none", m.Token, m.ID)
+		return fmt.Errorf(`unlock: token %d is wrong for id %d: send the token from the "held" message, or omit it`, m.Token, m.ID)
 	case l.queued != nil:
 		c.acquires = slices.DeleteFunc(c.acquires, func(r *api.SessionRequest) bool { return r == l.queued })
 		c.CountMemory(-sizeOf(l.queued))
 		l.unlocked = true
 		c.gone(m.ID, api.Reason_REASON_CANCELLED, "")
-	case m.Token == 0: // no work has begun, so no minimum time is kept
+	case m.Token == 0: // the client never used the lock: cancel, to skip the minimum hold time
 		l.unlocked = true
 		c.cancel(m.ID)
 	default:
@@ -195,7 +197,7 @@ func (c *conn) takePing(line []byte) error {
 		return err
 	}
 	c.pinged, c.beat = reading{*m.Now, c.cfg.Clock()}, true
-	c.sayValid() // the reading before this one may have been delayed
+	c.sayValid() // a less delayed clock reading can yield a later deadline
 	return nil
 }
 
@@ -222,7 +224,8 @@ func acquireOf(r *api.SessionRequest) *api.Acquire {
 	return r.GetAcquire()
 }
 
-// Recv implements session.Stream. If the client has hung up, Recv first returns its unlocks and its close.
+// Recv implements session.Stream. If the client has hung up, Recv returns its pending unlock and
+// close requests before the error.
 func (c *conn) Recv() (*api.SessionRequest, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -249,7 +252,7 @@ func (c *conn) Recv() (*api.SessionRequest, error) {
 
 func (c *conn) isAnswered(id uint64) bool { return c.locks[id] == nil || c.locks[id].answered }
 
-// next returns the most urgent request that the Host can get now, or nil.
+// next returns the most urgent request that is ready for the Host, or nil.
 func (c *conn) next() (r *api.SessionRequest) {
 	leaving := c.closing || c.readErr != nil
 	switch {

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlock/raftlock/lease"
 )
 
-// The client is told of a new deadline only if it has moved by TTL/stepFraction. The Host moves it
-// more often if another session has a shorter TTL.
+// The client is sent a new deadline only after it has advanced by TTL/stepFraction. The Host
+// advances it in smaller steps if another session has a shorter TTL.
 const stepFraction = 20
 
 // Send implements session.Stream. It never blocks.
@@ -50,7 +50,8 @@ func (c *conn) attached(a *api.Attached) {
 		c.end(a.Reason, a.Detail)
 		return
 	}
-	// After a restart, the Host's deadline may be the one that hello gave it, which no leader has confirmed.
+	// Cap the deadline: after an agent restart, the Host may only be echoing the client's own value
+	// from hello, which no leader has confirmed.
 	c.deadline = min(time.Duration(a.DeadlineNanos), lease.HolderDeadline(c.greeted.agent, time.Duration(a.TtlNanos)))
 	c.mark = c.hello.ID
 	if c.hello.ID == 1 {
@@ -66,9 +67,9 @@ func (c *conn) attached(a *api.Attached) {
 	c.first = &api.SessionRequest{Request: &api.SessionRequest_Reconcile{Reconcile: list}}
 }
 
-// welcome sends "welcome" once the client has been told of every hold that is gone or revoked. Only
-// then may its deadline move. The Host's Reconciled alone is not enough, because it may answer the
-// list of an earlier connection.
+// welcome sends "welcome" once the client has been told of every hold that is gone or revoked. The
+// client's deadline must not be extended before that. A Reconciled response alone is not enough,
+// because it may answer the lock list of an earlier connection.
 func (c *conn) welcome() {
 	if c.welcomed || !c.listAnswered || slices.ContainsFunc(c.hello.Locks, func(x listed) bool { return !c.isAnswered(x.ID) }) {
 		return
@@ -89,7 +90,7 @@ func (c *conn) sayValid() {
 	}
 }
 
-// sayHeld sends what is new about a hold: the grant, and any request to release it.
+// sayHeld sends a hold's grant and any request to release it, unless they were sent already.
 func (c *conn) sayHeld(id uint64, l *lock) {
 	if !c.welcomed || l.hold == nil || l.unlocked || l.revoked {
 		return
@@ -108,7 +109,7 @@ func (c *conn) sayHeld(id uint64, l *lock) {
 	}
 }
 
-// update handles what the Host says about an acquire.
+// update handles an acquire's new status from the Host.
 func (c *conn) update(st *api.Standing, detail string) {
 	l := c.locks[st.Seq]
 	if l == nil || l.queued != nil { // if still queued, st is about an earlier connection's use of this id
@@ -119,7 +120,7 @@ func (c *conn) update(st *api.Standing, detail string) {
 	case st.State == api.Standing_STATE_GONE:
 		c.gone(st.Seq, st.Reason, detail)
 	case st.State == api.Standing_STATE_WAITING:
-		if l.hold == nil && !l.unlocked { // the answer to a list can come after a newer grant
+		if l.hold == nil && !l.unlocked { // a stale reconcile answer can arrive after the grant
 			c.say(reply{Op: "waiting", ID: st.Seq, Position: st.Position})
 		}
 	case !st.Revoked:
@@ -135,10 +136,11 @@ func (c *conn) update(st *api.Standing, detail string) {
 	}
 }
 
-// again lists the reasons that become AGAIN if the client never heard of a grant.
+// again lists the reasons that are sent as AGAIN (retry the request) if the client never saw a
+// grant.
 var again = []api.Reason{api.Reason_REASON_LOST, api.Reason_REASON_REVOKED, api.Reason_REASON_CANCELLED, api.Reason_REASON_USED_UP}
 
-// gone forgets an id, and tells the client.
+// gone removes a hold or wait, and sends the client a "gone" message.
 func (c *conn) gone(id uint64, why api.Reason, detail string) {
 	l := c.locks[id]
 	delete(c.locks, id)
@@ -153,8 +155,8 @@ func (c *conn) gone(id uint64, why api.Reason, detail string) {
 // passing lists the temporary reasons, after which another hello may succeed.
 var passing = []api.Reason{api.Reason_REASON_QUEUE_FULL, api.Reason_REASON_RATE_LIMITED, api.Reason_REASON_SUPERSEDED}
 
-// end closes the connection. It sends bye only for a final reason, because on bye the client drops
-// all its locks.
+// end closes the connection. It sends "bye" only for a permanent error, because "bye" makes the
+// client drop all its locks.
 func (c *conn) end(why api.Reason, detail string) {
 	m := reply{Op: "bye", Reason: reasons.Name(why), Message: detail}
 	if slices.Contains(passing, why) {

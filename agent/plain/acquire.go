@@ -16,66 +16,64 @@ import (
 
 const (
 	// waitTTL is the base lease of a wait, whatever TTL the caller wants for the lock. It limits
-	// how long a wait outlives its agent. Otherwise a caller that left while its agent was down
-	// could still be granted the lock, and block it for its whole TTL.
+	// how long a wait stays queued after its agent dies. Otherwise the lock could be granted to a
+	// caller that has left, and stay blocked for the whole TTL.
 	waitTTL = 10 * time.Second
-	// Renewing a wait costs a log entry every third of its lease. Each request in flight adds
-	// waitTTLShare to the lease, so callsMax waits write fewer than 400 entries a second instead of
-	// 1200.
+	// Each request in flight lengthens the lease of a wait by waitTTLShare, to limit Raft log
+	// traffic. A wait is renewed every third of its lease, so callsMax waits write fewer than 400
+	// entries a second instead of 1200.
 	waitTTLShare  = 8 * time.Millisecond
 	renewFraction = 3
-	// waitAhead is how much longer the lease of a wait lasts than the wait itself. If the
-	// lock is granted at the last moment, the grant must live until the agent has heard
-	// of it.
+	// waitAhead is how long a wait's lease outlasts the wait's timeout, so that a last-moment grant
+	// does not expire before the agent learns of it.
 	waitAhead = time.Second
 	// A grant is reported only if at least TTL/AheadFraction is left before the holder deadline.
 	// Otherwise the agent renews first.
 	AheadFraction = 6
 )
 
-// requestKey names one request of a plain session, as its callers do.
+// requestKey identifies an acquire by its plain session (owner and lock) and the caller's request
+// id.
 type requestKey struct {
 	session fsm.ID
 	request string // the caller's request id
 }
 
-// wait is one caller's acquire. Several callers can wait under one name: this happens if a
-// request is repeated while its first caller still waits.
+// wait is one caller's acquire. Several waits share one waitName if a request is retried while its
+// first caller still waits.
 type wait struct {
 	key   requestKey
 	want  *command.PlainAcquire // what the caller asked for
 	terms *command.Terms
-	soon  chan struct{} // capacity 1: ask the log again now
+	soon  chan struct{} // capacity 1; triggers an immediate resend
 
-	// These fields belong to the goroutine of the caller. queues: the cluster answered
-	// that the request is in the lock's queue. granted: the cluster answered that the
-	// request holds the lock, with the short lease of a wait. From then on, the agent asks
-	// for the lease that the caller wants.
+	// Only the caller's goroutine uses these fields. queues is true once the request is in the
+	// lock's queue. granted is true once the lock is granted with a wait's short lease; the agent
+	// then requests the caller's full TTL.
 	queues, granted bool
-	// answered is when the last answered request was first sent, and lease is the TTL in its
-	// answer. missed is true if the lock may have been granted and lost again without this agent
-	// noticing.
+	// answered is the send time of the latest answered request, and lease is the TTL in its answer.
+	// missed is true if the lock may have been granted and lost again without this agent noticing.
 	answered, lease time.Duration
 	missed          bool
 
 	// asked and queued are times for metrics. The Client's mutex guards queued.
 	asked, queued time.Duration
-	name          *waitName // the name of the request in the log; nil: it does not wait
+	name          *waitName // the request's id in the Raft log; nil for a try
 }
 
-// Acquire acquires a lock for a caller without a session (design section 6). With a request
-// id, it waits until ctx ends, and keeps the wait alive meanwhile. When ctx ends, it
-// cancels the wait and returns a *WaitOver. The cancel is sent again over every later link
-// until it is applied, for as long as the lease of the wait could last.
+// Acquire acquires a lock for a caller without a session (design section 6). With a request id, it
+// waits until ctx ends, and keeps the wait alive meanwhile. When ctx ends, it cancels the wait and
+// returns a *WaitOver. The cancel is resent after each reconnect, until it is applied or the wait's
+// lease must have expired.
 //
-// A wait has a short lease of its own (waitTTL), which ends soon after ctx. Once the lock
-// is granted, the Client first asks for the lease that the caller wants, and answers only
-// when the log has it. When the Client closes, it cancels nothing: if the caller sends the
-// same request to another agent before the wait's lease ends, the request keeps its place
-// in the queue.
+// A wait has a short lease of its own (waitTTL), which ends soon after ctx. Once the lock is
+// granted, the Client requests the caller's full TTL, and answers only after that is committed.
+// Close cancels no wait: if the caller sends the same request to another agent before the wait's
+// lease ends, the request keeps its place in the queue.
 //
-// If terms is nil, the lock is exclusive. If limit is not 0, the request leaves the queue when that time has passed since the call. Only ctx
-// limits the first try and the completion of a grant, so a free lock is granted however short limit is.
+// If terms is nil, the lock is exclusive. limit, if not 0, is the timeout for waiting in the queue,
+// counted from the call. It does not apply to the first attempt or to completing a grant, so a free
+// lock is granted however short limit is.
 func (c *Client) Acquire(ctx context.Context, want *command.PlainAcquire, terms *command.Terms, limit time.Duration) (Reply, error) {
 	inQueue := ctx
 	if limit > 0 {
@@ -95,11 +93,11 @@ func (c *Client) Acquire(ctx context.Context, want *command.PlainAcquire, terms 
 	return r, err
 }
 
-// acquire asks the log until the request is granted or refused. inQueue limits the time in the lock's
-// queue, and whole limits everything else.
+// acquire proposes the request repeatedly until it is granted or refused. inQueue limits the time
+// in the lock's queue, and whole limits everything else.
 func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.Spans) (Reply, error) {
 	if no := invalid(take(w.want, w.terms)); no != nil {
-		return Reply{Result: no}, nil // checked with the caller's request id, which the log never sees
+		return Reply{Result: no}, nil // validated here, because the caller's request id is not proposed
 	}
 	if err := c.beginWait(w); err != nil {
 		return Reply{}, err
@@ -132,7 +130,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 		case err == nil && !w.granted && holds(r.Result) && (r.TtlNanos < w.want.TtlNanos || w.defersMinimumTime()):
 			w.granted = true
 			c.prepareRepeat(w)
-			continue // ask for the lease that the caller wants, and for the minimum time
+			continue // request the caller's full TTL and minimum hold time
 		case err == nil:
 			c.endWait(w, r)
 			if r.Code != command.Code_CODE_OK && w.missed {
@@ -140,7 +138,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 			}
 			return r, nil
 		case (w.queues || w.granted) && (errors.Is(err, ErrQueueFull) || errors.Is(err, ErrTooMany)):
-			// The log has the request already, so the agent asks again later.
+			// Overloaded, but the cluster has the request already: retry after a pause.
 		default:
 			return Reply{}, c.giveUp(current(), w, err)
 		}
@@ -151,8 +149,8 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	}
 }
 
-// defersMinimumTime reports whether the minimum time is requested only after the grant. If the wait
-// carried it and this agent died, the lock would stay taken for that time with nobody using it.
+// defersMinimumTime reports whether the minimum hold time is requested only after the grant.
+// Otherwise, if this agent died during the wait, the lock would stay taken for that time, unused.
 func (w *wait) defersMinimumTime() bool { return w.want.RequestId != "" && w.terms.GetLeastNanos() > 0 }
 
 // command returns the command that asks for the lock now.
@@ -173,7 +171,7 @@ func take(ask *command.PlainAcquire, terms *command.Terms) *command.Command {
 	return &command.Command{Kind: &command.Command_PlainTake{PlainTake: &command.PlainTake{Acquire: ask, Terms: terms}}}
 }
 
-// beginWait registers a wait, so that notices of the leader find it, and gives it a name.
+// beginWait registers a wait to receive the leader's notices, and assigns its id in the Raft log.
 func (c *Client) beginWait(w *wait) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,7 +183,8 @@ func (c *Client) beginWait(w *wait) error {
 	return nil
 }
 
-// prepareRepeat notes that a wait is about to ask the log once more.
+// prepareRepeat records that a wait's request was sent, and assigns a new waitName if the old one
+// is used up.
 func (c *Client) prepareRepeat(w *wait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,14 +208,14 @@ func (c *Client) endWait(w *wait, r Reply) {
 	}
 }
 
-// nextRequest returns the next request to the log for w. If the lock was granted, it asks
-// for the lease that the caller wants. If not, it asks for the short lease of a wait. The
-// TTL of a plain session only rises, so a wait must never ask for more than it needs.
+// nextRequest returns the next acquire to propose for w: with the caller's TTL if the lock was
+// granted, and with a wait's short TTL otherwise. A plain session's TTL can never be lowered, so a
+// wait must not request more than it needs.
 func (c *Client) nextRequest(ctx context.Context, w *wait) *command.PlainAcquire {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if w.name == nil {
-		return w.want // it does not wait
+		return w.want // a try, which does not wait
 	}
 	ask := proto.CloneOf(w.want)
 	ask.RequestId = w.name.id
@@ -231,11 +230,10 @@ func (c *Client) nextRequest(ctx context.Context, w *wait) *command.PlainAcquire
 	return ask
 }
 
-// startAgain handles a grant that expired before the agent could extend it. The request for the
-// longer lease has then queued a new wait with that lease (r is its answer). startAgain cancels
-// that wait and begins another with a short lease. It skips the cancel if other callers share the
-// name or were told that they hold the lock, because it could end their hold; the last of them
-// cancels if needed.
+// startAgain handles a grant that expired before the agent could extend it. The extension (answered
+// by r) has then queued a new wait with the caller's full TTL, which startAgain replaces with a
+// short-lease wait. It does not cancel the long wait if other callers share its waitName or were
+// granted the lock, because that could end their hold; the last such caller cancels if needed.
 func (c *Client) startAgain(w *wait, r Reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -246,21 +244,20 @@ func (c *Client) startAgain(w *wait, r Reply) {
 	}
 	n.callers--
 	if n.toldAt < r.whole.GetApplied() {
-		n.told = false // the hold that they were told about has ended
+		n.told = false // the hold reported to an earlier caller has ended
 	}
 	if n.callers == 0 && !n.told {
 		c.cancelWait(w)
 	}
 	if c.names[n.key] == n {
-		delete(c.names, n.key) // new callers get a new name
+		delete(c.names, n.key) // later callers get a new waitName
 	}
 	w.name = nil
 	c.nameWait(w)
 }
 
-// noteLease stores the lease in the answer to ask. If a whole lease has passed since the
-// answer before it, or since ask was first sent, the lock may have been granted and lost
-// again in between.
+// noteLease records the lease from answer r. It sets w.missed if a whole lease has passed since the
+// previous answer, or since ask was first sent: a grant may have expired unnoticed in between.
 func (c *Client) noteLease(w *wait, ask *command.PlainAcquire, r Reply) {
 	before := w.lease != 0 || r.Repeated
 	if w.lease == 0 {
@@ -274,13 +271,13 @@ func (c *Client) noteLease(w *wait, ask *command.PlainAcquire, r Reply) {
 // now.
 func (c *Client) leaseMayBeOver(w *wait) bool { return w.lease != 0 && c.leaseLeft(w) <= 0 }
 
-// leaseLeft returns for how long the lease in the last answer certainly lasts from now on.
+// leaseLeft returns the guaranteed remaining time of the lease in the last answer.
 func (c *Client) leaseLeft(w *wait) time.Duration {
 	return lease.HolderDeadline(w.answered, w.lease) - c.cfg.Clock()
 }
 
-// endsSoon reports whether too little of a hold's TTL was left, when the answer came, for the
-// caller to use it. It returns false for a revoked hold, which cannot be renewed.
+// endsSoon reports whether r grants a hold whose holder deadline is too close for the caller to use
+// it. It returns false for a revoked hold, which cannot be renewed.
 func (c *Client) endsSoon(r Reply) bool {
 	if !holds(r.Result) {
 		return false
@@ -289,10 +286,9 @@ func (c *Client) endsSoon(r Reply) bool {
 	return lease.HolderDeadline(r.Sent, ttl)-c.cfg.Clock() < ttl/AheadFraction
 }
 
-// pause waits until it is time to ask again: something has changed in the plain session,
-// or the lease of the wait has to be renewed. If the lease lasts longer than the wait,
-// there is nothing to renew. But a request that was refused because of load is sent again
-// in any case.
+// pause blocks until the acquire must be resent: the plain session has changed, or the wait's lease
+// is due for renewal. A lease that outlasts the wait is not renewed. A request refused because of
+// load is always retried.
 func (c *Client) pause(ctx context.Context, w *wait, refused bool) error {
 	var renew <-chan time.Time
 	end, ok := ctx.Deadline()
@@ -311,7 +307,7 @@ func (c *Client) pause(ctx context.Context, w *wait, refused bool) error {
 	}
 }
 
-// askSoon makes a wait ask the log at once.
+// askSoon makes a wait resend its acquire at once.
 func (w *wait) askSoon() {
 	select {
 	case w.soon <- struct{}{}:

@@ -16,14 +16,14 @@ func (c *Client) caller(ctx context.Context) audit.Caller {
 	return c.cfg.Caller(ctx)
 }
 
-// record records that the caller of a request took or released a lock.
+// record writes the audit event for an acquire or release.
 func (c *Client) record(ctx context.Context, event, lock, owner string, token uint64) {
 	if c.cfg.Audit != nil {
 		c.cfg.Audit(audit.Event{What: event, Lock: lock, Owner: owner, Token: token, Caller: c.caller(ctx), TraceID: audit.TraceOf(ctx)})
 	}
 }
 
-// noteRevoked notes that a hold is being taken away by force.
+// noteRevoked flags a hold as revoked, for the audit event when it ends.
 func (c *Client) noteRevoked(id fsm.ID, token uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// callsMax is how many requests of one agent may wait for an answer. Releases, renewals and
-// the reads that they need are allowed up to twice this number, and cancels have a limit
-// of their own. So a crowd of waiting callers cannot keep others from releasing.
+// callsMax limits an agent's unanswered plain requests. Releases, renewals and the reads that they
+// need may use twice this limit, and cancels have their own, so that many waiters cannot block a
+// release.
 const callsMax = 4096
 
 // Errors of requests. Each says whether the request may have been applied.
@@ -47,9 +47,9 @@ var (
 type call struct {
 	cmd    *command.Command
 	query  *linkpb.Query // nil: it is a proposal
-	sent   int           // how many times, on any link
+	sent   int           // number of sends, on all links
 	first  time.Duration // when a proposal was first sent
-	since  uint64        // Client.applied at that time
+	since  uint64        // Client.applied at the first send
 	retry  bool          // Retry sends it again
 	result *command.Result
 	whole  *linkpb.Proposed // the message that had the result
@@ -87,9 +87,9 @@ func (r Reply) Released() bool {
 // Propose asks the cluster to apply a command that belongs to no attached session, and
 // waits for the result. It sends the command again over every new link until ctx ends.
 //
-// There is one exception: a reclaim that names a session is sent once, and then fails with ErrUnknown.
-// Suppose that the session shares a lock, gives it up and shares it again. Its new hold can have the
-// token of the old one. So a second copy of the command would take the new hold away.
+// Exception: a reclaim that names a session is never resent, and fails with ErrUnknown instead. It
+// is not idempotent: a session that releases and reacquires a shared lock can get the same token,
+// and a duplicate would revoke the new hold.
 func (c *Client) Propose(ctx context.Context, cmd *command.Command) (Reply, error) {
 	if no := invalid(cmd); no != nil {
 		return Reply{Result: no}, nil
@@ -107,7 +107,7 @@ func (c *Client) Propose(ctx context.Context, cmd *command.Command) (Reply, erro
 	return r, x.err
 }
 
-// invalid returns the answer to a command that is not valid; nil: the command is valid.
+// invalid returns an INVALID result if the command fails validation, and nil otherwise.
 func invalid(c *command.Command) *command.Result {
 	if complaint := command.Valid(c); complaint != "" {
 		return &command.Result{Code: command.Code_CODE_INVALID, Detail: complaint}
@@ -118,7 +118,7 @@ func invalid(c *command.Command) *command.Result {
 // Query sends a read to the leader, and waits for the answer.
 func (c *Client) Query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
 	if _, err := proto.Marshal(q); err != nil {
-		return nil, errors.Join(ErrInvalid, err) // a link could not carry it
+		return nil, errors.Join(ErrInvalid, err) // the query cannot be encoded for the leader
 	}
 	x := &call{query: q}
 	if err := c.run(ctx, x); err != nil {
@@ -191,9 +191,8 @@ func (c *Client) wait(ctx context.Context, x *call) error {
 	}
 }
 
-// withdraw ends a call without an answer, and reports whether it was ever sent. Both happen
-// in one step: a link that begins later must not send a call whose caller is told that it
-// was not sent.
+// withdraw removes an unanswered call, and reports whether it was ever sent. This is atomic, so
+// that a reconnect cannot send a call after its caller got ErrNotSent.
 func (c *Client) withdraw(x *call) (sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,9 +200,9 @@ func (c *Client) withdraw(x *call) (sent bool) {
 	return x.sent > 0
 }
 
-// load returns the number of requests that count for callsMax. A wait counts twice while
-// its request to the log is not answered. Cancels are not counted, because they have a
-// limit of their own. The caller holds mu.
+// load returns the number of requests that count against callsMax. A wait counts twice while its
+// proposal is in flight. Cancels are excluded, because they have their own limit. The caller holds
+// mu.
 func (c *Client) load() int { return len(c.calls) + len(c.waits) - c.cancelling }
 
 // limit returns the load above which the call is refused.
@@ -218,7 +217,7 @@ func (x *call) limit() int {
 	return callsMax
 }
 
-// Unreached returns the error that says why no leader is reached; nil: a leader is reached.
+// Unreached returns ErrNoLeader or ErrNoQuorum for reach, or nil if a leader is reachable.
 func Unreached(reach api.Reason) error {
 	switch reach {
 	case api.Reason_REASON_NO_LEADER:
@@ -265,9 +264,9 @@ func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 		x.err = ErrQueueFull
 	case linkpb.Proposed_OUTCOME_APPLIED:
 		if x.cmd.GetPlainRelease() != nil && f.Result.GetCode() == command.Code_CODE_SUPERSEDED {
-			// The owner may have acquired the lock after the last index that this agent knew. A
-			// release that was sent only once was not applied, and if its caller still waits, it
-			// means the current hold: send it again.
+			// The hold is newer than the last log index that this agent knew, so the leader
+			// rejected the release. If this was the first send and the caller still waits, the
+			// release is meant for the current hold: resend it with the newer index.
 			if _, waits := c.calls[x]; x.sent == 1 && waits {
 				x.sent = 0
 				c.send(x)

@@ -8,16 +8,15 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// cancelsMax is how many cancels of waits may be unanswered. If more waits are given up,
-// they are not cancelled: each ends when its lease ends.
+// cancelsMax limits the cancels in flight. Beyond it, an abandoned wait is not cancelled, and stays
+// queued until its lease expires.
 const cancelsMax = callsMax
 
 // WaitOver is the error of an acquire with a request id whose context ended before the answer came.
 // It wraps the cause, which says whether the request may have been applied. The request's cancel is
 // in flight.
 type WaitOver struct {
-	// Waited: the cluster answered that the request waits, because somebody else held the
-	// lock.
+	// Waited is true if the request was queued because somebody else held the lock.
 	Waited bool
 	missed bool
 	cause  error
@@ -45,10 +44,9 @@ func (w *WaitOver) Cancelled(ctx context.Context) bool {
 	}
 }
 
-// Granted reports whether the request got the lock after all. It may be called once
-// Cancelled has returned true. There are two cases. The lock was granted just as the wait
-// ended, and kept others out until the cancel came. Or it may have been granted earlier,
-// and the lease ended before this host heard of it.
+// Granted reports whether the request may have held the lock unnoticed: either it was granted just
+// before the cancel was applied, or an earlier grant may have expired before this agent learned of
+// it. Call Granted only after Cancelled has returned true.
 func (w *WaitOver) Granted() bool { return w.cancel.granted || w.missed }
 
 // cancel is an unanswered cancel of a wait.
@@ -57,12 +55,13 @@ type cancel struct {
 	call *call
 	stop context.CancelFunc
 	done chan struct{}
-	// Both are set before done is closed. granted: the cancel ended a hold.
+	// applied and granted are set before done is closed. granted is true if the cancel ended a
+	// hold.
 	applied, granted bool
 }
 
-// giveUp ends a wait without an answer. If the cluster may still have the wait, the agent cancels
-// it, unless another caller waits under the same name or was told that it holds.
+// giveUp abandons a wait, and cancels it if the cluster may still have it. The cancel is skipped if
+// another caller with the same waitName still waits or was granted the lock.
 func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,14 +74,14 @@ func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	n.callers--
 	defer c.forgetUnused(n)
 	if (n.sent || n.callers > 0) && !errors.Is(err, ErrUnknown) {
-		err = errors.Join(ErrUnknown, err) // an earlier request under this name may have been applied
+		err = errors.Join(ErrUnknown, err) // an earlier request with this waitName may have been applied
 	}
 	if c.closed {
 		return err
 	}
 	over := &WaitOver{Waited: w.queues, missed: w.missed || c.leaseMayBeOver(w), cause: err}
-	others := n.callers > 0 || // they still wait
-		n.told // one of them was told that it holds the lock
+	others := n.callers > 0 || // other callers still wait
+		n.told // another caller was granted the lock
 	if n.sent && !others {
 		over.cancel = c.cancelWait(w)
 	}
@@ -92,11 +91,10 @@ func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	return over
 }
 
-// cancelWait cancels a wait in the background. It stops trying after twice the lease of the
-// wait, because the leader has ended the wait by then. The cancel must never arrive after a
-// new request under the same name, because it would end that one too. So it is sent before
-// another caller can use the name, and it is not repeated on later links once one does. The
-// caller holds mu.
+// cancelWait cancels a wait in the background. It gives up after twice the wait's lease, when the
+// leader has expired the wait anyway. A late cancel would also end a newer request with the same
+// waitName, so it is sent before the name can be reused, and is not resent afterwards. The caller
+// holds mu.
 func (c *Client) cancelWait(w *wait) *cancel {
 	n := w.name
 	if n.cancel != nil {
@@ -131,8 +129,8 @@ func (c *Client) cancelOver(x *cancel, lock string) {
 	defer c.mu.Unlock()
 	taken := x.name.cancel != x
 	c.endCancel(x)
-	// NOT_WAITING leaves the outcome open: perhaps an earlier attempt of this cancel ended a hold,
-	// or the hold's lease ended it.
+	// After NOT_WAITING the outcome is unknown: the request may have got the lock, and an earlier
+	// attempt of this cancel or lease expiry may have ended the hold.
 	r := x.call.result
 	x.applied = r.GetCode() == command.Code_CODE_OK
 	x.granted = slices.ContainsFunc(r.GetStandings(), func(st *command.Standing) bool { return st.Token != 0 })
@@ -142,8 +140,8 @@ func (c *Client) cancelOver(x *cancel, lock string) {
 	}
 }
 
-// endCancel stops a cancel: it was answered, it can get no answer any more, or another
-// caller uses its name again. The caller holds mu.
+// endCancel stops retrying a cancel, because it was answered, it timed out, the agent is stopping,
+// or another caller reuses its waitName. The caller holds mu.
 func (c *Client) endCancel(x *cancel) {
 	if x.name.cancel != x {
 		return

@@ -25,13 +25,13 @@ type Config struct {
 	Clock func() time.Duration
 	// Log must never block.
 	Log *slog.Logger
-	// Tracer makes the spans of requests. Nil: this agent makes none, and passes on the
-	// spans of its callers.
+	// Tracer creates the spans of requests. If it is nil, this agent only propagates its callers'
+	// trace contexts.
 	Tracer trace.Tracer
 	// Metrics receives the measurements; nil: nothing is measured.
 	Metrics measure.Recorder
-	// Audit receives what happens to locks; it may be nil. It must not block or call the Client.
-	// Caller returns the process that made a request; nil: unknown.
+	// Audit receives lock events; it may be nil. It must not block or call the Client. Caller
+	// returns the process that made a request; nil: unknown.
 	Audit  func(audit.Event)
 	Caller func(context.Context) audit.Caller
 	// Reach reports whether this agent reaches a leader: OK, NO_LEADER or NO_QUORUM.
@@ -46,11 +46,11 @@ type Client struct {
 	up    *uplink.Requests[*call]  // nil: there is no link
 	calls map[*call]struct{}       // not answered yet
 	waits map[*wait]struct{}       // acquires whose caller waits for the lock
-	names map[requestKey]*waitName // the names that new callers may share
-	// lastName is the number of the newest name.
+	names map[requestKey]*waitName // wait ids that a retried request can reuse
+	// lastName is the counter from which waitName ids are made.
 	lastName   uint64
-	cancelling int    // how many of the calls cancel a wait that was given up
-	applied    uint64 // how far a leader has applied the log, as far as this agent knows
+	cancelling int    // number of calls that cancel an abandoned wait
+	applied    uint64 // the highest applied index that a leader has reported
 	holds      holdTable
 	closed     bool
 
@@ -92,7 +92,7 @@ func (c *Client) LinkUp(l *uplink.Link) {
 	defer c.mu.Unlock()
 	c.up = uplink.RequestsOn[*call](l)
 	for w := range c.waits {
-		w.askSoon() // a leader sends notices only for waits that have asked it
+		w.askSoon() // a new leader notifies only waits that were resent to it
 	}
 	for x := range c.calls {
 		c.send(x)
@@ -134,7 +134,7 @@ func (c *Client) Receive(frames []*link.Down) {
 	}
 }
 
-// changed wakes the waits of one plain session, because something has changed there.
+// changed wakes the waits of a plain session after the leader has reported a change to it.
 func (c *Client) changed(session fsm.ID) {
 	for w := range c.waits {
 		if w.key.session == session {

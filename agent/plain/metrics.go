@@ -16,8 +16,9 @@ import (
 )
 
 // holdTable tracks the plain holds that were last acquired or renewed through this agent, for
-// metrics and drains. The agent is not told when one is released elsewhere, so each counts until
-// its holder deadline unless it is released here. The Client's mutex guards the table.
+// metrics and drains. The agent does not learn of releases through other agents, so a hold stays
+// listed until its holder deadline, or until it is released here. The Client's mutex guards the
+// table.
 type holdTable struct {
 	held    map[fsm.ID]hold
 	sweepAt int
@@ -84,7 +85,7 @@ func (c *Client) Count() (waits, holds int) {
 	return waits, c.holds.count(c.cfg.Clock())
 }
 
-// LeaseLeft returns for how long somebody may still rely on one of the holds that Count counts.
+// LeaseLeft returns the longest time left until the holder deadline of any plain hold tracked here.
 func (c *Client) LeaseLeft() (longest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,8 +102,8 @@ type Hold struct {
 	Token       uint64
 }
 
-// Holds returns the holds that Count counts, by the name of their lock. Some may have been
-// released at another agent.
+// Holds returns the unexpired plain holds that were last acquired or renewed here, sorted by lock
+// name. Some may have been released at another agent.
 func (c *Client) Holds() []Hold {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,7 +116,7 @@ func (c *Client) Holds() []Hold {
 	return out
 }
 
-// measureQueued measures that an acquire waits in the queue.
+// measureQueued records the metrics for an acquire that has entered the lock's queue.
 func (c *Client) measureQueued(w *wait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,7 +149,7 @@ func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error
 }
 
 func outcomeOf(ctx context.Context, r Reply, err error) string {
-	var over *WaitOver // if it never waited in the queue, the cluster has not answered in time
+	var over *WaitOver // a timeout before the request was queued counts as failed
 	switch {
 	case errors.As(err, &over) && over.Waited, err != nil && errors.Is(ctx.Err(), context.Canceled):
 		return measure.Cancelled
@@ -164,9 +165,9 @@ func outcomeOf(ctx context.Context, r Reply, err error) string {
 	return measure.Granted
 }
 
-// noteHold stores a hold, and reports whether it is new. If the request was sent more than once, an
-// earlier attempt may have got the lock, and its answer may have been lost. Then the hold is new,
-// although the answer says that it was renewed.
+// noteHold stores a hold, and reports whether it is new. After a retry, an unknown hold counts as
+// new even if the answer says "renewed": an earlier attempt may have got the lock and lost its
+// answer.
 func (c *Client) noteHold(ctx context.Context, want *command.PlainAcquire, r Reply, now time.Duration) (isNew bool) {
 	id, token := fsm.PlainID(want.Owner, want.Lock), r.Standings[0].Token
 	known, have := c.holds.held[id]

@@ -8,9 +8,9 @@ import (
 // waitName is the request id of a plain wait in the Raft log. The agent generates it; the caller's
 // own request id never enters the log. Concurrent callers with the same request id share one name.
 //
-// A hold lists the names of the requests that got it. A cancel removes one name, and the hold ends
-// with its last. So a cancel cannot take the lock from a caller who was granted it under another
-// name.
+// A hold lists the waitNames of all requests that were granted it. A cancel removes one name, and
+// the hold ends when none is left. A cancel therefore cannot take the lock from a caller that was
+// granted it under another name.
 //
 // Once a caller has been told that it holds the lock, the name is used up: it is never cancelled
 // while that hold may last, and remaining callers get a new name. The Client's mutex guards a
@@ -19,16 +19,16 @@ type waitName struct {
 	key     requestKey
 	id      string // the name in the log, such as "00000000000000f7.12"
 	callers int
-	sent    bool          // the log may have something under this name
-	told    bool          // a caller was told that it holds the lock
-	toldAt  uint64        // how far the leader had applied the log then
-	ttl     time.Duration // the longest lease that was asked for by this name
+	sent    bool          // a request with this id may have been applied
+	told    bool          // a grant was reported to a caller
+	toldAt  uint64        // the leader's applied index at that grant
+	ttl     time.Duration // the longest lease requested with this id
 	cancel  *cancel       // in flight; nil: none
 }
 
-// nameWait gives a wait a name, unless it has one that is not used up. If earlier callers with the
-// same request id left a name, the wait takes it over. In that case a cancel that still waits for
-// its answer is not repeated, because it would end the new wait too. The caller holds mu.
+// nameWait assigns w a waitName if it has none, or if its name's grant was already reported. It
+// reuses the name of earlier callers with the same request id, and stops retrying their cancel,
+// which would end the new wait too. The caller holds mu.
 func (c *Client) nameWait(w *wait) {
 	if w.key.request == "" || w.name != nil && !w.name.told {
 		return
@@ -49,8 +49,8 @@ func (c *Client) nameWait(w *wait) {
 	w.name = n
 }
 
-// forgetUnused forgets a name that is used up, or that neither a caller nor a cancel needs
-// any more. The caller holds mu.
+// forgetUnused deletes a waitName once its grant was reported, or no caller or cancel needs it. The
+// caller holds mu.
 func (c *Client) forgetUnused(n *waitName) {
 	if (n.told || n.callers == 0 && n.cancel == nil) && c.names[n.key] == n {
 		delete(c.names, n.key)

@@ -21,7 +21,7 @@ func (c *Client) spansBelow(ctx context.Context) *uplink.Spans {
 	return uplink.NewSpans(ctx, c.cfg.Tracer, nil)
 }
 
-// nameLock adds to the caller's span which lock the request is for, and its owner.
+// nameLock adds the lock's name and owner to the caller's span.
 func nameLock(x *uplink.Spans, a *command.PlainAcquire) {
 	if x != nil {
 		trace.SpanFromContext(x.Context()).SetAttributes(tracing.Lock.String(a.Lock), tracing.Owner.String(a.Owner))

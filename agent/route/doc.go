@@ -5,9 +5,9 @@
 // answers heartbeats, it looks again. Meanwhile it reports why no leader is reached: because there
 // is none, or because too few voters answer.
 //
-// Nothing that another agent says about the leader is trusted: a server accepts links only if it
-// leads, and proves with each answer to a heartbeat that it still does.
+// Hints about the leader are not trusted. A server accepts links only while it leads, and confirms
+// its leadership with a majority before it answers a heartbeat.
 //
-// Goroutines: Run has one for as long as it runs, and three more for each link. A poll starts one
-// for each agent that it asks, and waits for them.
+// Goroutines: Run uses one, plus three for each link. A poll for the leader starts one for each
+// agent that it asks, and waits for them.
 package route

@@ -26,8 +26,7 @@ const (
 	roundsWithoutQuorum = 2
 )
 
-// target is an agent that may lead: its address, and the term in which it leads. The zero
-// value means that none was found.
+// target is the address and term of a presumed leader. The zero value means that none was found.
 type target struct {
 	address string
 	term    uint64
@@ -40,19 +39,19 @@ type poll struct {
 	// voters is the highest number of voters that any of them reported, 0 if none did.
 	// asked is how many agents were asked.
 	answered, voters, asked int
-	// named is where other agents say that the leader is, and failed has the addresses that did not
-	// answer. noLink means that the leader answered, but an attempt to make a link did not get through.
+	// named is the leader's address according to other agents. failed lists the addresses that did
+	// not answer. noLink is true if the leader answered the poll, but connecting to it failed.
 	named  string
 	failed []string
 	noLink bool
 }
 
-// search is what the routing goroutine remembers from one link to the next.
+// search is the routing goroutine's state, which persists across reconnects.
 type search struct {
 	*Router
 	links uint64 // the number of the latest connection attempt
-	// next is the leader to try next. It was found while the last link still existed, or
-	// named by the agent that refused a link.
+	// next is the leader to try next: one found during the previous link, or the hint from an agent
+	// that refused a link.
 	next target
 	// term is the term of the last link's leader. relinks counts how often a link in that
 	// term was replaced because the leader answered no heartbeats.
@@ -68,8 +67,8 @@ type search struct {
 	failureLogged bool
 }
 
-// ask asks who leads, and remembers how many voters there are. Counting the voters that
-// gossip shows would not do, because gossip may have dropped dead ones.
+// ask polls for the leader, and stores the voter count from the answers. Gossip cannot supply that
+// count, because it may have dropped dead voters.
 func (s *search) ask(ctx context.Context) *poll {
 	s.voters = max(s.voters, int(s.cfg.Raft.Term().GetVoters()))
 	others := 0
@@ -104,15 +103,14 @@ func (s *search) reportNoLeader(p *poll) {
 	s.noteUnreached(p.failure(s.silent == 0))
 }
 
-// findLeader asks other agents who leads, and returns the one that says "I lead" for the
-// highest term. Two agents may both say so: the one with the lower term has been deposed
-// and does not know it yet. That is why findLeader waits until a majority of the voters
-// has answered, or until no more answers can come. The argument voters is the known
-// number of voters; if it is 0, the number of agents asked is used.
+// findLeader polls other agents, and returns the one that claims leadership in the highest term. A
+// deposed leader may still claim it too, so findLeader waits until a majority of the voters has
+// answered, or no more answers can come. voters is the known voter count; if it is 0, the number of
+// agents asked is used.
 //
-// If an agent names another server as the leader of a term above the given one, findLeader asks
-// that one too, but does not trust the hint: a server accepts links only once it says itself that
-// it leads.
+// If an agent names another server as leader, in a term greater than above, findLeader asks that
+// server too. The hint alone is not trusted: a server accepts links only once it claims leadership
+// itself.
 func (r *Router) findLeader(ctx context.Context, addresses []string, voters int, above uint64) *poll {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -187,14 +185,14 @@ func (r *Router) askWhoLeads(ctx context.Context, to string) *linkpb.Answer {
 	return a
 }
 
-// Voters returns the addresses where a voter may be. If this agent is a Raft member, its
-// own address comes first. Then come the other members, both where gossip says they are
-// now and where Raft's configuration has them. Last come the agents that may be voters as
-// far as gossip knows.
+// Voters returns the addresses of possible voters, in this order: this agent if it is a Raft
+// member, the other members (at both their gossiped and their configured address), and other
+// candidates from gossip.
 func (r *Router) Voters() []string { return r.addresses(askedMax) }
 
-// addresses is like Voters, but includes at most others agents that gossip shows as running no Raft
-// server. Each question costs a TLS handshake, and after an election all agents ask at once.
+// addresses is like Voters, but others limits how many agents without a Raft server (according to
+// gossip) are included. Each request costs a TLS handshake, and after an election all agents ask at
+// once.
 func (r *Router) addresses(others int) []string {
 	seen := make(map[string]bool)
 	var out []string
@@ -221,9 +219,9 @@ func (r *Router) addresses(others int) []string {
 	return out
 }
 
-// likelyVoters returns the agents that may be voters as far as gossip knows. First come those that
-// have answered as Raft members before, then those that may run Raft, then up to others more. A
-// group that is too large is sampled at random.
+// likelyVoters returns possible voters from gossip: first agents that have answered as Raft
+// members, then agents that may run Raft, then a sample of the rest, whose size is limited by
+// others. A group that is too large is sampled at random.
 func (r *Router) likelyVoters(others int) []membership.Member {
 	var known, possible, rest []membership.Member
 	members := r.cfg.Gossip.Members()
@@ -235,8 +233,8 @@ func (r *Router) likelyVoters(others int) []membership.Member {
 		case r.members[m.ServerID]:
 			known = append(known, m)
 		case m.MayRunRaft() && m.ClusterID != "":
-			// Without a cluster, an agent runs no Raft. If all who join at the same time asked each other,
-			// their TLS handshakes would grow with the square of their number.
+			// Agents without a cluster are excluded, because they run no Raft server. Polling them
+			// would cost a quadratic number of TLS handshakes when many agents join at once.
 			possible = append(possible, m)
 		default:
 			rest = append(rest, m)
@@ -254,7 +252,7 @@ func sample(members []membership.Member, n int) []membership.Member {
 	return members[:max(n, 0)]
 }
 
-// noteMember notes that a server has said that it is a Raft member.
+// noteMember remembers a server that answered as a Raft member.
 func (r *Router) noteMember(serverID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// dialTimeout limits one try to make a link.
+	// dialTimeout limits one attempt to connect to the leader.
 	dialTimeout = time.Second
-	// If the leader claims to lead but answers no heartbeat, the connection may be hung, so after
-	// two thirds of a TTL the agent reconnects. If the leader is merely slow, that only discards
-	// answers in flight. So each further reconnect waits another third of a TTL, up to relinksMax
-	// thirds more.
+	// relinksMax caps the backoff of reconnects to a leader that answers no heartbeats. The
+	// connection may be hung, so the first reconnect comes after two thirds of a TTL. The leader
+	// may also just be slow, and a reconnect discards answers in flight, so each further one waits
+	// a third of a TTL longer.
 	relinksMax = 10
 )
 
-// serveLink makes one link and serves it until it ends. It returns an error if the link
-// could not be made.
+// serveLink connects to the leader and serves the link until it ends. It returns an error only if
+// connecting failed.
 func (s *search) serveLink(ctx context.Context, to target) error {
 	conn, welcome, err := s.dial(ctx, to)
 	if err != nil {
@@ -92,9 +92,9 @@ func (s *search) dial(ctx context.Context, to target) (link.UpConn, *linkpb.Welc
 	return s.cfg.Network.Dial(ctx, to.address, hello)
 }
 
-// watchBeats closes the link when ctx ends. It also closes the link when heartbeats stay
-// unanswered and there is a leader to link to. As long as there is none, the link stays:
-// a leader that was cut off may come back before another one is elected.
+// watchBeats closes the link when ctx ends, or when heartbeats stay unanswered and a poll finds a
+// leader to reconnect to. Without such a leader the link stays open, because a partitioned leader
+// may return before another is elected.
 func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out *sender) {
 	defer up.Close()
 	sessions := s.cfg.Sessions
@@ -105,7 +105,8 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 				s.noteUnreached("")
 			}
 			tries = 0
-			// A session with a shorter TTL shortens this time. It also causes a heartbeat, which ends the wait.
+			// A new session with a shorter TTL shortens this timeout. It also triggers a heartbeat,
+			// which wakes this loop to recompute the timeout.
 			var due <-chan time.Time
 			if out.awaitsBeat() {
 				due = time.After(sessions.UntilLeaderSilent())

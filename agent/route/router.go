@@ -46,7 +46,7 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Gossip tells which other agents exist. Its answers are hints.
+// Gossip lists the other agents. Its answers may be stale, so they are only hints.
 type Gossip interface {
 	membership.Locator
 	Members() []membership.Member
@@ -80,8 +80,8 @@ type Router struct {
 
 	mu     sync.Mutex // guards the rest
 	leader Leader     // zero: there is no link
-	// members has the ids of servers that have said they are Raft members. If there are
-	// too many agents to ask all, these are asked first. They are hints, at most askedMax.
+	// members has the ids of up to askedMax servers that have answered as Raft members. Polls ask
+	// them first. The set may be stale.
 	members map[string]bool
 }
 
@@ -110,9 +110,9 @@ func (r *Router) setLeader(l Leader) {
 	r.leader = l
 }
 
-// Probe returns when the router pauses between two tries, or checks the link that it has.
-// It gets there soon, because looking for a leader and dialling are bounded in time. If
-// Probe does not return, the router hangs. It returns ErrEnded after Run has ended.
+// Probe is a liveness check: it blocks until the router is idle, in a backoff or watching its link.
+// Polls and dials have timeouts, so a Probe that does not return means that the router hangs. After
+// Run has ended, Probe returns ErrEnded.
 func (r *Router) Probe() error {
 	select {
 	case r.probes <- struct{}{}:
@@ -154,7 +154,7 @@ func (r *Router) Run(ctx context.Context) error {
 	return nil
 }
 
-// retryDelay returns a random pause after this many failed tries (see backoffMin).
+// retryDelay returns the jittered backoff after this many failed attempts (see backoffMin).
 func (r *Router) retryDelay(tries int) time.Duration {
 	share := time.Duration(len(r.cfg.Gossip.Members())) * backoffPerAgent
 	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share)

@@ -12,15 +12,15 @@ import (
 // which requests and heartbeats are unanswered, so that the router notices a silent leader.
 type sender struct {
 	outbox uplink.Sender
-	// silent fires when the silence has lasted for suspectAfter. It is stopped while nothing is awaited, so
-	// that it never wakes an idle agent.
+	// silent fires when the leader has sent nothing for suspectAfter. It is stopped while no answer
+	// is outstanding, so that it never wakes an idle agent.
 	silent *time.Timer
 	// beats signals that a heartbeat was sent or answered. Its capacity is 1.
 	beats chan struct{}
 
 	mu       sync.Mutex // guards the rest
 	requests map[uint64]struct{}
-	beat     uint64 // the number of the newest heartbeat; 0: it was answered
+	beat     uint64 // the newest heartbeat's number, or 0 once it is answered
 	// since is when the silence began: the later of the oldest unanswered send and the last frame
 	// received.
 	since time.Time
@@ -68,7 +68,7 @@ func (s *sender) awaitsBeat() bool {
 	return s.beat != 0
 }
 
-// received takes note of what the leader has sent, and reports whether that answers a heartbeat.
+// received records frames from the leader, and reports whether any of them answers a heartbeat.
 func (s *sender) received(frames []*link.Down) (beat bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *sender) received(frames []*link.Down) (beat bool) {
 	return beat
 }
 
-// silence returns for how long the leader has sent nothing although an answer is awaited.
+// silence returns how long the leader has sent nothing, or 0 if no answer is outstanding.
 func (s *sender) silence() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

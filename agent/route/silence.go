@@ -9,8 +9,8 @@ import (
 )
 
 // If the leader sends nothing for suspectAfter while answers are outstanding, it may have been
-// replaced. Usually it is only slow, so the agent asks just suspectAsked voters at a time, and
-// backs off as if suspectTries attempts had failed.
+// replaced. Usually it is only slow, so the agent polls just suspectAsked voters at a time, with
+// the backoff that follows suspectTries failed attempts.
 const (
 	suspectAfter = 250 * time.Millisecond
 	suspectAsked = 2
@@ -42,8 +42,8 @@ func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) 
 	return next
 }
 
-// SomeVoters returns the addresses of suspectAsked agents that have said that they are Raft members,
-// without that of the present leader.
+// SomeVoters returns the addresses of up to suspectAsked random Raft members, excluding the current
+// leader.
 func (r *Router) SomeVoters() []string {
 	r.mu.Lock()
 	members, linked := slices.Collect(maps.Keys(r.members)), r.leader.ServerID

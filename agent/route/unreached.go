@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// unreachedAfter is how long addresses must have failed before they are logged. An ordinary
-	// failover is over sooner.
+	// unreachedAfter is how long the leader must be unreachable before a warning is logged. An
+	// ordinary failover takes less.
 	unreachedAfter = 1500 * time.Millisecond
-	// namedMax limits how many addresses are named.
+	// namedMax limits the addresses listed in one warning.
 	namedMax = 5
 )
 
-// noteUnreached records why no leader is reachable, or "" if one is. It logs one line once that has
-// lasted for unreachedAfter.
+// noteUnreached records why no leader is reachable; "" means that a leader is reachable. It logs
+// one warning when the outage has lasted for unreachedAfter.
 func (s *search) noteUnreached(what string) {
 	switch {
 	case what == "":

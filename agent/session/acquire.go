@@ -1,8 +1,7 @@
 package session
 
-// This file follows an acquire, in order: acquire checks it and hands it to addRequest
-// (requests.go), updateAcquire takes the cluster's answer, and reportHold sends the grant to the
-// application.
+// The steps of an acquire: acquire validates it and passes it to addRequest (requests.go),
+// updateAcquire applies the cluster's answer, and reportHold sends the grant to the application.
 
 import (
 	"cmp"
@@ -25,9 +24,9 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 		return
 	}
 	if _, cancelled := s.repeated[repeatedKey{kind: repeatCancel, seq: q.Seq}]; cancelled {
-		return // its cancel is on the way, and the answer to that answers both
+		return // being cancelled: the cancel's answer also answers this acquire
 	}
-	if s.entries[q.Seq] == nil { // otherwise it is a repetition, which is always allowed
+	if s.entries[q.Seq] == nil { // a retry is exempt from the drain and the rate limit
 		if s.host.draining {
 			s.refuseAcquire(q, t, DrainReason, drainText)
 			return
@@ -100,7 +99,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 }
 
 // reportHold sends the grant to the application, if enough time is left before the holder deadline.
-// Otherwise it triggers a heartbeat, and extendDeadline calls it again.
+// Otherwise it triggers a heartbeat, and extendDeadline retries after the renewal.
 func (s *session) reportHold(e *entry, now time.Duration) {
 	if !e.held || e.reported || e.lost {
 		return
@@ -116,7 +115,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 		return
 	}
 	if e.revoked {
-		return // the leader takes it back, and the application was never told of it
+		return // revoked before it was reported: the leader ends the hold
 	}
 	e.reported = true
 	delete(s.unreported, e.seq)
@@ -141,7 +140,7 @@ func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
 	e.ends(as.Reason)
 	s.meter.reportedEnd(e, as.Reason)
 	if e.lost {
-		return // the application was told already
+		return // the loss was already reported
 	}
 	if e.answered {
 		s.sendUpdate(as)
@@ -177,9 +176,8 @@ func (s *session) undo(target uint64) {
 	})
 }
 
-// statusOf describes the state of e to the application. If a hold was not reported to
-// the application yet, the answer is "waiting", because the application must not rely on
-// the hold yet.
+// statusOf describes the state of e to the application. A hold that reportHold has not sent yet
+// appears as "waiting", because the application must not rely on it yet.
 func statusOf(s *session, e *entry, st *command.Standing) *api.Standing {
 	out := &api.Standing{Seq: e.seq, Lock: e.lock, Position: e.position, Token: st.Token, Revoked: e.revoked}
 	switch {
@@ -195,8 +193,8 @@ func statusOf(s *session, e *entry, st *command.Standing) *api.Standing {
 			out.DeadlineNanos = uint64(min(s.deadline, e.frozenDeadline))
 		}
 		if e.revoked && e.listed {
-			// Only the application knows the holder deadline of this hold. The holder deadline of
-			// the session may have moved on after the hold was revoked.
+			// This revoked hold predates the agent's restart, so only the application knows its
+			// deadline. The session's deadline may have been extended since the revocation.
 			out.DeadlineNanos = 0
 		}
 	default:
@@ -205,7 +203,7 @@ func statusOf(s *session, e *entry, st *command.Standing) *api.Standing {
 	return out
 }
 
-// pairsOf returns metadata in the form that commands have.
+// pairsOf converts metadata to the sorted pairs of a Raft command.
 func pairsOf(metadata map[string]string) (pairs []*command.Pair) {
 	for k, v := range metadata {
 		pairs = append(pairs, &command.Pair{Key: k, Value: v})
@@ -214,14 +212,15 @@ func pairsOf(metadata map[string]string) (pairs []*command.Pair) {
 	return pairs
 }
 
-// TermsOf returns terms in the form that commands have.
+// TermsOf converts a lock's mode, permits and minimum hold time from the API's type to the Raft
+// command's.
 func TermsOf(t *api.Terms) *command.Terms {
 	return &command.Terms{Mode: command.Mode(t.GetMode()), Permits: t.GetPermits(), LeastNanos: t.GetLeastNanos()}
 }
 
-// heldText is the text for a try that was refused because the lock is taken.
+// heldText returns the error text for a try-acquire of a lock that is already held.
 func heldText(r *command.Result) string {
-	if h := r.Holder; len(h.GetSession()) > 0 { // a lock that is kept for its minimum time has no holder
+	if h := r.Holder; len(h.GetSession()) > 0 { // a lock released before its minimum hold time has no holder
 		text := fmt.Sprintf("lock is held by %q", h.Owner)
 		if h.Agent != "" {
 			text += fmt.Sprintf(" on %q", h.Agent)
@@ -231,8 +230,8 @@ func heldText(r *command.Result) string {
 	return r.Detail
 }
 
-// limitText is the text for an acquire that was refused because of a limit: that
-// of the session, or that of the lock's queue.
+// limitText returns the error text for an acquire that hit the session's lock limit or the lock's
+// queue limit.
 func (s *session) limitText() string {
 	claims := 0
 	for _, e := range s.entries {

@@ -78,7 +78,7 @@ func (h *Host) noticeReceived(n *linkpb.Notice, now time.Duration) {
 	case *linkpb.Notice_Ended:
 		if s.attaching != nil {
 			s.confirmed = false
-			return // the answer to the pending open or resume will tell
+			return // the answer to the pending open or resume decides the outcome
 		}
 		s.forgetSession(s.endedReason(x.Ended))
 	case *linkpb.Notice_Moved:
@@ -87,8 +87,8 @@ func (h *Host) noticeReceived(n *linkpb.Notice, now time.Duration) {
 			s.forgetSession(api.Reason_REASON_SUPERSEDED)
 		}
 	case *linkpb.Notice_Ending:
-		// The leader may still withdraw the end. Ask until it is known whether it was
-		// applied.
+		// The leader has begun to end the session, but that may not be committed. Reconcile until
+		// the outcome is known.
 		s.confirmed, s.retry = false, true
 	}
 }

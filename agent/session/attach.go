@@ -14,8 +14,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// attach creates or finds the session that the first request of a stream names. If it
-// fails, the peer still belongs to the caller.
+// attach creates or finds the session that the first request of a stream names. On error, the
+// caller must release peer.
 func (h *Host) attach(r *api.SessionRequest, str *stream, peer Peer) (*streamOwner, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,8 +82,8 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 		s.earlierDeadline = min(time.Duration(min(q.DeadlineNanos, 1<<62)), now+ttlMax)
 		s.deadline = min(s.earlierDeadline, now+s.ttl)
 	}
-	// Until the resume is answered, no heartbeat may move the holder deadline of this session: the
-	// leader may have moved the session to the new attachment already.
+	// Heartbeats must not extend the holder deadline until the resume is answered: the leader may
+	// already have applied the resume, which replaces the session's attachment to this agent.
 	s.confirmed = false
 	s.attaching = &command.Command{Seq: q.Seq, Kind: &command.Command_Resume{Resume: &command.Resume{
 		SecretHash: s.secretHash[:], Agent: h.agent(), Process: s.opener.command(),
@@ -100,9 +100,9 @@ type attachRequest interface {
 	GetSeq() uint64
 }
 
-// admit checks the id and secret, refuses every process but the opener, and attaches the new stream
-// to the session. A known session keeps its state. An unknown one is refused if the agent or the
-// user already has limitFactor times the allowed number of sessions.
+// admit checks the session's id and secret, and attaches the new stream. Only the process that
+// opened the session is accepted. A known session keeps its state. A new session is refused if the
+// agent or the user already has limitFactor times the allowed number.
 func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (*session, error) {
 	id, secret, key, seq := q.GetSession(), q.GetSecret(), q.GetProcessKey(), q.GetSeq()
 	if len(id) != 16 || len(secret) < 16 || seq == 0 {
@@ -127,15 +127,15 @@ func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (
 		case subtle.ConstantTimeCompare(s.secretHash[:], hash[:]) != 1:
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "wrong secret for this session")
 		case !s.opener.is(peer, key) && s.attachment == 0 && !s.opener.exited:
-			// The cluster has not answered yet, so nothing proves which process opened
-			// the session. It may be this one, so it may ask again.
+			// Refuse with a retryable reason: until the cluster answers, it is unknown which
+			// process opened the session, and it may be this caller.
 			return nil, str.refuse(seq, api.Reason_REASON_RATE_LIMITED, "another process is still opening or resuming this session; applied: no; try again")
 		case s.opener.exited || !s.opener.is(peer, key):
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "only the process that opened a session can resume it")
 		case s.opener.bound():
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "this session cannot be resumed, because the agent cannot identify its process; open a new one")
 		}
-		peer.Release() // the peer of its earlier stream is watched already
+		peer.Release() // the process is already watched through its earlier stream
 		if s.stream != nil {
 			s.stream.supersede()
 		}
@@ -156,8 +156,8 @@ func (s *session) noteFirstSending(seq uint64, now time.Duration) {
 func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duration) {
 	r, a := f.Result, s.attaching
 	if a == nil || a.Seq != p.seq {
-		// A newer resume has replaced this one, or this one was sent twice. This agent
-		// must not vouch for the session under any attachment but the one that it knows.
+		// This answer is for a replaced or duplicate request. If the leader confirmed a different
+		// attachment than the current one, stop extending the deadline and sync again.
 		if f.Confirmed && (a != nil || r.Attachment != s.attachment) {
 			s.confirmed, s.retry = false, true
 		}
@@ -165,14 +165,14 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	}
 	out := &api.Attached{Seq: p.seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r), ClockNanos: uint64(now)}
 	if r.Code == command.Code_CODE_OK && (r.Incarnation != s.host.cfg.Incarnation || r.Attachment < s.attachment) {
-		// The cluster repeated an old answer. It was made for another run of this agent or for
-		// another host, or it is older than the current attachment. The client has to resume.
+		// The cluster replayed a stored answer that is stale: it was for another host or an earlier
+		// run of this agent, or predates the current attachment. The client must resume.
 		out.Reason = api.Reason_REASON_SUPERSEDED
 	}
 	if out.Reason != api.Reason_REASON_OK {
 		none := r.Code == command.Code_CODE_NO_SESSION || r.Code == command.Code_CODE_LIMIT && a.GetOpen() != nil
 		if !none {
-			s.host.up.unknownHere[s.id] = struct{}{} // the leader may have confirmed it on this link
+			s.host.up.unknownHere[s.id] = struct{}{} // keep heartbeats from renewing the refused session
 		}
 		s.attachRefused(out)
 		return
@@ -182,9 +182,9 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	s.noteListedProcesses(r.Processes)
 	s.noteTTLInForce(time.Duration(r.TtlNanos))
 	if s.nextTTL != 0 {
-		// No earlier heartbeat can move the deadline any more, so a larger TTL takes effect at
-		// once. The answer must carry it, because the SDK needs the largest TTL behind any deadline
-		// that it receives.
+		// A larger TTL takes effect at once, because heartbeats sent earlier can no longer extend
+		// the deadline. The answer must include it: the SDK needs the largest TTL from which any of
+		// its deadlines was computed.
 		s.useTTL(s.nextTTL)
 		s.nextTTL = 0
 	}
@@ -196,10 +196,10 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 			s.confirm()
 		}
 	}
-	// A resume is confirmed by the reconcile after it. Only the reconcile tells which holds are
-	// revoked, and no heartbeat may move the holder deadline before that is known.
+	// A resumed session stays unconfirmed until the next reconcile shows which holds are revoked.
+	// Heartbeats must not extend the holder deadline before that.
 	s.retry = !s.confirmed
-	s.host.cfg.Wake() // its heartbeats may be due sooner than those of others
+	s.host.cfg.Wake() // this session's TTL may shorten the heartbeat interval
 	out.DeadlineNanos, out.TtlNanos = uint64(s.deadline), uint64(s.ttl)
 	out.StreamBound, out.LongLists = s.opener.bound(), true
 	if s.stream != nil {
@@ -219,16 +219,16 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	}
 }
 
-// attachRefused refuses the open or resume. If the same process was attached here before,
-// that session is over too, whatever the reason.
+// attachRefused sends the refusal of an open or resume. It always drops the session, even if the
+// session was attached here before.
 func (s *session) attachRefused(out *api.Attached) {
 	s.host.recordRefusal(context.Background(), s.opener.peer, "", out.Reason, out.Detail)
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: out}})
 	}
 	if s.opener.exited && out.Reason == api.Reason_REASON_SUPERSEDED {
-		// The process died while its open was in flight. The session that the open made belongs to
-		// another incarnation, and ends when its lease ends.
+		// The process died while its open was in flight. The session created by that open belongs
+		// to another run of the agent, and ends when its lease expires.
 		s.stream = nil
 	}
 	if s.stream != nil {
@@ -238,8 +238,8 @@ func (s *session) attachRefused(out *api.Attached) {
 	s.forgetSession(out.Reason)
 }
 
-// confirm records that the leader knows s on this link, so heartbeats renew it from the next one
-// on.
+// confirm records that the leader has associated s with the current link, so later heartbeats renew
+// it.
 func (s *session) confirm() {
 	delete(s.host.up.unknownHere, s.id)
 	s.confirmed, s.confirmedAfter = true, s.host.beatNo
@@ -265,8 +265,9 @@ func (s *session) endedByAnswer(p pending, code command.Code) bool {
 		}
 		return true
 	case command.Code_CODE_SUPERSEDED:
-		// The command was sent under an attachment that this agent has replaced by now,
-		// or is replacing. It is sent again under the new one.
+		// The session has moved to another agent, unless this agent itself has resumed it since the
+		// command was sent, or is doing so. In that case the command is resent under the new
+		// attachment.
 		if s.attaching == nil && p.attachment == s.attachment {
 			s.forgetSession(api.Reason_REASON_SUPERSEDED)
 		}

@@ -1,7 +1,7 @@
 package session
 
-// This file writes audit events. Lock events are recorded from metrics.go, which sees each exactly
-// once. The caller holds the Host's mutex.
+// This file writes audit events. metrics.go triggers the lock events, because it already counts
+// each event exactly once. The caller holds the Host's mutex.
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ func callerOf(p Peer) audit.Caller {
 	return audit.Caller{User: p.Identity(), PID: p.Process().GetPid(), Command: p.Command()}
 }
 
-// recordTaken records that the application was told that it holds a lock.
+// recordTaken writes the audit event for a grant that was reported to the application.
 func (s *session) recordTaken(e *entry) {
 	if s.host.cfg.Audit != nil {
 		e.audited = e.token
@@ -29,7 +29,7 @@ func (s *session) recordTaken(e *entry) {
 }
 
 // recordEnd records that a hold has ended. It logs the token of the original grant, even if a
-// conversion has changed it since. how is as in measure.Recorder.
+// conversion has changed it since. how is the label that measure.Recorder.Released takes.
 func (s *session) recordEnd(e *entry, how string) {
 	if s.host.cfg.Audit == nil {
 		return
@@ -61,9 +61,8 @@ func (h *Host) Refused(p Peer, acquire bool, why api.Reason, detail string) {
 	h.recordRefusal(context.Background(), p, "", why, detail)
 }
 
-// recordRefusal records that a request was refused, unless the reason is an ordinary one:
-// for example, somebody else holds the lock. lock is empty if the request was to open a
-// session.
+// recordRefusal writes the audit event for a refused request. Ordinary outcomes, such as a lock
+// held by somebody else, are skipped. lock is empty for a request to open a session.
 func (h *Host) recordRefusal(ctx context.Context, p Peer, lock string, why api.Reason, detail string) {
 	if h.cfg.Audit != nil && translate.Outcome(why) == measure.Refused {
 		h.cfg.Audit(audit.Event{

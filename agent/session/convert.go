@@ -47,8 +47,7 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 	s.repeatUntilApplied(key, c)
 }
 
-// sameChange reports whether two commands change a hold in the same way. They may name it by
-// different tokens.
+// sameChange reports whether two commands make the same change to a hold, ignoring their tokens.
 func sameChange(a, b *command.Command) bool {
 	equal := func(x, y *command.Pair) bool { return x.Key == y.Key && x.Value == y.Value }
 	return (a.GetConvert() == nil) == (b.GetConvert() == nil) && a.GetConvert().GetMode() == b.GetConvert().GetMode() &&
@@ -94,8 +93,8 @@ func (e *entry) note(st *command.Standing) {
 	}
 }
 
-// isNamedBy reports whether a token is that of the hold, or the one that it had before it was
-// converted.
+// isNamedBy reports whether token is the hold's current token, or its token before the last
+// conversion.
 func (e *entry) isNamedBy(token uint64) bool {
 	return token == e.token || token != 0 && token == e.former
 }

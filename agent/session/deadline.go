@@ -63,8 +63,8 @@ func (s *session) holdDeadline(e *entry) time.Duration {
 	return v
 }
 
-// loseHold tells the application that it has lost a hold, and gives the hold back to the
-// cluster. If the application acquires the lock again, it gets a new handle.
+// loseHold tells the application that a hold is lost, and releases it in the cluster. Acquiring the
+// lock again creates a new hold.
 func (s *session) loseHold(e *entry) {
 	e.lost = true
 	s.meter.ended(e, measure.Lost, measure.Failed)
@@ -107,7 +107,7 @@ func (s *session) extendDeadline(v, now time.Duration) {
 func (s *session) lowerDeadline(ttl, now time.Duration) {
 	s.checkDeadlines(now)
 	if s.nextTTL > ttl {
-		s.nextTTL = 0 // the answer to this request says to which TTL it may grow
+		s.nextTTL = 0 // drop the pending increase; this request's answer sets the TTL
 	}
 	if ttl >= s.ttl {
 		return
@@ -119,7 +119,7 @@ func (s *session) lowerDeadline(ttl, now time.Duration) {
 	for _, e := range s.entries {
 		e.frozenDeadline = min(e.frozenDeadline, v) // a new leader computes the end of a revoked hold from the new TTL
 	}
-	s.host.cfg.Wake() // beats are due sooner
+	s.host.cfg.Wake() // heartbeats are due sooner
 }
 
 // revoke freezes the holder deadline of a hold. From now on, heartbeats renew the session but not
@@ -137,9 +137,8 @@ func (s *session) revoke(e *entry, now time.Duration) {
 	}
 }
 
-// noteTTLInForce stores the TTL that the cluster reports. Each answer has the TTL that is
-// in force when the answer is made, even if the rest repeats an earlier answer. Answers
-// come in the order of the log, so the last one is right.
+// noteTTLInForce stores the TTL from a cluster answer. Every answer, even a replayed one, has the
+// current TTL, and answers arrive in log order, so the latest answer is right.
 func (s *session) noteTTLInForce(ttl time.Duration) {
 	if ttl != 0 {
 		s.inForce = ttl
@@ -154,8 +153,8 @@ func (s *session) noteTTLInForce(ttl time.Duration) {
 	}
 }
 
-// useTTL sets the TTL from which the holder deadline is computed. It tells the joined processes,
-// because the interval of their heartbeats depends on the TTL.
+// useTTL sets the TTL from which the holder deadline is computed. It notifies the session's other
+// processes, because their heartbeat interval depends on the TTL.
 func (s *session) useTTL(ttl time.Duration) {
 	if s.ttl == ttl {
 		return

@@ -5,13 +5,13 @@
 // streams ([Host.Serve]), and the cluster over the link to the leader ([Host.LinkUp],
 // [Host.Receive]). It guarantees:
 //
-//   - A holder deadline that has passed never comes back. Before the Host extends it, it compares
+//   - A hold never survives its holder deadline. Before extending the deadline, the Host compares
 //     the old deadline with the clock, and if that has passed, every hold reported to the
 //     application is lost (design section 5).
 //   - A request is kept until it is answered. Cancels, releases of lost holds and removals of dead
 //     processes are retried until they are applied.
 //   - On every new link, the Host reconciles each session with the cluster. Where they differ, the
-//     cluster is right.
+//     cluster's state wins.
 //
 // A lock may already be lost when the application reads the grant, so the application checks the
 // deadline at each use and passes on the fencing token. The package knows neither Raft nor the

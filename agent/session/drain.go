@@ -14,8 +14,8 @@ import (
 var ErrDrained = errors.New("this host's agent is being drained, and accepts no new locks")
 
 // DrainReason is the reason that the caller gets with ErrDrained, and DrainAdvice says what to do.
-// It is an existing reason because SDKs of every release retry on it, whereas an unknown reason
-// would end their session.
+// QUEUE_FULL is reused because SDKs of every release retry on it, whereas an unknown reason would
+// end their session.
 const (
 	DrainReason = api.Reason_REASON_QUEUE_FULL
 	DrainAdvice = "try again later, or on another host"
@@ -31,9 +31,9 @@ func (h *Host) CancelDrain() {
 	h.draining = false
 }
 
-// Leave begins a drain: heartbeats now ask the leader to move this agent's vote elsewhere. Nothing
-// is refused until SetTurn, and existing sessions keep their holds and waits throughout. Leave
-// reports whether the drain is new.
+// Leave begins a drain: heartbeats now ask the leader to replace this agent as a voter. No request
+// is refused until SetTurn(true), and existing sessions keep their holds and waits throughout.
+// Leave reports whether the drain is new.
 func (h *Host) Leave() (begun bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -49,15 +49,15 @@ func (h *Host) Leaving() bool {
 	return h.leaving
 }
 
-// SetTurn says whether this agent's drain may proceed, or must wait for another host's. Only on its
-// turn does the agent refuse new sessions and acquires. After MayStop, it keeps its turn.
+// SetTurn sets whether this agent's drain may proceed, or must wait for another host's drain. Only
+// a proceeding drain refuses new sessions and acquires. After MayStop, the drain always proceeds.
 func (h *Host) SetTurn(turn bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.draining = h.leaving && turn || h.mayStop
 }
 
-// setLeaving sets what the heartbeats say. The caller holds mu.
+// setLeaving sets whether heartbeats report a drain to the leader. The caller holds mu.
 func (h *Host) setLeaving(on bool) {
 	if on != h.leaving {
 		h.leaving, h.drainedAt, h.mayStop = on, h.cfg.Clock(), false
@@ -67,8 +67,8 @@ func (h *Host) setLeaving(on bool) {
 }
 
 // stopPriority is added to the reported age of a drain once the administrator has been told that
-// this agent can be stopped. The oldest drain goes first, so a new leader cannot reorder two almost
-// simultaneous drains and let both agents stop.
+// this agent can be stopped. The leader lets the oldest drain go first. Without this boost, a new
+// leader could reorder two almost simultaneous drains and let both agents stop.
 const stopPriority = 24 * time.Hour
 
 // MayStop notes that the administrator was told that this agent can be stopped.
@@ -103,8 +103,8 @@ type Hold struct {
 	Sharer ID
 }
 
-// Holds returns every lock that sessions of this host hold, by name. Requests that wait in the
-// queue of their lock are not in the list.
+// Holds returns every lock that sessions of this host hold, sorted by name. Requests that wait in
+// the queue of their lock are not in the list.
 func (h *Host) Holds() []Hold {
 	h.mu.Lock()
 	defer h.mu.Unlock()

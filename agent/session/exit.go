@@ -12,9 +12,9 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// watch waits until the process exits, whether it has a stream or not. It stops waiting
-// if the join of the process is refused, or if the Host forgets the session or closes. At
-// the end it releases the peer.
+// watch starts a goroutine that waits for the process to exit, even if its stream has closed. The
+// goroutine also ends if the join is refused, the session is dropped or the Host closes, and then
+// releases the peer.
 func (s *session) watch(p *process) {
 	s.host.waiting.Go(func() {
 		defer p.peer.Release()
@@ -30,9 +30,9 @@ func (s *session) watch(p *process) {
 	})
 }
 
-// processExited removes a process that has exited from its session. When the last process
-// is removed, the session ends. If an open or resume is still pending, the removal is sent
-// under the attachment that its answer brings. The caller holds the Host's mutex.
+// processExited removes a process that has exited from its session. When the last process is
+// removed, the session ends. If an open or resume is pending, the removal is sent after its answer.
+// The caller holds the Host's mutex.
 func (s *session) processExited(p *process) {
 	if s.host.sessions[s.id] != s || p.exited || s.host.closed {
 		return
@@ -40,14 +40,14 @@ func (s *session) processExited(p *process) {
 	if i := slices.Index(s.joined, p); i >= 0 {
 		s.joined = slices.Delete(s.joined, i, i+1)
 	} else if p != s.opener {
-		return // its join was refused meanwhile
+		return // the process's join was refused meanwhile
 	}
-	// From now on, heartbeats do not cover the session if none of its processes is left to vouch
-	// for it. No heartbeat is sent early: the leader would have to prove that it leads while it
-	// writes the end of the session to the log, and the next holder would wait longer.
+	// Later heartbeats skip the session if it has no live process left. Do not send one early: the
+	// leader's quorum check for it would compete with committing the session's end, and delay the
+	// next holder.
 	p.exited = true
-	// While an open or resume is pending, the opener's id may still change. In that case
-	// attachAnswered removes the opener, once the answer has told the id.
+	// A pending open or resume may still change the id of the process that opened the session, so
+	// attachAnswered removes that process once the id is known.
 	if p != s.opener || s.attaching == nil {
 		s.removeProcess(p.id)
 	}
@@ -84,8 +84,9 @@ func (h *Host) AwaitHolders(ctx context.Context) {
 	}
 }
 
-// noteListedProcesses adopts the process list that the cluster has for a resumed session, opener
-// first. The ids were assigned by an earlier run of this agent, or by another agent.
+// noteListedProcesses adopts the cluster's process list for a resumed session. The first entry is
+// the process that opened the session. The ids were assigned by another agent, or an earlier run of
+// this one.
 func (s *session) noteListedProcesses(listed []*command.Process) {
 	if len(listed) == 0 {
 		return
@@ -96,8 +97,8 @@ func (s *session) noteListedProcesses(listed []*command.Process) {
 	})
 }
 
-// openerHungUp treats ErrHungUp as the opener's exit if that exit cannot be watched, unless the
-// opener has reconnected on a newer stream.
+// openerHungUp treats a closed connection as the exit of the process that opened the session. It
+// does nothing if the kernel can report that exit, or if the process has reconnected.
 func (s *session) openerHungUp(str *stream) {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
@@ -106,9 +107,9 @@ func (s *session) openerHungUp(str *stream) {
 	}
 }
 
-// boundStreamEnded handles the end of the stream of a session that cannot be resumed. This counts
-// as the opener's exit, but only once the deadlines of all holds have passed: the process may be
-// paused rather than dead, and may still rely on its locks.
+// boundStreamEnded handles the end of the stream of a session that cannot be resumed. The process
+// counts as exited only after the deadlines of all its holds have passed, because it may be paused
+// rather than dead, and may still rely on its locks.
 func (s *session) boundStreamEnded() {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
@@ -120,7 +121,8 @@ func (s *session) boundStreamEnded() {
 	s.host.cfg.Wake()
 }
 
-// endIfUnbound ends an unbound session once the holder deadline of all its holds has passed.
+// endIfUnbound ends a non-resumable session whose stream has closed, once the deadlines of all its
+// holds have passed.
 func (s *session) endIfUnbound(now time.Duration) {
 	if !s.unbound {
 		return
@@ -134,9 +136,8 @@ func (s *session) endIfUnbound(now time.Duration) {
 	s.processExited(s.opener)
 }
 
-// Unwatched returns the processes that the log listed in a session when it was resumed here, and
-// that this run of the agent did not watch. They had joined through an earlier run of this agent,
-// or through another agent. Some of them may have joined again since.
+// Unwatched returns the processes of resumed sessions whose exit this agent is not watching,
+// because they joined through another agent or before a restart. Some may have rejoined since.
 func (h *Host) Unwatched() (out []UnwatchedProcess) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

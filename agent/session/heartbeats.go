@@ -32,9 +32,9 @@ func (h *Host) BeatSoon() {
 	h.cfg.Wake()
 }
 
-// sendBeat sends a heartbeat, which renews every session that the leader has confirmed on this
-// link, except those that this agent cannot vouch for. Unconfirmed sessions are listed as
-// exceptions too, because their confirmation may be in flight.
+// sendBeat sends one heartbeat for all sessions that the leader has confirmed on this link. It
+// lists as exceptions the sessions without a responsive process, including unconfirmed ones, whose
+// confirmation may be in flight.
 func (h *Host) sendBeat(now time.Duration) {
 	h.beatSoon = false
 	h.beatNo++
@@ -59,8 +59,8 @@ func (h *Host) sendBeat(now time.Duration) {
 		f.Except = append(f.Except, id[:])
 	}
 	if len(h.beats) == beatsKept {
-		// Drop the second oldest. The oldest stays, because it shows since when no answer
-		// has come.
+		// Drop the second oldest heartbeat. The oldest is needed to measure how long the leader has
+		// been silent.
 		h.beats = append(h.beats[:1], h.beats[2:]...)
 	}
 	h.beats = append(h.beats, b)
@@ -93,13 +93,12 @@ func (h *Host) beatAnswered(number uint64, now time.Duration) {
 	h.cfg.Metrics.Renewed(renewed)
 }
 
-// vouched reports whether this agent can vouch for the session. As far as this host can tell, its
-// process must be alive and running: its last heartbeat is no older than a third of the TTL. While
-// the opener lives, only the opener counts. After its death, any process counts whose join is in
-// the log.
+// vouched reports whether the session may be renewed: its process must have sent a heartbeat within
+// a third of the TTL. Only the process that opened the session counts while it lives. After its
+// exit, any process with a committed join counts.
 func (s *session) vouched(now time.Duration) bool {
-	// If the TTL was raised, the application sends its heartbeats less often at once. The holder
-	// deadline may still be computed from the smaller TTL.
+	// Use the larger TTL: after an increase, the application slows its heartbeats at once, even
+	// while the holder deadline still uses the old TTL.
 	ttl := max(s.ttl, s.nextTTL)
 	young := func(p *process) bool { return now-p.lastBeat < ttl/vouchFraction }
 	if !s.opener.exited {
@@ -108,7 +107,7 @@ func (s *session) vouched(now time.Duration) bool {
 	return slices.ContainsFunc(s.joined, func(p *process) bool { return !s.joining(p.id) && young(p) })
 }
 
-// idleSilenceTTL replaces the TTL in the silence timeouts while there are no sessions. It is
+// idleSilenceTTL is the TTL used to detect a silent leader while there are no sessions. It is
 // shorter than idleTTL, so that a hung link is noticed before the first application needs it.
 const idleSilenceTTL = 3 * time.Second
 
@@ -133,16 +132,16 @@ func (h *Host) silentAfter() time.Duration {
 }
 
 // LeaderSilent reports whether the leader has left heartbeats unanswered for so long that the agent
-// may have to look for another leader. Answers that are slow but keep coming are no reason to do
-// so: a new link would throw away the answers that are in flight.
+// may have to look for another leader. A slow leader that keeps answering does not count, because a
+// reconnect would discard the answers in flight.
 func (h *Host) LeaderSilent() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.beats) > 0 && h.unanswered() > h.silentAfter()
 }
 
-// SilentThirds returns for how many thirds of the shortest TTL the leader has answered nothing.
-// It helps to decide whether to open a new link to the same leader.
+// SilentThirds returns how long the leader has answered no heartbeat, in thirds of the shortest
+// TTL. The router uses it to decide when to reconnect to the same leader.
 func (h *Host) SilentThirds() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

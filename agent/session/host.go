@@ -20,9 +20,10 @@ import (
 // ID names a session.
 type ID = [16]byte
 
-// Intervals, as fractions of a TTL. beatFraction and silenceFraction divide the shortest TTL of all
-// attached sessions, capped at idleTTL: with 9 s, the agent sends a heartbeat every second.
-// vouchFraction and aheadFraction divide the session's own TTL.
+// Divisors that turn a TTL into an interval. beatFraction (heartbeat interval) and silenceFraction
+// (leader timeout) apply to the shortest TTL of all sessions, capped at idleTTL: a TTL of 9 s gives
+// a heartbeat every second. vouchFraction (process timeout) and aheadFraction apply to the
+// session's own TTL.
 const (
 	beatFraction    = 9
 	silenceFraction = 3
@@ -35,10 +36,9 @@ const (
 	// The range of valid TTLs.
 	ttlMin = time.Duration(command.TTLNanosMin)
 	ttlMax = time.Duration(command.TTLNanosMax)
-	// How many sessions may be opened here, and how many of them by one identity. Twice
-	// as many may be resumed. Otherwise, after a restart, applications that open new
-	// sessions could keep out those that resume old ones, and these would lose their
-	// holds.
+	// The limits on sessions opened at this agent, in total and per user. Resumes may use twice as
+	// many, so that after a restart new sessions cannot crowd out existing ones and cost them their
+	// locks.
 	sessionsMax      = 1 << 16
 	sessionsOfOneMax = sessionsMax / 4
 
@@ -62,23 +62,21 @@ type Config struct {
 	// Log must never block, because heartbeats and answers wait while the Host writes to
 	// it.
 	Log *slog.Logger
-	// Tracer makes the spans of requests. Nil: this agent makes none, and passes on the
-	// spans of its callers.
+	// Tracer creates the spans of requests. If it is nil, this agent only propagates its callers'
+	// trace contexts.
 	Tracer trace.Tracer
 	// Metrics receives the measurements; nil: nothing is measured.
 	Metrics measure.Recorder
-	// Audit receives what happens to locks; it may be nil. It must not block or call the Host.
+	// Audit receives lock events; it may be nil. It must not block or call the Host.
 	Audit func(audit.Event)
-	// Wake asks the caller of Tick to call it soon. It must not block or call the Host.
+	// Wake requests an early call of Tick. Wake must not block or call the Host.
 	Wake func()
-	// Admit reports whether an identity may open a session or acquire a lock now, and if
-	// not, after which time it should ask again. It must not block or call the Host. Nil:
-	// always.
+	// Admit is the rate limiter for opens and acquires. If it refuses a user, later is the retry
+	// delay. It must not block or call the Host. If it is nil, there is no limit.
 	Admit func(identity string) (later time.Duration, ok bool)
-	// Limits describes what Admit allows, for the error text of a request that it
-	// refused.
+	// Limits describes Admit's rate limits, for error messages.
 	Limits string
-	// Policy says which processes may take which locks, and how many; nil: there is none.
+	// Policy says which processes may take which locks, and how many. It may be nil.
 	Policy Policy
 	// Report adds the agent's own status to each heartbeat, and Answered receives each answer. Both
 	// may be nil, and must not block or call the Host.
@@ -90,7 +88,7 @@ type Config struct {
 type Host struct {
 	cfg Config
 
-	mu       sync.Mutex    // guards all below; see package uplink; locked before a stream's queue
+	mu       sync.Mutex    // guards all below; locked before a stream's or link's queue
 	now      time.Duration // see readClock
 	sessions map[ID]*session
 	// identities counts the sessions of each identity.
@@ -98,13 +96,13 @@ type Host struct {
 	up         *linkState // nil: there is no link
 	beatNo     uint64
 	beats      []beat        // sent and not yet answered, oldest first
-	beatSent   time.Duration // when the last one was sent, on any link
+	beatSent   time.Duration // when the last heartbeat was sent, on any link
 	heard      time.Duration // when the last answer came on the current link; 0: none
 	beatSoon   bool          // the next Tick sends a heartbeat at once
 	closed     bool
 	leaving    bool          // see Leave
 	draining   bool          // new sessions and acquires are refused; see SetTurn
-	drainedAt  time.Duration // when leaving was changed last
+	drainedAt  time.Duration // when the drain began or was cancelled
 	mayStop    bool          // see MayStop
 	reach      api.Reason
 	// reachChanged is closed and replaced when reach changes.
@@ -116,16 +114,16 @@ type Host struct {
 	appliedAfter  uint64        // answers to heartbeats up to this number do not change leaderApplied; guarded by mu
 
 	gone    chan struct{}  // closed by Close
-	waiting sync.WaitGroup // exit watchers and recounts
+	waiting sync.WaitGroup // exit watchers and quota recounts
 }
 
 // linkState is what the Host tracks for the current link. It is dropped when the link ends.
 type linkState struct {
 	*uplink.Requests[pending]
-	// unknownHere are sessions that this agent does not know, but that the leader may have
-	// confirmed on this link. No heartbeat may cover them.
+	// unknownHere has sessions that this agent has dropped, but that the leader may still associate
+	// with this link. Heartbeats must exclude them, or the leader would keep renewing them.
 	unknownHere map[ID]struct{}
-	full        bool // inFlightMax was reached, so sessions are holding back
+	full        bool // inFlightMax was reached; retries and reconciles are deferred
 	noPages     bool // the cluster version does not support paged reconciles
 }
 
@@ -138,7 +136,7 @@ type pending struct {
 	repeated   repeatedKey
 	command    *command.Command // for proposeRepeated: the value in session.repeated
 	comparison *comparison      // for a reconcile
-	trace      *linkpb.Trace    // the request's trace, for the leader; nil: it is not recorded
+	trace      *linkpb.Trace    // trace context for the leader; nil if not traced
 }
 
 type proposalKind uint8
@@ -259,8 +257,7 @@ func (h *Host) Tick() time.Duration {
 		}
 		s.acknowledge()
 	}
-	// The interval is computed each time, because a session with a shorter TTL may have
-	// come.
+	// Recompute the heartbeat interval on every tick: a new session may have a shorter TTL.
 	if h.up != nil && (h.beatSoon || now >= h.beatSent+shortest/beatFraction) {
 		h.sendBeat(now)
 		h.beatSent = now
@@ -271,8 +268,8 @@ func (h *Host) Tick() time.Duration {
 	return next
 }
 
-// readClock reads the clock at the beginning of a call, once mu is locked. Measurements use that
-// time until the call returns, because reading this clock costs a system call.
+// readClock reads the clock and caches the time in h.now. Call it after locking mu. Metrics use the
+// cached time, because reading this clock costs a system call.
 func (h *Host) readClock() time.Duration {
 	h.now = h.cfg.Clock()
 	return h.now

@@ -12,8 +12,8 @@ import (
 )
 
 // join adds the process at the other end of a stream to a session that this agent knows. The
-// process gets its answer once the join is committed. If its exit cannot be watched, it stays
-// listed, so the session ends only when it is closed or its lease runs out.
+// process gets its answer once the join is committed. A process whose exit cannot be watched is
+// never removed, so the session ends only when it is closed or its lease runs out.
 func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
 	hash := hashOf(q.Secret)
 	if len(q.Session) != 16 || len(q.Secret) < 16 {
@@ -65,7 +65,7 @@ func (s *session) processOf(peer Peer, key []byte) *process {
 }
 
 // tellJoined answers a join once it is committed. Only from then on does the process keep the
-// session alive. If the opener dies before that, the session ends.
+// session alive. If the process that opened the session dies first, the session ends.
 func (s *session) tellJoined(p *process) {
 	if p.stream == nil || p.answered || s.attachment == 0 || s.joining(p.id) {
 		return
@@ -76,13 +76,13 @@ func (s *session) tellJoined(p *process) {
 	}}})
 }
 
-// joining reports whether the join of a process is still waiting for the log's answer.
+// joining reports whether the join of a process is not committed yet.
 func (s *session) joining(id uint64) bool {
 	_, joining := s.repeated[repeatedKey{kind: repeatJoin, seq: id}]
 	return joining
 }
 
-// joinAnswered handles the log's answer to a join.
+// joinAnswered handles the cluster's answer to a join.
 func (s *session) joinAnswered(id uint64, r *command.Result) {
 	for i, p := range s.joined {
 		if p.id != id {
@@ -116,9 +116,8 @@ func (s *session) handleJoined(p *process, str *stream, r *api.SessionRequest) b
 	return true
 }
 
-// endJoinedStreams ends the streams of the processes that joined s. If the session goes on
-// elsewhere and only this agent's part has ended, their streams just close, without a
-// reason: the processes join again where the session is now.
+// endJoinedStreams ends the streams of the processes that joined s. If the session has moved to
+// another agent, the streams close without a reason, so that the processes rejoin there.
 func (s *session) endJoinedStreams(why api.Reason) {
 	for _, p := range s.processes() {
 		if p.stream == nil {
@@ -136,9 +135,8 @@ func (s *session) endJoinedStreams(why api.Reason) {
 	}
 }
 
-// final returns the reason for refusing a join when the session ends. If the application
-// closed the session itself, that reason is OK. But the join of another process did not
-// succeed, so the answer to it must not say OK.
+// final returns the reason for refusing a pending join when the session ends. It maps OK (a normal
+// close) to SESSION_ENDED, because OK would mean that the join succeeded.
 func final(why api.Reason) api.Reason {
 	if why == api.Reason_REASON_OK {
 		return api.Reason_REASON_SESSION_ENDED

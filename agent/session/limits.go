@@ -4,9 +4,8 @@ import (
 	"time"
 )
 
-// admits reports whether an identity may open a session or acquire a lock now, and if
-// not, after which time it should ask again. No other request on a stream is ever refused
-// because of load.
+// admits applies the user's rate limit to an open or acquire, and returns the retry delay if it
+// refuses. No other request on a stream is rate limited.
 func (h *Host) admits(identity string) (later time.Duration, ok bool) {
 	if h.cfg.Admit == nil {
 		return 0, true
@@ -15,8 +14,8 @@ func (h *Host) admits(identity string) (later time.Duration, ok bool) {
 }
 
 // IdentityInLog returns the name of an identity in the Raft log, such as "uid:1000@host-a". It
-// contains the agent's name, because uid 1000 on another host is another user, with limits of its
-// own (I7).
+// contains the agent's name, because uid 1000 on another host is another user, with separate
+// limits.
 func (h *Host) IdentityInLog(identity string) string { return identity + "@" + h.cfg.Agent }
 
 // uncount decrements the number of sessions of an identity.

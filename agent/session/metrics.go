@@ -10,12 +10,12 @@ import (
 )
 
 // measured tracks which metrics were recorded for a request, so that a repeated request is counted
-// once. A time is 0 if the event happened before this agent restarted.
+// once. A timestamp is 0 if the event happened before this agent restarted.
 type measured struct {
 	asked, queued, granted time.Duration
 	answered               bool
-	out                    bool // its outcome was counted
-	ended                  bool // the end of its hold was counted
+	out                    bool // the request's outcome was counted
+	ended                  bool // the end of the hold was counted
 }
 
 // meter records the metrics and audit events of one session's requests.
@@ -37,7 +37,7 @@ func (t meter) answered(e *entry, why api.Reason) {
 	t.cfg.Metrics.Answered(requestOf(e.cmd), reasons.Name(why), t.s.host.now-m.asked)
 }
 
-// queued measures that an acquire waits in the queue.
+// queued records the metrics for an acquire that has entered the lock's queue.
 func (t meter) queued(e *entry) {
 	m := &e.measured
 	if m.asked == 0 || m.queued != 0 {
@@ -48,7 +48,7 @@ func (t meter) queued(e *entry) {
 	t.cfg.Metrics.AcquireAnswered(measure.Queued, m.queued-m.asked)
 }
 
-// granted measures that the application is told that it holds the lock.
+// granted records the metrics and audit event for a grant that is reported to the application.
 func (t meter) granted(e *entry) {
 	e.measured.granted = t.s.host.now
 	t.answered(e, api.Reason_REASON_OK)
@@ -73,8 +73,8 @@ func (t meter) finished(e *entry, outcome string) {
 	}
 }
 
-// ended records the end of e: for a reported hold, how it ended; for any other acquire, its
-// outcome.
+// ended records how a hold ended. If the application never saw a grant, it records the acquire's
+// outcome instead.
 func (t meter) ended(e *entry, how, outcome string) {
 	if e == nil || !e.acquire {
 		return
@@ -107,8 +107,7 @@ func (t meter) hungUp() {
 	}
 }
 
-// unansweredAs maps the outcome of a request that ended without an answer to the reason in its
-// metrics.
+// unansweredAs gives the reason label in metrics for a request that ended without an answer.
 var unansweredAs = map[string]api.Reason{
 	measure.Cancelled: api.Reason_REASON_CANCELLED,
 	measure.Ended:     api.Reason_REASON_SESSION_ENDED,
@@ -132,8 +131,8 @@ func (t meter) reportedEnd(e *entry, why api.Reason) {
 	t.ended(e, how, translate.Outcome(why))
 }
 
-// measureDropped calls meter.ended for everything that a session has when the Host forgets
-// it. If the session has moved to another agent, it goes on there, and nothing has ended.
+// measureDropped records the end of all holds and waits of a dropped session. It records nothing if
+// the session has only moved to another agent.
 func (s *session) measureDropped(why api.Reason) {
 	if why == api.Reason_REASON_SUPERSEDED {
 		return
@@ -143,8 +142,8 @@ func (s *session) measureDropped(why api.Reason) {
 	}
 }
 
-// holds reports whether the answer to a heartbeat renews any hold of s. Revoked holds do not count,
-// because their holder deadline does not move any more.
+// holds reports whether s has any hold that heartbeats renew. Revoked holds do not count, because
+// their deadline is frozen.
 func (s *session) holds() bool {
 	for _, e := range s.entries {
 		if e.reported && !e.lost && !e.revoked {
@@ -156,8 +155,8 @@ func (s *session) holds() bool {
 
 // Census says how many sessions, waits and holds an agent has now.
 type Census struct {
-	// Sessions are attached to this agent. Waits are acquires in a lock's queue. Holds are
-	// those on which applications may still rely.
+	// Sessions counts attached sessions, Waits queued acquires, and Holds the holds whose deadline
+	// has not passed.
 	Sessions, Waits, Holds int
 }
 

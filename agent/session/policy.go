@@ -9,12 +9,12 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// Policy says what processes may do. It is asked when an open or an acquire begins, and not
-// about one that is repeated. Its methods must not block or call the Host.
+// Policy enforces access rules and quotas. It is consulted for each new open or acquire, but not
+// for retries. Its methods must not block or call the Host.
 type Policy interface {
 	// MayNotTake returns the reason why a process may not take a lock, or "" if it may.
 	MayNotTake(p Peer, lock string) string
-	// Open checks the quota for a new session of a user who already has this many.
+	// Open checks the user's quota for one more session. sessions is the user's current count.
 	Open(p Peer, sessions int) policy.Over
 	// Take charges a requested lock to the user's quota. mayWait is false for a try.
 	Take(p Peer, lock string, mayWait bool) (*policy.Claim, policy.Over)
@@ -23,7 +23,7 @@ type Policy interface {
 	// then retries Take. That function blocks until it has an answer or ctx ends. Recount returns
 	// nil if the user has no such locks.
 	Recount(p Peer, lock string, mayWait bool) func(ctx context.Context) (*policy.Claim, policy.Over)
-	// Retake charges a lock that was allowed before this agent restarted.
+	// Retake charges the quota for a lock requested before this agent restarted.
 	Retake(p Peer, lock string) *policy.Claim
 }
 
@@ -57,7 +57,7 @@ func (s *session) recount(e *entry, q *api.Acquire, t *api.Trace) bool {
 	e.awaitsRecount = true
 	s.addRequest(e, t)
 	s.host.waiting.Go(func() {
-		ctx, cancel := context.WithCancel(context.Background()) // ends with the session here
+		ctx, cancel := context.WithCancel(context.Background()) // cancelled when the session or the Host ends
 		defer cancel()
 		s.host.waiting.Go(func() {
 			select {
@@ -89,8 +89,8 @@ func (s *session) recount(e *entry, q *api.Acquire, t *api.Trace) bool {
 	return true
 }
 
-// PolicyChanged ends the waits of processes that may not take the lock any more. What they
-// hold stays held.
+// PolicyChanged cancels the waits that the new policy denies. Locks that are already held are not
+// affected.
 func (h *Host) PolicyChanged() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -99,8 +99,8 @@ func (h *Host) PolicyChanged() {
 	}
 }
 
-// endDeniedWaits cancels the waits that the policy does not allow. The lock may be granted at
-// the same time; then the cancel gives it back, and the application is never told.
+// endDeniedWaits cancels the waits that the policy does not allow. If a grant races with the
+// cancel, the cancel releases the lock, and the application never sees the grant.
 func (s *session) endDeniedWaits() {
 	if s.host.cfg.Policy == nil {
 		return
@@ -122,8 +122,8 @@ func (s *session) endDeniedWaits() {
 	}
 }
 
-// cancelled returns the answer to a cancel that was applied. If the application did not ask
-// for the cancel, the answer says why its wait is over.
+// cancelled returns the answer to a cancel that was applied. If the policy caused the cancel, the
+// answer is DENIED with the policy's reason.
 func (s *session) cancelled(seq uint64) *api.Answer {
 	why, denied := s.denied[seq]
 	delete(s.denied, seq)
@@ -143,7 +143,8 @@ func (h *Host) mayNotOpen(p Peer) (why api.Reason, detail string) {
 	return refusalOf(h.cfg.Policy.Open(p, h.identities[p.Identity()]))
 }
 
-// refusalOf returns the reason for which a quota refuses something; OK: none does.
+// refusalOf converts the result of a quota check to an API reason, which is OK if no quota is
+// exceeded.
 func refusalOf(o policy.Over) (why api.Reason, detail string) {
 	switch {
 	case o.Text == "":

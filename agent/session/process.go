@@ -12,20 +12,19 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// process is one process of a session: the opener, or one that joined. The
-// Host's mutex guards it.
+// process is a process that opened or joined a session. The Host's mutex guards it.
 type process struct {
 	peer Peer
 	// keyHash identifies the process if the kernel cannot. It is 0 if there is no key, or none is
 	// needed.
 	keyHash uint64
-	// id names the process in the log. It is unique in the session, even if other agents, or other
-	// runs of this agent, made the other ids.
+	// id identifies the process in the Raft log. It is unique within the session, even across
+	// agents and agent restarts.
 	id       uint64
 	exited   bool
 	lastBeat time.Duration // the newest clock reading in its heartbeats
-	// stream is the stream on which the process joined; nil: none. answered: the join was
-	// answered on this stream.
+	// stream is the stream on which the process joined, or nil. answered is true once the join was
+	// answered on that stream.
 	stream   *stream
 	answered bool
 	over     chan struct{} // closed when its join was refused
@@ -39,14 +38,13 @@ func (h *Host) newProcess(peer Peer, key []byte) *process {
 	return &process{peer: peer, keyHash: keyHash(peer, key), id: h.cfg.Incarnation + h.processes*stride, over: make(chan struct{})}
 }
 
-// command returns what the log stores about the process. Even a process about which
-// nothing is known is listed, because the session ends when the last listed process has
-// left.
+// command returns the process's record for the Raft log. Even an unidentified process needs a
+// record, because the session ends when its last recorded process is removed.
 func (p *process) command() *command.Process {
 	c := proto.CloneOf(p.peer.Process())
 	if p.keyHash != 0 {
-		// Without InitialNamespace, no agent of any version compares the hash with a real inode and
-		// concludes that the process is dead.
+		// Clear InitialNamespace. Otherwise an agent, of any version, could compare the hash with a
+		// real pidfd inode and conclude that the process is dead.
 		c.PidfdInode, c.InitialNamespace = p.keyHash, false
 	}
 	c.Id = p.id
@@ -63,8 +61,8 @@ func identified(peer Peer) bool {
 const keyBytesMin = 16
 
 // keyHash returns a substitute for the pidfd inode of a process that the kernel cannot identify, or
-// 0 if the key is not used. It covers the user and the pid too, so those must not change. The top
-// bit is set, which no real inode has.
+// 0 if the key is not used. The hash includes the user and the PID, so both must be the same on a
+// resume. Its top bit is set, so it cannot equal a real inode.
 func keyHash(peer Peer, key []byte) uint64 {
 	c := peer.Process()
 	if len(key) < keyBytesMin || c.GetBootId() == "" || identified(peer) {
@@ -79,18 +77,18 @@ func (p *process) is(peer Peer, key []byte) bool {
 	return p.peer.Same(peer) || p.keyHash != 0 && p.keyHash == keyHash(peer, key)
 }
 
-// bound reports whether the session has to end with the stream of this process, because
-// nothing could prove that a resume comes from the same process.
+// bound reports whether the process cannot be identified. Its session then ends with its stream,
+// because a resume could not be proven to come from the same process.
 func (p *process) bound() bool { return p.keyHash == 0 && !identified(p.peer) }
 
-// beat stores a clock reading that the process sent in a heartbeat. The process reads the
-// same clock as this agent, so a reading in the future is wrong. It counts as now.
+// beat stores the timestamp of the process's heartbeat. The process and the agent share a clock, so
+// a timestamp in the future is clamped to now.
 func (p *process) beat(reading uint64, now time.Duration) {
 	p.lastBeat = max(p.lastBeat, min(time.Duration(min(reading, 1<<62)), now))
 }
 
-// processes returns all processes of s that this agent knows: the opener first, even
-// after its exit.
+// processes returns the known processes of s. The one that opened s comes first, even after its
+// exit.
 func (s *session) processes() []*process { return append([]*process{s.opener}, s.joined...) }
 
 // Knows reports whether a session is attached here, or is being attached.

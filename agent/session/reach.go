@@ -50,8 +50,7 @@ func (h *Host) ReachChanged() <-chan struct{} {
 	return h.reachChanged
 }
 
-// LeaderApplied returns the index up to which the leader had applied the log when it
-// answered the last heartbeat.
+// LeaderApplied returns the leader's applied index from the last heartbeat answer.
 func (h *Host) LeaderApplied() uint64 { return h.leaderApplied.Load() }
 
 // ForgetLeaderApplied makes LeaderApplied return 0 until the leader answers a heartbeat
@@ -87,8 +86,8 @@ func (h *Host) setReach(r api.Reason) {
 	}
 }
 
-// sendReach sends the first message on a stream that was just attached: if no leader is
-// reached, the application learns why.
+// sendReach tells a newly attached stream why no leader is reachable. It sends nothing if a leader
+// is reachable.
 func (h *Host) sendReach(str *stream) {
 	if h.reach != api.Reason_REASON_OK {
 		str.send(h.reachMessage())

@@ -30,19 +30,19 @@ func (s *session) sync() {
 		return
 	}
 	if !s.listed {
-		// This agent does not know the session's holds. If it sent an empty list, the
-		// cluster would release them.
+		// Do not reconcile until the application has listed its holds: an empty list would make the
+		// cluster release them.
 		s.sendRepeated(s.repeatedKeys())
 		if s.opener.exited || s.stream == nil && s.opener.peer.Exited() == nil {
-			// The opener is dead or may be, so it will send no list. Any command shows whether
-			// the session still exists.
+			// The process may be dead, and never send its list. Propose an empty acknowledgement to
+			// learn whether the session still exists.
 			s.propose(&command.Command{Kind: &command.Command_Acknowledge{Acknowledge: &command.Acknowledge{}}},
 				pending{what: proposeAck})
 		}
 		return
 	}
-	// Cancels go first. The reconcile omits cancelled acquires, which the cluster would treat as
-	// releases, keeping the lock for its minimum time although no work began.
+	// Send cancels before the reconcile, which omits cancelled acquires. The cluster treats an
+	// omitted hold as released, and would keep the unused lock for its minimum hold time.
 	cancels, others := s.repeatedKeys(), []repeatedKey(nil)
 	if i := slices.IndexFunc(cancels, func(k repeatedKey) bool { return k.kind != repeatCancel }); i >= 0 {
 		cancels, others = cancels[:i], cancels[i:]
@@ -72,13 +72,13 @@ func (s *session) sync() {
 
 // comparison is a reconcile in progress. A session with many locks needs several commands for it.
 type comparison struct {
-	left int             // how many of its commands are not answered yet
-	list int             // which of the application's lists it includes; 0: none
+	left int             // number of unanswered commands
+	list int             // session.lists if it includes the application's list, else 0
 	out  *api.Reconciled // what to tell the application
 }
 
-// pages divides a reconcile into commands that the log and the link can carry. Together they
-// cover every sequence below next.
+// pages splits a reconcile into commands that fit the size limits of the Raft log and the link.
+// Together they cover every sequence number below next.
 func pages(next uint64, named []*command.Belief) (out []*command.Command) {
 	from := uint64(0)
 	for part := range slices.Chunk(named, command.PageNamedMax) {
@@ -100,21 +100,21 @@ func (s *session) linkHasRoom() bool {
 	return false
 }
 
-// reconcileAnswered handles the answer to a reconcile. The cluster is right about
-// everything that the reconcile named.
+// reconcileAnswered handles the answer to a reconcile. The cluster's status replaces the agent's
+// for every listed request.
 func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Duration) {
 	if p.attachment != s.attachment || s.attaching != nil {
 		return
 	}
 	r, x := f.Result, p.comparison
 	if r.Code == command.Code_CODE_UNKNOWN_KIND {
-		// At this version, the cluster allows a session only as many locks as one command
-		// can name.
+		// The cluster version predates paged reconciles. Retry with a single command, which fits
+		// all the locks that such a cluster allows a session.
 		s.host.up.noPages, s.retry = true, true
 		return
 	}
 	if r.Limit == command.Limit_LIMIT_ENDED {
-		// The cluster has more locks to free than one command may free.
+		// One command frees only a limited number of locks. Reconcile again for the rest.
 		s.retry = true
 		s.host.cfg.Wake()
 		return
@@ -145,20 +145,20 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 	s.extendDeadline(s.attachDeadline, now) // every revocation is known by now
 	s.attachDeadline = 0                    // use it only once: the TTL from which it was computed may change
 	if x.list != s.lists || s.reconcile == nil {
-		return // the reconcile had no list of the application, or an older one
+		return // this reconcile did not include the application's latest list
 	}
 	for seq := range s.reconcile {
-		if e := s.entries[seq]; e != nil && e.lost { // lost by its holder deadline, so the reconcile did not name it
+		if e := s.entries[seq]; e != nil && e.lost { // expired holds were omitted from the reconcile
 			x.out.Standings = append(x.out.Standings, statusOf(s, e, &command.Standing{Seq: seq}))
 		}
 	}
 	s.sendReconciled(x.out)
 	s.reconcile = nil
-	s.endDeniedWaits() // they may have begun under the policy of an earlier run of this agent
+	s.endDeniedWaits() // waits from before a restart may violate the current policy
 }
 
-// sendReconciled answers the application's list. If the answer is long, and the application
-// can read that, it is sent in parts.
+// sendReconciled answers the application's list of holds and waits. A long answer is split into
+// several messages if the application supports that.
 func (s *session) sendReconciled(r *api.Reconciled) {
 	if s.stream == nil {
 		return
@@ -173,12 +173,12 @@ func (s *session) sendReconciled(r *api.Reconciled) {
 	send(r)
 }
 
-// listPartMax is how many locks one message of a long answer has.
+// listPartMax limits the locks in one message of a split reconcile answer.
 const listPartMax = 1024
 
-// updateNamed handles what the cluster says about one sequence that a reconcile named. If
-// the cluster never saw the request, this agent sends it again. If only the application
-// knows the request, the application has to send it again.
+// updateNamed applies the cluster's status for one request in a reconcile. A request that the
+// cluster never saw is resent: by this agent if it has the command, and otherwise by the
+// application.
 func (s *session) updateNamed(st *command.Standing, out *api.Reconciled, now time.Duration) {
 	e := s.entries[st.Seq]
 	if e == nil {
@@ -202,9 +202,9 @@ func (s *session) updateNamed(st *command.Standing, out *api.Reconciled, now tim
 	}
 }
 
-// takeList adopts the application's list of holds and waits, and reconciles it with the cluster. A
-// request below the list's Next that the list omits has been abandoned. takeList returns false if
-// the list is too long or has an invalid entry.
+// takeList adopts the application's list of holds and waits, and reconciles it with the cluster. An
+// unlisted request with a sequence number below q.Next was abandoned. takeList returns false if the
+// list is too long or has an invalid entry.
 func (s *session) takeList(q *api.Reconcile) bool {
 	if q.More || s.listPart != nil {
 		if len(s.listPart)+len(q.Named) > s.entriesMax() {
@@ -237,7 +237,7 @@ func (s *session) takeList(q *api.Reconcile) bool {
 			e.listed = e.listed || !e.reported
 			e.held, e.reported, e.answered, e.token = true, true, true, b.Token
 			delete(s.unreported, b.Seq)
-			s.soonest = 0 // it may have passed its holder deadline already
+			s.soonest = 0 // force a check: the hold may have expired already
 			e.claim.Held()
 			e.spans.End(tracing.OutcomeHeld, "", b.Token)
 		}
@@ -256,8 +256,8 @@ func (s *session) takeList(q *api.Reconcile) bool {
 	return true
 }
 
-// canKeep reports whether the list is valid, and everything that s has after it fits into
-// one reconcile that the cluster accepts.
+// canKeep reports whether the application's list is valid, and whether the session would stay
+// within entriesMax after adopting it.
 func (s *session) canKeep(q *api.Reconcile) bool {
 	kept := make(map[uint64]struct{})
 	for _, b := range q.Named {
@@ -274,6 +274,6 @@ func (s *session) canKeep(q *api.Reconcile) bool {
 	return len(kept) <= s.entriesMax()
 }
 
-// sequences returns the sequences of s's entries in rising order. Reconciles name them in
-// this order, and applications are told of them in this order.
+// sequences returns the sequence numbers of s's entries in ascending order, which is the order of
+// reconciles and of updates to the application.
 func (s *session) sequences() []uint64 { return slices.Sorted(maps.Keys(s.entries)) }

@@ -35,14 +35,14 @@ func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
 		} else if !held.lost && room {
 			s.beginRelease(k, held, &entry{cmd: c, lock: held.lock}, t)
 			if held.revoked {
-				// Cancel instead: the state machine would record a release of a revoked hold as
-				// forced.
+				// Propose a cancel instead, because the state machine would record the release of a
+				// revoked hold as forced.
 				c = &command.Command{Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: q.Hold}}}
 			}
 		}
 		held.lost = true
 	}
-	if room { // otherwise the application repeats it over its next stream
+	if room { // otherwise the application retries the release after a reconnect
 		s.repeatUntilApplied(k, c)
 	}
 }
@@ -60,7 +60,7 @@ func (s *session) beginRelease(k repeatedKey, held, e *entry, t *api.Trace) {
 	s.logHold(held, e.spans, "released")
 }
 
-// releaseApplied tells the application that a release without a sequence was applied.
+// releaseApplied tells the application that a release without a sequence number was applied.
 func (s *session) releaseApplied(k repeatedKey) {
 	why := api.Reason_REASON_LOST
 	if e := s.releases[k]; e != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// repeatedKey names a command that this agent repeats until it is applied.
+// repeatedKey identifies a command that this agent retries until it is applied.
 type repeatedKey struct {
 	kind  repeatedKind
 	seq   uint64
@@ -27,7 +27,7 @@ const (
 	repeatEnd
 )
 
-// repeatUntilApplied adds a command that is repeated until it is applied, and sends it.
+// repeatUntilApplied sends a command, and keeps it for retries until it is applied.
 func (s *session) repeatUntilApplied(k repeatedKey, c *command.Command) {
 	if _, have := s.repeated[k]; have {
 		return
@@ -38,8 +38,8 @@ func (s *session) repeatUntilApplied(k repeatedKey, c *command.Command) {
 	}
 }
 
-// sendRepeated sends some of the commands that are repeated. It returns false if the link has no
-// room for all of them. The rest is then sent later.
+// sendRepeated sends the retried commands with these keys. It returns false if too many requests
+// are in flight; the remaining commands are then sent later.
 func (s *session) sendRepeated(keys []repeatedKey) bool {
 	for _, k := range keys {
 		if !s.linkHasRoom() {
@@ -59,9 +59,8 @@ func (s *session) proposeRepeated(k repeatedKey) {
 	s.propose(c, p)
 }
 
-// repeatedAnswered ends the repetition of a command: it was applied, or what it named does
-// not exist any more. A command that was sent twice can have two answers. The second one is
-// ignored: by then, the same key may belong to another command.
+// repeatedAnswered stops retrying a command once it is applied or its target no longer exists. A
+// duplicate answer is ignored, because the key may belong to another command by then.
 func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command.Result) {
 	if c != s.repeated[k] {
 		return
@@ -75,8 +74,8 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 		return
 	}
 	if k.kind == repeatLeave && r.Code == command.Code_CODE_NO_PROCESS && s.joining(k.seq) {
-		// The join of this process was refused because of load, and is sent again. This
-		// removal has to be sent again after it.
+		// The process's join was refused because of load and will be retried, so retry this removal
+		// after the join.
 		s.retry = true
 		return
 	}
@@ -95,8 +94,8 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 	}
 }
 
-// repeatedKeys returns the keys of the commands that s repeats. The end of the session comes
-// last, because after it the others could not be applied.
+// repeatedKeys returns the keys of the commands that s retries. Ending the session sorts last,
+// because no other command could be applied after it.
 func (s *session) repeatedKeys() []repeatedKey {
 	return slices.SortedFunc(maps.Keys(s.repeated), func(a, b repeatedKey) int {
 		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.seq, b.seq), cmp.Compare(a.token, b.token))

@@ -12,8 +12,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// addRequest stores a new request and sends it to the leader, or handles the repetition of an
-// unfinished one.
+// addRequest stores a new request and sends it to the leader, or handles the retry of an unfinished
+// request.
 func (s *session) addRequest(e *entry, t *api.Trace) {
 	s.noteSequence(e.seq)
 	old := s.entries[e.seq]
@@ -21,12 +21,11 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 		e.spans = s.startSpans(e, t)
 		s.meter.asked(e)
 	} else if old.spans == nil && !old.reported {
-		old.spans = s.startSpans(e, t) // an earlier run of this agent had it
+		old.spans = s.startSpans(e, t) // the request predates this agent's restart
 	}
 	if old != nil {
-		// The application asks again over a new stream. If it was told that it holds the
-		// lock, this agent can answer. If not, the request is sent again, and the cluster
-		// repeats its first answer.
+		// This is a retry after a reconnect. If the grant was already reported, answer locally.
+		// Otherwise resend the request, and the cluster replays its first answer.
 		if old.cmd == nil {
 			old.claim.End()
 			old.cmd, old.claim = e.cmd, e.claim
@@ -65,7 +64,7 @@ func (s *session) sendRequest(e *entry) {
 }
 
 // propose adds the session's id, attachment and acknowledgements to a command, and sends it to the
-// leader. p comes back with the answer. There must be a link.
+// leader. p is stored for handling the answer. The Host must have a link.
 func (s *session) propose(c *command.Command, p pending) {
 	// Copy c, because the link may still be encoding it from an earlier send. Kind is never modified.
 	out := &command.Command{Session: s.id[:], Attachment: s.attachment, Seq: c.Seq, AckMark: s.ackMark, AckAbove: s.ackAbove, Kind: c.Kind}
@@ -77,9 +76,8 @@ func (s *session) propose(c *command.Command, p pending) {
 	s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
 }
 
-// setTTL asks the cluster for another TTL. If the new TTL is smaller, it lowers the holder deadline
-// before it asks. If the new TTL is larger, it counts for heartbeats that are sent after the
-// answer.
+// setTTL proposes a new TTL. A smaller TTL lowers the holder deadline before the proposal is sent.
+// A larger TTL applies only to heartbeats sent after the answer.
 func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 	if q.Seq == 0 {
 		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "set_ttl: seq must be at least 1, got 0"})
@@ -98,9 +96,9 @@ func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 	s.addRequest(&entry{seq: q.Seq, cmd: c}, t)
 }
 
-// forgetRequest drops a request that the application does not want any more. A change of TTL stays
-// until it is answered: it may still be applied, and until that is known, the holder deadline must
-// not be computed from the old TTL.
+// forgetRequest drops a request that the application has abandoned. A TTL change is kept until it
+// is answered, because it may still be applied, and meanwhile the holder deadline must not use the
+// old TTL.
 func (s *session) forgetRequest(seq uint64) {
 	if e := s.entries[seq]; e == nil || e.cmd.GetSetTtl() == nil {
 		s.remove(seq, tracing.OutcomeCancelled, api.Reason_REASON_CANCELLED)
@@ -140,10 +138,10 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 	case r.Code == command.Code_CODE_INVALID, r.Code == command.Code_CODE_LIMIT:
 		s.restoreTTL(e)
 	default:
-		// It is not known whether the change was applied. Until an answer tells, the
-		// smaller TTL counts.
+		// The TTL change may or may not have been applied. Use the smaller TTL until a later answer
+		// settles it.
 		s.inForce = min(s.inForce, s.ttl)
-		out.Unknown = true // so that the application goes on with the heartbeats of the smaller TTL
+		out.Unknown = true // the application must keep the smaller TTL's heartbeat rate
 	}
 	s.sendAnswer(out)
 }

@@ -14,8 +14,8 @@ import (
 // owns peer from here on; see Peer.Release.
 //
 // The end of the stream does not normally end the session: the lease runs on, and the Host keeps
-// watching the process. It counts as the opener's exit in two cases: if the process could not be
-// identified on a resume, and after ErrHungUp if its exit cannot be watched.
+// watching the process. The process that opened the session counts as exited in two cases: if a
+// resume could not identify it, and after ErrHungUp if its exit cannot be watched.
 func (h *Host) Serve(ctx context.Context, st Stream, peer Peer) error {
 	str := newStream(st, peer)
 	written := make(chan struct{})
@@ -61,17 +61,15 @@ func (h *Host) Serve(ctx context.Context, st Stream, peer Peer) error {
 	}
 }
 
-// streamOwner says which process of which session is at the other end of a stream. The
-// first request of the stream decides it. The opener sends requests on its stream; a
-// process that joined sends only heartbeats.
+// streamOwner is the session and process behind a stream, as named by the stream's first request.
+// The process that opened the session sends requests; a process that joined sends only heartbeats.
 type streamOwner struct {
 	s      *session
 	p      *process
 	joined bool
 }
 
-// streamEnded removes the stream from its session, unless a newer stream has taken its
-// place.
+// streamEnded removes the stream from its session, unless a newer stream has replaced it.
 func (h *Host) streamEnded(at *streamOwner, str *stream) {
 	h.mu.Lock()
 	was := at.s.stream == str
@@ -110,25 +108,25 @@ type refusal struct {
 
 func (r *refusal) Error() string { return r.detail }
 
-// noteSequence notes that the application has used a sequence.
+// noteSequence notes that the application has used a sequence number.
 func (s *session) noteSequence(seq uint64) { s.next = max(s.next, seq+1) }
 
 // acknowledged notes which answers the application has received.
 func (s *session) acknowledged(r *api.SessionRequest) {
 	if r.AckMark >= s.ackMark {
-		// Above this limit, answers count as not acknowledged.
+		// Ignore individual acknowledgements beyond command.SinglesMax.
 		above := r.AckAbove[:min(len(r.AckAbove), command.SinglesMax)]
 		s.ackMark, s.ackAbove = r.AckMark, slices.Clone(above)
 	}
 }
 
-// handleOpener processes one request on the opener's stream. It returns false if the stream is
-// over.
+// handleOpener processes one request from the process that opened the session. It returns false if
+// the stream is over.
 func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) bool {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
 	if s.stream != str || s.host.sessions[s.id] != s {
-		return false // superseded or ended: dropped unread
+		return false // the stream was replaced or the session ended: ignore the request
 	}
 	now := s.host.readClock()
 	s.checkDeadlines(now)

@@ -16,19 +16,20 @@ type session struct {
 	host       *Host
 	id         ID
 	secretHash [32]byte
-	// opener is the process that opened the session. Only the opener may resume it, and
-	// the field keeps the opener after its exit. joined are the living processes that
-	// joined, in the order in which they joined. For unwatched see Host.Unwatched.
+	// opener is the process that opened the session, and the only one that may resume it. It stays
+	// set after the process exits. joined lists the live processes that joined, oldest first. For
+	// unwatched, see Host.Unwatched.
 	opener    *process
 	joined    []*process
 	unwatched []*command.Process
 
-	// attachment is 0 until the first open or resume is answered.
+	// attachment is the cluster's number for the latest open or resume of the session, or 0 until
+	// the first is answered.
 	attachment uint64
 	attaching  *command.Command // an open or resume not yet answered
-	// attachSeq is the newest open or resume that was sent, and attachFirst is the time at which it
-	// was sent first. If it is sent again, the cluster repeats its first answer. The leader's
-	// deadline counts from that first time, so the holder deadline must count from the first send.
+	// attachSeq is the sequence number of the latest open or resume, and attachFirst the time of
+	// its first send. The holder deadline must count from that time, because a retry only replays
+	// the first answer and does not extend the leader deadline.
 	attachSeq   uint64
 	attachFirst time.Duration
 	// listed is true if this agent knows all of the application's holds and waits. After an agent
@@ -48,19 +49,19 @@ type session struct {
 	// earlierDeadline is the latest holder deadline that the application may have been given before
 	// this agent restarted. Holds on the application's list are not released before then.
 	earlierDeadline time.Duration
-	// attachDeadline is the holder deadline that follows from the time when the resume was sent. It
-	// takes effect only after a reconcile has shown which holds are revoked, because their
-	// deadlines must not move, and the agent that saw the revocation may be gone.
+	// attachDeadline is the holder deadline computed from the resume's send time. It takes effect
+	// only after a reconcile has shown which holds are revoked: their deadlines must not be
+	// extended, and only the previous agent may have seen the revocation.
 	attachDeadline time.Duration
 	// soonest is a lower bound on the deadlines of all holds. It lets most calls of checkDeadlines
 	// skip the scan.
 	soonest time.Duration
-	// revoked has the sequences of the revoked holds. Only these can expire before the session's
-	// deadline.
+	// revoked has the sequence numbers of the revoked holds. Only these can expire before the
+	// session's deadline.
 	revoked map[uint64]struct{}
 
-	// confirmed: the leader has confirmed the session on the current link. Heartbeats with a number
-	// above confirmedAfter cover it.
+	// confirmed is true once the leader has associated the session with the current link.
+	// Heartbeats numbered above confirmedAfter then renew the session.
 	confirmed      bool
 	confirmedAfter uint64
 
@@ -68,23 +69,23 @@ type session struct {
 	unbound bool
 
 	entries map[uint64]*entry // by sequence
-	// unreported are the entries that the cluster has granted and the application was not
-	// told of yet; see reportHold.
+	// unreported has the grants that were not sent to the application yet; see reportHold.
 	unreported map[uint64]*entry
 	repeated   map[repeatedKey]*command.Command
-	// releases has the spans and measurements of the application's releases in repeated.
+	// releases has the spans and metrics of the application's releases that are still being
+	// retried.
 	releases map[repeatedKey]*entry
-	// denied has the policy's reason for each wait that it ended, until the cancel is applied.
+	// denied has the reason for each wait that the policy cancelled, until the cancel is applied.
 	denied map[uint64]string
-	next   uint64 // the lowest sequence this agent has not seen used
+	next   uint64 // the highest sequence number seen, plus 1
 	// ackMark and ackAbove are the answers that the application has acknowledged: all up to
 	// ackMark, plus those in ackAbove. ackTold and ackAboveTold are ackMark and len(ackAbove) as
 	// last sent to the cluster.
 	ackMark, ackTold uint64
 	ackAbove         []uint64
 	ackAboveTold     int
-	// reconcile has the sequences of the application's list while the cluster's answer to
-	// that list is awaited; nil: no list waits. lists counts the lists.
+	// reconcile has the sequence numbers in the application's list of holds and waits until the
+	// cluster has answered that list, and is nil otherwise. lists counts the lists received.
 	reconcile map[uint64]struct{}
 	lists     int
 	// longLists is true if the application supports lists that span several messages. listPart
@@ -92,7 +93,7 @@ type session struct {
 	longLists bool
 	listPart  []*api.Belief
 
-	// closed: the application asked for the end of the session.
+	// closed is true once the application has asked to end the session.
 	closed bool
 	meter  meter
 
@@ -100,8 +101,7 @@ type session struct {
 	gone   chan struct{} // closed when the Host forgets the session
 }
 
-// entry is one sequence that is not finished: an unanswered request, a wait or
-// a hold.
+// entry is an unanswered request, a wait or a hold, identified by its sequence number.
 type entry struct {
 	seq     uint64
 	cmd     *command.Command // nil: known only from the application's list
@@ -113,7 +113,8 @@ type entry struct {
 	held    bool
 	token   uint64
 	former  uint64 // the token before the last convert; 0: there was none
-	// change is the number of the last convert, and outcome its answer; nil: it has none yet.
+	// change is the request number of the last conversion, and outcome its answer, or nil if
+	// unanswered.
 	change  uint64
 	outcome *api.Converted
 	audited uint64 // the token that the audit log recorded for the grant
@@ -131,9 +132,10 @@ type entry struct {
 	lost           bool
 	measured       measured
 	claim          *policy.Claim // its charge against the quotas, or nil
-	// awaitsRecount: over quota; held back until we have checked whether a counted lock has ended.
+	// awaitsRecount is true while an over-quota acquire waits for the cluster to say whether any of
+	// the user's plain locks has ended.
 	awaitsRecount bool
-	spans         *uplink.Spans // nil: the request is not recorded, or its hold was reported
+	spans         *uplink.Spans // nil if not traced, or once the grant is reported
 	// releasing has the spans of the request that released the hold.
 	releasing *uplink.Spans
 }
@@ -180,9 +182,9 @@ func (s *session) drop(e *entry) {
 	e.claim.End()
 }
 
-// acknowledge tells the cluster which answers the application has received. Other
-// commands carry this too, so it sends a command of its own only if many answers were
-// received since the last command.
+// acknowledge tells the cluster which answers the application has received. Acknowledgements
+// normally piggyback on other commands, so a separate command is sent only when many have
+// accumulated.
 func (s *session) acknowledge() {
 	const much = 128
 	grown := s.ackMark - s.ackTold + uint64(max(0, len(s.ackAbove)-s.ackAboveTold))

@@ -11,9 +11,9 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// streamQueueMax is how many responses may wait to be written to one application. An
-// application that never reads loses its stream. Then its heartbeats do not arrive any
-// more, and the agent stops vouching for its session.
+// streamQueueMax is how many responses may wait to be written to one application. If the
+// application stops reading, its stream is closed. Its heartbeats then stop arriving, and the agent
+// stops renewing its session.
 const streamQueueMax = 8192
 
 // The memory overhead of a response, and of a lock in a list, beyond the encoded size.
@@ -23,8 +23,8 @@ const (
 	beliefBytes   = 96
 )
 
-// firstTimeout is how long a stream may exist without a first request. Until that request comes,
-// only the limit on connections limits the number of streams.
+// firstTimeout is the timeout for a stream's first request. Until then, only the connection limit
+// restricts the number of streams.
 const firstTimeout = 5 * time.Second
 
 // Errors that end a stream.
@@ -33,8 +33,8 @@ var (
 	ErrFirst = errors.New("the first request must be open, resume or join")
 	// ErrClosed: the agent is stopping. The session lives on.
 	ErrClosed = errors.New("the agent is stopping")
-	// ErrHungUp is returned by Stream.Recv when the client closed the connection, and its protocol
-	// requires it to treat its locks as lost before doing so.
+	// ErrHungUp is returned by Stream.Recv when the client closed the connection. It is only for
+	// protocols in which a client must stop using its locks before it disconnects.
 	ErrHungUp = errors.New("the client hung up")
 )
 
@@ -50,18 +50,17 @@ type Stream interface {
 // CountedStream is a Stream whose memory is limited.
 type CountedStream interface {
 	Stream
-	// CountMemory says that the Host keeps n more bytes for the stream, or fewer if n is negative:
-	// responses that wait, and the parts of an unfinished list. It may break this stream or another
-	// one. It must not block or call the Host.
+	// CountMemory charges n bytes to the stream, or frees them if n is negative. The Host charges
+	// queued responses and partly received lock lists. Exceeding the memory limit may close this
+	// stream or another. CountMemory must not block or call the Host.
 	CountMemory(n int)
 }
 
-// Peer is the process at the other end of a stream, as the kernel sees it. The Host calls
-// its methods from any goroutine. They must all return quickly; only the channel of
-// Exited may take its time.
+// Peer is the process at the other end of a stream, as the kernel sees it. The Host calls its
+// methods from any goroutine. None of them may block.
 type Peer interface {
-	// Process returns what the log stores about the process, except its id, which the
-	// Host makes. Fields that are not known are empty.
+	// Process returns the process's record for the Raft log, without the id, which the Host
+	// assigns. Unknown fields are empty.
 	Process() *command.Process
 	// Identity returns the user whose limit on sessions applies, such as "uid:1000".
 	Identity() string
@@ -71,8 +70,8 @@ type Peer interface {
 	// it must still work after Release: the Host compares a new peer with an opener that has
 	// exited.
 	Same(Peer) bool
-	// Exited returns a channel that is closed when the process has exited; nil if that
-	// cannot be seen. It returns the same channel each time.
+	// Exited returns a channel that is closed when the process has exited; nil if the exit cannot
+	// be watched. It returns the same channel each time.
 	Exited() <-chan struct{}
 	// Release says that the Host does not need the peer any more. It is called exactly
 	// once for each peer that was handed to Serve, perhaps long after Serve has returned.
@@ -83,11 +82,11 @@ type Peer interface {
 // is slow.
 type stream struct {
 	Stream
-	// peer is the process as it was when it connected for this stream. It may have changed its
-	// user since it opened the session.
+	// peer has the process's credentials from when this stream connected. Its uid may have changed
+	// since it opened the session.
 	peer  Peer
 	count func(bytes int)
-	// listBytes is what is counted for the parts of an unfinished list. The Host's mutex guards it.
+	// listBytes is the memory charged for a partly received lock list. The Host's mutex guards it.
 	listBytes int
 
 	mu         sync.Mutex // guards the rest
@@ -126,7 +125,8 @@ func (s *stream) sendWithin(limit int, r *api.SessionResponse) {
 	s.wake()
 }
 
-// countListPart counts a part of the application's list, until forgetList is called.
+// countListPart charges the memory for one part of the application's lock list, until forgetList is
+// called.
 func (s *stream) countListPart(q *api.Reconcile) {
 	size := proto.Size(q) + beliefBytes*len(q.Named)
 	s.listBytes += size
@@ -206,9 +206,8 @@ func (s *stream) sendAll(batch []*api.SessionResponse) error {
 	return nil
 }
 
-// sendUpdate sends an update of an acquire's status. One event can change every lock of the
-// session, for example when all that it waits for is granted at once. So the queue limit grows with
-// the number of entries.
+// sendUpdate sends an update of an acquire's status. The queue limit grows with the number of
+// entries, because one event can update them all, for example by granting every wait at once.
 func (s *session) sendUpdate(st *api.Standing) {
 	if s.stream != nil {
 		s.stream.sendWithin(streamQueueMax+len(s.entries), &api.SessionResponse{Response: &api.SessionResponse_Update{Update: &api.Update{Standing: st}}})

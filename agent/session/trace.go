@@ -13,8 +13,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// startSpans starts the spans of a session's request. The application decides whether the
-// request is recorded. If the application says nothing, the agent's own sampling decides.
+// startSpans starts the spans of a session's request. The application's trace context decides
+// whether the request is sampled. Without one, the agent's sampler decides.
 func (s *session) startSpans(e *entry, t *api.Trace) *uplink.Spans {
 	if s.host.cfg.Tracer == nil && t == nil {
 		return nil
@@ -32,8 +32,8 @@ func (s *session) startSpans(e *entry, t *api.Trace) *uplink.Spans {
 	return uplink.NewSpans(ctx, s.host.cfg.Tracer, serve)
 }
 
-// contextOf returns a context with the trace that the application sent, if it sent one. It is
-// only the parent of a span, and never ends anything.
+// contextOf returns a context with the trace that the application sent, if it sent one. The context
+// only serves as a span's parent, and is never cancelled.
 func contextOf(t *api.Trace) context.Context {
 	return trace.ContextWithRemoteSpanContext(context.Background(), tracing.Parse(t.GetTraceparent(), t.GetTracestate()))
 }
@@ -62,7 +62,7 @@ func (e *entry) ends(why api.Reason) {
 	}
 }
 
-// endSpans ends all spans of a session that is forgotten here.
+// endSpans ends all spans of a session that this agent is dropping.
 func (s *session) endSpans(outcome, why string) {
 	for _, e := range s.entries {
 		e.spans.End(outcome, why, 0)

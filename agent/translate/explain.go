@@ -28,8 +28,8 @@ var limitTexts = map[command.Limit]string{
 // waiters.
 var QueueFull = fmt.Sprintf("%d requests wait for the lock already, which is the limit: try again later", command.WaitersMax)
 
-// Detail returns the message for a result. A leader of an older release does not say which limit
-// was hit, so its own message is used.
+// Detail returns the message for a result. If the result names no limit, as from a leader of an
+// older release, Detail returns the leader's text.
 func Detail(r *command.Result) string {
 	if text, ok := limitTexts[r.Limit]; ok {
 		return text

@@ -5,7 +5,7 @@ import (
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
-// Outcome returns the outcome of an acquire that was answered with this reason.
+// Outcome maps the reason in an acquire's answer to the outcome label for metrics.
 func Outcome(why api.Reason) string {
 	switch why {
 	case api.Reason_REASON_HELD:
@@ -30,9 +30,8 @@ func OutcomeAt(outcome string, reach api.Reason) string {
 	return outcome
 }
 
-// OutcomeOfWait returns the outcome to count for an acquire that was in the queue. Such an
-// acquire can neither be answered HELD nor be refused. If it happens all the same, it
-// counts as an error.
+// OutcomeOfWait returns the outcome label for an acquire that waited in the lock's queue. A wait
+// should end as granted, cancelled or ended with its session; anything else counts as failed.
 func OutcomeOfWait(outcome string) string {
 	switch outcome {
 	case measure.Granted, measure.Cancelled, measure.Ended:

@@ -10,8 +10,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// ofCodes has the reasons that applications get for the codes of the state machine's
-// answers. Codes that no application ever gets are not listed. They would become INVALID.
+// ofCodes maps the state machine's result codes to API reasons. Codes that never reach an
+// application are omitted, and would map to INVALID.
 var ofCodes = map[command.Code]api.Reason{
 	command.Code_CODE_OK:             api.Reason_REASON_OK,
 	command.Code_CODE_INVALID:        api.Reason_REASON_INVALID,
@@ -62,8 +62,8 @@ func EndReason(g command.Gone) api.Reason {
 	return api.Reason_REASON_LOST
 }
 
-// TooMany returns the error text for a request that was refused because its user makes too
-// many. limits says how many are allowed, and later is the time after which to ask again.
+// TooMany returns the error text for a rate-limited request. limits describes the rate limit, and
+// later is the retry delay.
 func TooMany(what, limits string, later time.Duration) string {
 	text := "too many " + what
 	if limits != "" {

@@ -10,24 +10,24 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// Spans are the trace spans of one request while this agent works on it; package tracing
-// shows the whole tree. If nobody records the request, its *Spans is nil, and every method
-// does nothing. Each span ends exactly once, whatever becomes of the request. The caller
-// must not use one Spans from two goroutines at once.
+// Spans are the trace spans of one request while this agent works on it; package tracing shows the
+// whole tree. If the request is not traced, its *Spans is nil, and every method does nothing. Each
+// span ends exactly once, whatever becomes of the request. The caller must not use one Spans from
+// two goroutines at once.
 type Spans struct {
 	tracer       trace.Tracer
 	ctx          context.Context // the parent of forward and wait
 	serve        trace.Span      // nil if the caller owns the span
-	forward      trace.Span      // nil: no answer is awaited
-	wait         trace.Span      // nil: it does not wait
-	forwardTrace *linkpb.Trace   // the context of forward, as links carry it
+	forward      trace.Span      // nil unless the request is in flight
+	wait         trace.Span      // nil unless the request is queued for a lock
+	forwardTrace *linkpb.Trace   // forward's context, as sent to the leader
 	sent         int             // how often the request was sent
 	holder       trace.SpanContext
 	heldBy       []attribute.KeyValue
 }
 
-// NewSpans returns the spans of a request. All of them are below the span in ctx. serve is
-// that span if it ends with the request; nil: the caller ends it.
+// NewSpans returns a request's spans, as children of the span in ctx. Pass that span as serve to
+// have it ended with the request, or nil if the caller ends it.
 func NewSpans(ctx context.Context, tracer trace.Tracer, serve trace.Span) *Spans {
 	return &Spans{tracer: tracing.OrNone(tracer), ctx: ctx, serve: serve}
 }
@@ -54,7 +54,7 @@ func (x *Spans) Sent(l *Link) *linkpb.Trace {
 // Context returns the context for log lines about the request.
 func (x *Spans) Context() context.Context {
 	if x == nil {
-		return context.Background() // nobody records it
+		return context.Background() // the request is not traced
 	}
 	return x.ctx
 }
@@ -68,8 +68,8 @@ func (x *Spans) WaitContext(ctx context.Context) context.Context {
 	return trace.ContextWithSpan(ctx, x.wait)
 }
 
-// Answered ends the forward span: the leader's answer has come, or this agent has learned
-// the same in another way.
+// Answered ends the span that covers forwarding to the leader. Call it once the outcome is known,
+// from the leader's answer or otherwise.
 func (x *Spans) Answered(outcome, why string) {
 	if x == nil || x.forward == nil {
 		return
@@ -79,7 +79,7 @@ func (x *Spans) Answered(outcome, why string) {
 	x.forward = nil
 }
 
-// SetHolder stores who has the lock, as the leader's answer says.
+// SetHolder stores the lock's current holder from the leader's answer.
 func (x *Spans) SetHolder(f *linkpb.Proposed) {
 	if x == nil || f == nil {
 		return
@@ -154,7 +154,7 @@ func (x *Spans) End(outcome, why string, token uint64) {
 	if token != 0 {
 		x.serve.SetAttributes(tracing.Token.Int64(int64(token)))
 	}
-	if outcome == tracing.OutcomeRefused { // perhaps because the lock is held: say by whom
+	if outcome == tracing.OutcomeRefused { // add the lock's current holder, if known
 		x.serve.SetAttributes(x.heldBy...)
 		for _, l := range x.holderLinks() {
 			x.serve.AddLink(l)
@@ -164,8 +164,7 @@ func (x *Spans) End(outcome, why string, token uint64) {
 	x.serve = nil
 }
 
-// traceOf returns a span's context in the form that links carry; nil if the span is not
-// sampled.
+// traceOf encodes a span's context for the leader. It returns nil if the span is not sampled.
 func traceOf(sc trace.SpanContext) *linkpb.Trace {
 	if !sc.IsSampled() {
 		return nil

@@ -2,12 +2,12 @@
 // the agent share it: package session for the sessions of this host's processes, and package plain
 // for requests without a session.
 //
-// Package uplink numbers the requests, so that each answer finds the part that asked. It does not
-// send anything again by itself: when a new link begins, each part decides what to send again.
+// Package uplink numbers the requests, to route each answer to the part that asked. It never
+// resends: after a reconnect, each part decides what to resend.
 //
 // Locks: each part has a mutex of its own, and guards its [Requests] with it. A part may send while
-// it holds its mutex. The link then locks its queue, which is always the last lock. No part calls
-// another part while it holds its mutex.
+// it holds its mutex. Sending locks the link's queue, which is last in the lock order. No part
+// calls another part while it holds its mutex.
 package uplink
 
 import (
@@ -71,9 +71,8 @@ func (p Parts) Receive(frames []*link.Down) {
 	}
 }
 
-// Requests are the requests that one part has sent on one link, and that were not answered
-// yet. With each request, the part leaves a note of type T, and gets it back with the
-// answer. The part's mutex guards its Requests.
+// Requests tracks one part's unanswered requests on one link. The part stores a value of type T
+// with each request, and gets the value back with the answer. The part's mutex guards its Requests.
 type Requests[T any] struct {
 	*Link
 	unanswered map[uint64]T
@@ -102,8 +101,8 @@ func (r *Requests[T]) add(note T) (id uint64) {
 	return id
 }
 
-// Answered returns the note that was left with a request, and forgets the request. It returns false
-// if this part has no unanswered request with that number.
+// Answered removes a request, and returns the value stored with it. It returns false if this part
+// has no unanswered request with that id.
 func (r *Requests[T]) Answered(id uint64) (note T, ok bool) {
 	note, ok = r.unanswered[id]
 	delete(r.unanswered, id)
