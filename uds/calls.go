@@ -17,14 +17,15 @@ import (
 )
 
 // userCallsMax is how many gRPC calls of one user may be unfinished, on all connections
-// together. That is more than all sessions and requests that a user may have. The goroutines of
-// these calls do not count as the user's memory.
+// together. The limit exceeds what the limits on sessions and requests allow. The calls' goroutines
+// do not count toward the user's memory limit.
 const userCallsMax = 20 << 10
 
 const (
-	// headerFieldBytes is what a field of a call's header needs in addition to its text.
+	// headerFieldBytes is the memory overhead of one header field, in addition to its text.
 	headerFieldBytes = 64
-	// endedCallBytes is what a call needs between its handler's return and the write of its status.
+	// endedCallBytes is the memory that a call uses between its handler's return and the write of its
+	// status.
 	endedCallBytes = 4 << 10
 )
 
@@ -43,8 +44,9 @@ func newCalls(neverRefused []string) *calls {
 // callKey is the key of the meteredCall in the context of a gRPC call.
 type callKey struct{}
 
-// begin is called when the header of a call has arrived. It only records a refusal, which admit
-// returns later. If begin returned it, grpc-go would keep the call's timer until the client's deadline.
+// begin counts a call when its header arrives. If a limit is reached, begin stores the error for
+// admit to return. Returning it here would leak the call's timer in grpc-go until the client's
+// deadline.
 func (l *calls) begin(ctx context.Context, info *tap.Info) (context.Context, error) {
 	m := meterFrom(ctx)
 	c := m.newest // only this goroutine writes it
@@ -101,7 +103,8 @@ func rateLimited(why error) error {
 	return st.Err()
 }
 
-// admit returns the call that ctx belongs to, or its refusal. Nothing of its request is decoded yet.
+// admit returns the call that ctx belongs to, or the error if begin refused it. It runs before the
+// request is decoded.
 func admit(ctx context.Context) (*meteredCall, error) {
 	c := ctx.Value(callKey{}).(*meteredCall)
 	if c.refusal != nil {
@@ -119,8 +122,8 @@ func admit(ctx context.Context) (*meteredCall, error) {
 	return c, grpc.SetSendCompressor(ctx, encoding.Identity)
 }
 
-// meteredServices registers services whose unary calls are admitted and counted. An interceptor
-// cannot do that, because it is called after the request was decoded.
+// meteredServices wraps the unary handlers of each service, to apply the limits before a request is
+// decoded. An interceptor would run only after the decoding.
 type meteredServices struct{ *grpc.Server }
 
 // RegisterService implements grpc.ServiceRegistrar.
@@ -140,7 +143,7 @@ func (s meteredServices) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	s.Server.RegisterService(&metered, impl)
 }
 
-// meterStream admits and counts a streaming call.
+// meterStream applies the limits to a streaming call, and counts the memory of its messages.
 func meterStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	c, err := admit(stream.Context())
 	if err != nil {

@@ -7,10 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Clock returns a function that reads CLOCK_BOOTTIME. All deadlines on this host are
-// measured by this clock, because it goes on while the host is suspended. Go's own
-// monotonic clock does not (design section 5). Clock fails if the kernel does not have
-// CLOCK_BOOTTIME, and then it always will.
+// Clock returns a function that reads CLOCK_BOOTTIME. All deadlines on this host use that clock,
+// because it keeps running during a suspend, unlike Go's monotonic clock (design section 5). An
+// error is permanent: the kernel has no CLOCK_BOOTTIME.
 //
 // Two processes read the same time only if they are in the same time namespace.
 func Clock() (func() time.Duration, error) {
@@ -20,8 +19,8 @@ func Clock() (func() time.Duration, error) {
 	return func() time.Duration {
 		now, err := bootTime()
 		if err != nil {
-			// The clock worked when Clock was called, so this should never happen. If
-			// the agent went on with a guess, it could treat a lost lock as still held.
+			// This should never happen: the clock worked when Clock was called. Panic, because with a
+			// guessed time the agent could treat a lost lock as held.
 			panic(fmt.Sprintf("read CLOCK_BOOTTIME: %v", err))
 		}
 		return now

@@ -13,29 +13,31 @@ import (
 const (
 	// prefixBytes is the size of the prefix of each gRPC message on the wire.
 	prefixBytes = 5
-	// fieldBytes is what one field of a request can need after it is decoded, in addition to its
-	// bytes. For example, two bytes on the wire can become an empty struct in a list.
+	// fieldBytes is the most memory that one decoded field can need, in addition to its wire size. For
+	// example, two bytes on the wire can become an empty struct in a list.
 	fieldBytes = 128
 	// fieldsMax is how many fields a request may have. The longest Reconcile message of an SDK has
 	// a quarter of that.
 	fieldsMax = 1 << 17
-	// depthMax is how deep countFields looks. No request of the API is nested as deep.
+	// depthMax is the recursion limit of countFields. No valid request is nested that deeply.
 	depthMax = 16
 )
 
-// message is what the codec gets in place of a protobuf message.
+// message pairs a protobuf message with its call, so that the codec can count the message's memory.
 type message struct {
 	call *meteredCall
 	body any
 }
 
-// codec is gRPC's protobuf codec, but it counts each message for its call.
+// codec is gRPC's protobuf codec, but it also adds the size of each message to its call's memory
+// use.
 type codec struct{}
 
 // Name implements encoding.CodecV2.
 func (codec) Name() string { return "proto" }
 
-// Marshal implements encoding.CodecV2. It uses no pool, because gRPC's would round 33 KiB up to 1 MiB.
+// Marshal implements encoding.CodecV2. It avoids gRPC's buffer pool, which would round 33 KiB up to
+// 1 MiB.
 func (codec) Marshal(v any) (mem.BufferSlice, error) {
 	m := v.(*message)
 	data, err := proto.Marshal(m.body.(proto.Message))
@@ -49,7 +51,8 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(data)}, nil
 }
 
-// Unmarshal implements encoding.CodecV2. It counts what the message will need before it decodes it.
+// Unmarshal implements encoding.CodecV2. It counts the memory of the decoded message before
+// allocating it.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	m := v.(*message)
 	body := m.body.(proto.Message)
@@ -67,8 +70,8 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return proto.Unmarshal(wire, body)
 }
 
-// decode counts the cost of a request in place of its bytes on the wire. It reports false if the
-// call has ended.
+// decode replaces a request's wire size by its decoded size (cost) in the call's memory count. It
+// reports false if the call has ended.
 func (c *meteredCall) decode(length, cost int) bool {
 	c.meter.mu.Lock()
 	defer c.meter.mu.Unlock()
@@ -80,7 +83,8 @@ func (c *meteredCall) decode(length, cost int) bool {
 	return c.count(cost - c.in.take(wire))
 }
 
-// forgetRequest stops counting the last request of a stream, because its handler asks for the next.
+// forgetRequest subtracts the memory of a stream's previous request when the handler reads the next
+// one.
 func (c *meteredCall) forgetRequest() {
 	c.meter.mu.Lock()
 	defer c.meter.mu.Unlock()
@@ -88,8 +92,8 @@ func (c *meteredCall) forgetRequest() {
 	c.decoded = 0
 }
 
-// countFields counts the fields of an encoded message, with those of the messages in it. Eight bytes
-// of a packed list count as one field. It stops where the encoding is wrong, as decoding does.
+// countFields counts the fields of an encoded message, including those of nested messages. Eight
+// bytes of a packed list count as one field. Like the decoder, it stops at malformed data.
 func countFields(wire []byte, of protoreflect.MessageDescriptor, depth int) (fields int) {
 	for len(wire) > 0 {
 		number, kind, tag := protowire.ConsumeTag(wire)

@@ -45,8 +45,7 @@ type Config struct {
 	// Run closes it, and does not change its file, owner or mode.
 	Listener net.Listener
 
-	// Kernel finds out which processes connect. If it is nil, Listen makes one with
-	// NewKernel.
+	// Kernel identifies the processes that connect. If it is nil, Listen makes one with NewKernel.
 	Kernel *Kernel
 	// Log gets messages for operators. If it is nil, they are dropped.
 	Log *slog.Logger
@@ -64,8 +63,7 @@ type Config struct {
 
 	// Connections is the maximum number of connections. The default is 2048, or a
 	// quarter of the files that this process may open if that is less. One user may
-	// have three quarters of them. Root and this process's own user may open 16 more
-	// when all are in use.
+	// have three quarters of them. Another 16 are reserved for root and the agent's own user.
 	Connections int
 	// Memory limits the memory of each user's requests and answers. If it is nil, Listen
 	// makes one with limit.MemoryDefault.
@@ -73,12 +71,11 @@ type Config struct {
 	// NeverRefused are the full names of gRPC methods that are served even if their user has
 	// reached the limit on memory or on calls. Health checks always are.
 	NeverRefused []string
-	// FirstBytesTimeout is how long a client may take to send something, default 5 s.
+	// FirstBytesTimeout is how long a new connection may stay silent, default 5 s.
 	FirstBytesTimeout time.Duration
 	// StopTimeout is how long calls may go on after Run's ctx has ended, default 2 s.
-	// Then they are cancelled. A stream that its handler does not end uses all of this time.
-	// If a client has only just connected and has no answer yet, the time starts up to
-	// a second later.
+	// Then they are cancelled. A stream delays the stop by the whole timeout unless its handler ends
+	// it. The timeout starts up to a second late if a new connection has not had its first answer yet.
 	StopTimeout time.Duration
 }
 
@@ -116,8 +113,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// descriptorsMax is how many files this process may have open. A connection
-// takes up to two.
+// descriptorsMax is how many files this process may have open. A connection needs up to two: its
+// socket and a pidfd.
 func descriptorsMax() int {
 	var files unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {

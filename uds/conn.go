@@ -16,8 +16,8 @@ import (
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
-// conn is an accepted connection with its peer, and the bytes that were read to
-// decide who serves it.
+// conn is an accepted connection, with its peer process and the first bytes, which were read to
+// detect the protocol.
 type conn struct {
 	net.Conn
 	peer   *Peer
@@ -26,8 +26,8 @@ type conn struct {
 	// mu guards closed, and peer.exit until the connection is handed to its protocol.
 	mu     sync.Mutex
 	closed bool
-	// answered is called at every write, and when the connection is closed. Only the
-	// first call has an effect.
+	// answered tells the server that the connection got its first answer or was closed, which a
+	// graceful stop waits for. It is idempotent.
 	answered func()
 
 	// among.mu guards these.
@@ -63,7 +63,7 @@ func (c *conn) tryWrite(p []byte) {
 	}
 }
 
-// Close implements net.Conn. The process is still watched if a session watches it.
+// Close implements net.Conn. A session's watch for the peer's exit (Peer.Watch) continues.
 func (c *conn) Close() error {
 	c.mu.Lock()
 	if !c.closed {
@@ -76,9 +76,9 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// begin is called before a request is served. Until end is called, the process is
-// watched, and the connection is not closed to make room for others. It reports false
-// if the connection has ended.
+// begin is called before a request is served. Until end is called, the peer process is watched for
+// its exit, and the connection is not closed to make room for others. It reports false if the
+// connection has ended.
 func (c *conn) begin() (end func(), ok bool) {
 	if !c.peer.hold() {
 		return nil, false
@@ -103,7 +103,8 @@ func newConnListener(addr net.Addr) *connListener {
 	return &connListener{addr: addr, conns: make(chan *conn), closed: make(chan struct{})}
 }
 
-// offer hands a connection to the protocol's server, or closes it if that has stopped.
+// offer hands a connection to the protocol's server, or closes the connection if the server has
+// stopped.
 func (l *connListener) offer(c *conn) {
 	select {
 	case l.conns <- c:
@@ -142,7 +143,7 @@ type authInfo struct {
 func (authInfo) AuthType() string { return "unix-peer" }
 
 // handshake gives gRPC the peer that the kernel reported when the connection was
-// accepted. Nothing is sent for it.
+// accepted. It exchanges no bytes with the client.
 type handshake struct{ memory *limit.Memory }
 
 // ServerHandshake implements credentials.TransportCredentials.
@@ -172,9 +173,8 @@ func (h handshake) Clone() credentials.TransportCredentials { return h }
 // OverrideServerName implements credentials.TransportCredentials.
 func (handshake) OverrideServerName(string) error { return nil }
 
-// errHungUp refuses a call whose connection ended before its handler began. The
-// process may not be watched any more, so its death would not end a session that is
-// opened now.
+// errHungUp refuses a call whose connection ended before its handler began. The agent may have
+// stopped watching the process, and a session opened now would outlive the process's exit.
 var errHungUp = status.Error(codes.Canceled, "the connection ended")
 
 // serveUnary calls conn.begin and end around a gRPC call.
@@ -189,7 +189,7 @@ func serveUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle gr
 	return handle(ctx, req)
 }
 
-// serveStream does for a stream what serveUnary does for a call.
+// serveStream calls conn.begin and end around a gRPC stream.
 func serveStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	if c, ok := connFrom(stream.Context()); ok {
 		end, ok := c.begin()

@@ -14,14 +14,13 @@ var (
 	errFullUser = errors.New("too many connections of one user")
 )
 
-// reserved is how many more connections root and this process's own user may open when
-// all are in use, so that operators and health probes always get in.
+// reserved is the number of extra connections for root and the agent's own user, so that operators
+// and health probes can connect at the limit.
 const reserved = 16
 
-// connections limits the number of open connections, in total and per user. When a
-// limit is reached, a new connection replaces the one that has been idle for longest:
-// it has no request in flight, and its client can reconnect. So
-// a program that leaks connections, or connects and sends nothing, cannot lock others out.
+// connections limits the number of open connections, in total and per user. At a limit, a new
+// connection replaces the one that has been idle for longest, whose client can reconnect. A program
+// that leaks idle connections therefore cannot lock others out.
 type connections struct {
 	max, userMax int
 	own          uint32
@@ -100,7 +99,7 @@ func (l *connections) begin(c *conn) (end func()) {
 	}
 }
 
-// remove removes a closed connection. It may be called again.
+// remove removes a closed connection. It is idempotent.
 func (l *connections) remove(c *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

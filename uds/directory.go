@@ -21,9 +21,9 @@ const (
 // errUnknown: the directory has no such entry.
 var errUnknown = errors.New("unknown")
 
-// Find looks for the entry with a name or a number, wherever this host keeps its users and groups.
-// found is false if the host says that there is none. An error means that the lookup failed: it
-// timed out, or getent is not installed.
+// Find looks up a user or group by name or id, first in /etc and then with getent. found is false
+// if the entry does not exist. An error means that the lookup failed: it timed out, or getent is
+// not installed.
 func (d Directory) Find(ctx context.Context, key string) (name string, number uint32, found bool, err error) {
 	if name, id, ok := d.local(key); ok {
 		n, err := strconv.ParseUint(id, 10, 32)
@@ -62,7 +62,7 @@ func (d Directory) local(key string) (name, id string, ok bool) {
 
 // ask runs getent, which also finds the users and groups of LDAP and SSSD.
 func (d Directory) ask(ctx context.Context, key string) (name string, number uint32, err error) {
-	if key == "" || strings.HasPrefix(key, "-") { // getent would take it for an option
+	if key == "" || strings.HasPrefix(key, "-") { // getent would parse a leading "-" as an option
 		return "", 0, errUnknown
 	}
 	out, err := exec.CommandContext(ctx, "getent", string(d), key).Output()

@@ -23,9 +23,8 @@ type exits struct {
 	mu     sync.Mutex
 	closed bool
 	next   uint64
-	// watched finds an exit by the id under which it was registered. The number of a
-	// descriptor may be used again, but an id never is. So an event that was read just
-	// before its exit was dropped cannot be taken for the exit of another process.
+	// watched is keyed by a unique id, not by descriptor number. Descriptor numbers are reused, so a
+	// stale epoll event could otherwise report the exit of the wrong process.
 	watched map[uint64]*exit
 }
 
@@ -44,7 +43,7 @@ func newExits() (*exits, error) {
 	if err != nil {
 		return nil, fmt.Errorf("watch for exits: %w", err)
 	}
-	// Nonblocking, so that Go's poller waits for it instead of a thread.
+	// Make the descriptor nonblocking, so that waiting uses Go's poller and blocks no thread.
 	if err := unix.SetNonblock(fd, true); err != nil {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("watch for exits: %w", err)
@@ -125,9 +124,8 @@ func (e *exits) control(op, pidfd int, event *unix.EpollEvent) (err error) {
 	return errors.Join(outer, err)
 }
 
-// drop stops watching a process. The caller holds mu. Closing the descriptor is not enough: a
-// child between fork and exec may have a copy, which would keep the descriptor
-// registered. So drop removes it from epoll first.
+// drop stops watching a process. The caller holds mu. The pidfd is removed from epoll explicitly:
+// after a mere close it would stay registered while a forked child still has a copy.
 func (e *exits) drop(x *exit) {
 	delete(e.watched, x.id)
 	_ = e.control(unix.EPOLL_CTL_DEL, x.pidfd, nil)
@@ -150,17 +148,15 @@ func (e *exits) close() {
 	_ = e.epoll.Close()
 }
 
-// gone returns the exit of a process that had already exited when e was asked to watch
-// it.
+// gone returns an exit whose channel is closed, for a process that has already exited.
 func (e *exits) gone() *exit {
 	x := &exit{of: e, gone: make(chan struct{}), pidfd: -1, holds: 1}
 	close(x.gone)
 	return x
 }
 
-// hold keeps the exit watched until the caller calls release. It reports false if the
-// process had not exited when its last holder called release: nothing watches it any
-// more.
+// hold adds a reference to the watch, which release drops. It reports false if the watch ended
+// before the process exited, because its last reference was dropped.
 func (x *exit) hold() bool {
 	x.of.mu.Lock()
 	defer x.of.mu.Unlock()
@@ -189,7 +185,7 @@ func (x *exit) release() {
 	}
 }
 
-// newEvent stores id in the 64 bits of an event that the kernel returns unchanged.
+// newEvent stores id in the 64-bit user data of an epoll event.
 func newEvent(id uint64) unix.EpollEvent {
 	return unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(uint32(id)), Pad: int32(uint32(id >> 32))}
 }

@@ -13,7 +13,8 @@ import (
 // its first request.
 const getentTimeout = 20 * time.Second
 
-// GroupID finds a group by its name or number, wherever this host keeps its groups.
+// GroupID returns the id of a group that is given by name or number. It also finds LDAP and SSSD
+// groups.
 func GroupID(group string) (int, error) {
 	if n, err := strconv.ParseUint(group, 10, 31); err == nil {
 		return int(n), nil

@@ -44,8 +44,8 @@ func serveHTTP(next http.Handler) http.Handler {
 	})
 }
 
-// crash ends the agent after a panic, which net/http would survive. The handler may
-// have left a mutex locked, and the agent would go on renewing leases.
+// crash turns a handler's panic into a process exit; net/http would recover from it. The handler
+// may have left a mutex locked, and a broken agent must not keep renewing leases.
 func crash() {
 	v := recover()
 	if v == nil {

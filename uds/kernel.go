@@ -17,12 +17,11 @@ const (
 	initialTimeNamespace = 0xEFFFFFFA
 )
 
-// Kernel knows what this host's kernel can report about processes. NewKernel finds that
-// out once. A Kernel holds no descriptors, and may be shared and used from any
-// goroutine.
+// Kernel identifies processes with the features that this host's kernel has. NewKernel probes for
+// them once. A Kernel holds no descriptors, and may be shared and used from any goroutine.
 type Kernel struct {
-	// Places makes the kernel lookup include each peer's groups, systemd unit and pod. Set it
-	// before the first peer connects.
+	// Places enables the lookup of each peer's groups, systemd unit and pod. Set it before the first
+	// peer connects.
 	Places bool
 
 	// Tests replace these functions to imitate other kernels. peerPidfd is nil if the
@@ -33,7 +32,7 @@ type Kernel struct {
 	stat      func(pid int32) ([]byte, error)
 	cgroup    func(pid int32) ([]byte, error)
 	exists    func(pid int32) error // ESRCH: no such process
-	pidfs     bool                  // a pidfd's inode names its process (Linux 6.9)
+	pidfs     bool                  // a pidfd's inode is unique to its process (Linux 6.9)
 
 	bootID           string
 	pidNamespace     uint64
@@ -68,8 +67,8 @@ func (k *Kernel) probe() {
 		k.pidfs = onPidfs(fd)
 		_ = unix.Close(fd)
 	}
-	// If /proc belongs to another PID namespace, our PIDs name other processes there. So nothing is
-	// read from it.
+	// Ignore /proc if it belongs to another PID namespace: our PIDs would refer to other processes
+	// there.
 	if self, err := os.Readlink("/proc/self"); err != nil || self != strconv.Itoa(os.Getpid()) {
 		k.stat = func(int32) ([]byte, error) { return nil, os.ErrNotExist }
 		k.cgroup = k.stat
@@ -144,8 +143,8 @@ type Recorded struct {
 //   - The recorded PID now belongs to no process, to one that has exited, or to one
 //     with another start time or inode.
 //
-// Anything else proves nothing, and Gone returns false. It may be asked again at any
-// time. Once the answer is true, it stays true.
+// Anything else proves nothing, and Gone returns false. Once Gone has returned true for a process,
+// it always does.
 func (k *Kernel) Gone(r Recorded) bool {
 	if r.PID <= 0 || r.BootID == "" || r.BootID != k.bootID {
 		return false
@@ -154,23 +153,22 @@ func (k *Kernel) Gone(r Recorded) bool {
 	if !comparable {
 		return false
 	}
-	// Do not ask /proc for this: it can hide the processes of other users (hidepid).
+	// Check with kill(pid, 0), because /proc can hide the processes of other users (hidepid).
 	if errors.Is(k.exists(r.PID), unix.ESRCH) {
 		return true
 	}
 	return k.startedOther(r) || k.isOtherOrExited(r)
 }
 
-// startedOther reports whether the process that has the recorded PID now started at
-// another time than the recorded process.
+// startedOther detects PID reuse: it reports whether the process that now has r.PID has a different
+// start time.
 func (k *Kernel) startedOther(r Recorded) bool {
 	_, ticks, err := k.readStat(r.PID)
 	return err == nil && ticks != 0 && r.StartTicks != 0 && ticks != r.StartTicks
 }
 
-// isOtherOrExited opens a pidfd for the recorded PID. It reports whether the process
-// of that pidfd has exited, or is not the recorded one. If it has exited, the recorded
-// process has ended too: it is the same process, or one that had the PID earlier.
+// isOtherOrExited reports whether the process that now has r.PID has exited, or has a different
+// pidfd inode (PID reuse). In both cases the recorded process has ended.
 //
 // The state in /proc cannot replace this check. It says "zombie" as soon as the main
 // thread has ended, even if other threads of the process still run.
@@ -189,8 +187,8 @@ func (k *Kernel) isOtherOrExited(r Recorded) bool {
 	return k.pidfs && r.PidfdInode != 0 && inodeOf(fd) != 0 && inodeOf(fd) != r.PidfdInode
 }
 
-// peerPidfd opens a pidfd of the process that connected. With pidfd_open, it could be a
-// later process that reused the PID. Here it cannot.
+// peerPidfd opens a pidfd of the process that connected. Unlike pidfd_open, SO_PEERPIDFD is safe
+// against PID reuse.
 func peerPidfd(socket int) (int, error) {
 	return unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_PEERPIDFD)
 }
@@ -209,8 +207,8 @@ func hasPeerPidfd() bool {
 	return true
 }
 
-// onPidfs reports whether each process has a pidfd inode of its own, which is not used
-// again until the next boot. Before Linux 6.9, all pidfds shared one inode.
+// onPidfs reports whether pidfds are on pidfs, where each process has an inode that is unique until
+// the next boot. Before Linux 6.9, all pidfds shared one inode.
 func onPidfs(pidfd int) bool {
 	var fs unix.Statfs_t
 	return unix.Fstatfs(pidfd, &fs) == nil && fs.Type == unix.PID_FS_MAGIC
@@ -238,8 +236,8 @@ func inode(path string) uint64 {
 }
 
 // inTimeNamespace reports whether this process is in the wanted time namespace, which determines
-// the start times in /proc. A kernel without time namespaces (before Linux 5.6) has only one time,
-// so the answer is true.
+// the start times in /proc. A kernel without time namespaces (before Linux 5.6) always counts as a
+// match.
 func inTimeNamespace(wanted uint64) bool {
 	found := inode("/proc/self/ns/time")
 	return found == 0 || found == wanted

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
-// What grpc-go keeps in addition to the bytes on the wire, rounded up.
+// The memory overhead of grpc-go in addition to the bytes on the wire, rounded up.
 const (
 	itemBytes = 256      // for a frame or a message in one of its queues
 	callBytes = 32 << 10 // for a call, with its goroutines
@@ -24,17 +24,16 @@ const (
 	frameBytesMax    = 16 << 10 // grpc-go ends a connection that sends a longer frame
 )
 
-// meter is a gRPC connection that counts the memory that grpc-go keeps for it. grpc-go has no
-// limit on that, and does not report it: its window for the connection opens again as soon as
-// data arrives, and a message's length prefix opens the call's window for the whole message. So
-// the meter follows the headers of the HTTP/2 frames in both directions. The codec tells it when
-// a message is decoded or encoded.
+// meter wraps a gRPC connection to estimate the memory that grpc-go uses for it, from the HTTP/2
+// frame headers in both directions and the message sizes that the codec reports. grpc-go neither
+// reports nor limits that memory: it reopens the connection's flow control window as soon as data
+// arrives, and a stream's window for a whole message once it has read the length.
 type meter struct {
 	*conn
 	account *limit.Account
 
-	// The server turns grpc-go's read buffer off. So when grpc-go begins a call, the last
-	// frame that the meter has seen belongs to that call.
+	// reader replaces grpc-go's own read buffer, so that the meter never scans ahead of grpc-go. When
+	// grpc-go begins a call, the last scanned frame therefore belongs to that call.
 	reader  *bufio.Reader
 	read    frameScanner
 	refused bool // the last call exceeded a limit
@@ -45,12 +44,13 @@ type meter struct {
 	mu     sync.Mutex // guards the rest, and the counts of each call
 	calls  map[uint32]*meteredCall
 	newest *meteredCall
-	// queued counts what waits for grpc-go's writer: frames that it has to answer, and calls that
-	// the client has cancelled. That is a lot only if the client does not read.
+	// queued is the memory in grpc-go's write queue for replies to control frames and for cancelled
+	// calls. It grows large only if the client does not read.
 	queued int
 }
 
-// meteredCall is what is counted for one call, from its first frame until its last one is written.
+// meteredCall is the memory use of one gRPC call, from its first frame until its last one is
+// written.
 type meteredCall struct {
 	meter *meter
 	id    uint32
@@ -96,7 +96,8 @@ func newMeter(c *conn, memory *limit.Memory) *meter {
 // Read implements net.Conn.
 func (m *meter) Read(p []byte) (int, error) {
 	if m.refused {
-		// A flood of calls on many connections would otherwise keep heartbeats waiting for seconds.
+		// Yield after a refused call. A flood of calls on many connections could otherwise delay
+		// heartbeats by seconds.
 		m.refused = false
 		runtime.Gosched()
 	}
@@ -131,7 +132,7 @@ func (m *meter) Write(p []byte) (int, error) {
 	m.mu.Lock()
 	m.written.scan(p, m.sent)
 	done := 0
-	if len(p) < writeBufferBytes { // grpc-go flushes a buffer that is not full only when its queue is empty
+	if len(p) < writeBufferBytes { // a partial buffer means that grpc-go's write queue is empty
 		done, m.queued = m.queued, 0
 	}
 	m.mu.Unlock()
@@ -140,7 +141,7 @@ func (m *meter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// sent stops counting what a written frame frees. The caller holds mu.
+// sent subtracts the memory that is freed by writing frame f. The caller holds mu.
 func (m *meter) sent(f http2.FrameHeader) {
 	switch c := m.calls[f.StreamID]; {
 	case c == nil:
@@ -163,7 +164,7 @@ func (m *meter) disconnect(reason string) {
 		defer m.writing.Unlock()
 		if m.written.between() {
 			var frame bytes.Buffer
-			// With the highest id, the client must assume that each of its calls was served.
+			// Send the highest stream id, so that the client does not retry calls that may have been served.
 			_ = http2.NewFramer(&frame, nil).WriteGoAway(math.MaxInt32, http2.ErrCodeEnhanceYourCalm, []byte(reason))
 			m.tryWrite(frame.Bytes())
 		}
@@ -188,7 +189,8 @@ func (c *meteredCall) add(n int) bool {
 	return c.count(n)
 }
 
-// end forgets the call, and returns what is still counted for it. The caller holds the meter's mutex.
+// end removes the call, and returns the bytes that are still counted for it. The caller holds the
+// meter's mutex.
 func (c *meteredCall) end() int {
 	c.ended = true
 	delete(c.meter.calls, c.id)
@@ -202,7 +204,8 @@ type frameScanner struct {
 	have   int // bytes of header
 }
 
-// scan calls found for each header that ends in p, the next bytes of the connection.
+// scan consumes p, the connection's next bytes, and calls found for each frame header that p
+// completes.
 func (s *frameScanner) scan(p []byte, found func(http2.FrameHeader)) {
 	for len(p) > s.skip {
 		n := copy(s.header[s.have:], p[s.skip:])

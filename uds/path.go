@@ -32,12 +32,11 @@ var (
 	ErrNotSocket = errors.New("exists and is not a socket; remove it or choose another path")
 )
 
-// claim is a path that this process serves, and its lock.
+// claim is a socket path that this process owns, with its lock file.
 type claim struct {
 	path string
 	lock *os.File
-	// device and inode identify our socket file, to notice if another file has taken
-	// its place.
+	// device and inode identify our socket file, to detect that it was replaced.
 	device, inode uint64
 }
 
@@ -68,9 +67,9 @@ func listenAt(c Config) (_ *claim, _ *net.UnixListener, err error) {
 	return k, listener, nil
 }
 
-// listen creates the socket file. The caller holds the path's lock. The file gets its owner and
-// mode under a temporary name, and only then its final name. So any client that can connect at the
-// final path is allowed to.
+// listen creates the socket file. The caller holds the path's lock. The file is created under a
+// temporary name and renamed once its owner and mode are set, so the final path never has the wrong
+// permissions.
 func (k *claim) listen(mode os.FileMode, gid int) (_ *net.UnixListener, err error) {
 	switch there, err := isSocket(k.path); {
 	case err != nil:
@@ -80,8 +79,8 @@ func (k *claim) listen(mode os.FileMode, gid int) (_ *net.UnixListener, err erro
 			return nil, err
 		}
 	}
-	// The temporary name can always be the same, because only the agent with the lock
-	// uses it. If there is a file with that name, an agent that crashed left it behind.
+	// A fixed temporary name is safe, because only the holder of the lock file uses it. An existing
+	// file is left over from a crash.
 	fresh := k.path + ".new"
 	if _, err := isSocket(fresh); err != nil {
 		return nil, fmt.Errorf("%q: %w", fresh, err)
@@ -117,8 +116,7 @@ func (k *claim) listen(mode os.FileMode, gid int) (_ *net.UnixListener, err erro
 func bind(path string) (*net.UnixListener, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var err error
-		// The socket file gets at most the mode that the socket has at the time of
-		// bind.
+		// bind takes the new file's mode from the socket, so restrict the mode first.
 		outer := c.Control(func(fd uintptr) { err = unix.Fchmod(int(fd), 0o600) })
 		return errors.Join(outer, err)
 	}}
@@ -136,9 +134,9 @@ func bind(path string) (*net.UnixListener, error) {
 	return listener, nil
 }
 
-// bindable returns a name for path that is short enough for the kernel. The final path
-// of the socket is short enough, but its temporary name is longer, and may be too long.
-// Then the name goes through a descriptor of the directory, which done closes.
+// bindable returns an alias of path that fits in sockaddr_un. The temporary name can exceed that
+// limit even if the final path does not. The alias then uses the directory's descriptor in
+// /proc/self/fd, which done closes.
 func bindable(path string) (name string, done func(), err error) {
 	if len(path) <= pathBytesMax {
 		return path, func() {}, nil
@@ -167,9 +165,9 @@ func isSocket(path string) (bool, error) {
 	return true, nil
 }
 
-// unused returns nil if no process listens at path, and ErrInUse if one does. The lock
-// already shows that no agent does. To find any other program, unused tries to connect.
-// If it is not allowed to connect, it cannot tell, and returns that error.
+// unused returns nil if no process listens at path, and ErrInUse if one does. The lock file
+// excludes only other agents, so unused tries to connect. A permission error proves nothing, and is
+// returned as it is.
 func unused(path string) error {
 	conn, err := net.DialTimeout("unix", path, time.Second)
 	switch {
@@ -186,9 +184,8 @@ func unused(path string) error {
 	return fmt.Errorf("%w (%w)", ErrInUse, err)
 }
 
-// lock takes the lock of a path, which lasts as long as the file is open. Nobody
-// removes the lock file. Otherwise two agents could each hold a lock: one on the
-// removed file, and one on a new file with the same name.
+// lock takes an flock on the file at path, held until the file is closed. The file is never
+// removed: two agents could otherwise lock the removed file and its replacement at the same time.
 func lock(path string) (*os.File, error) {
 	for {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|unix.O_NOFOLLOW, 0o600)

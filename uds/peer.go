@@ -79,8 +79,8 @@ func (p *Peer) Same(q *Peer) bool {
 // Watch returns a channel that is closed when the process has exited. That is when all
 // of its threads have ended, even if its parent has not reaped it yet. If the process
 // had already exited when its connection was accepted, the channel is closed from the
-// start. If this host cannot report the exit, the channel is nil, and the end of the
-// connection is the only sign there is.
+// start. If this host cannot report the exit, the channel is nil, and only the connection's end
+// indicates an exit.
 //
 // The watch goes on after the connection has ended. It uses a descriptor until stop is
 // called, or until the Run that accepted the connection returns. After that, a channel
@@ -96,12 +96,12 @@ func (p *Peer) Watch() (exited <-chan struct{}, stop func()) {
 	return p.exit.gone, sync.OnceFunc(p.exit.release)
 }
 
-// hold keeps the process watched while one call is served. It reports false if the
-// watch has ended, which can happen only after the connection ended.
+// hold keeps watching for the peer's exit while one call is served. It reports false if the watch
+// has ended, which can happen only after the connection ended.
 func (p *Peer) hold() bool { return p.exit == nil || p.exit.hold() }
 
-// release undoes one call of hold. The connection itself also holds the process once,
-// and calls release when it is closed.
+// release drops one reference to the exit watch: one taken by hold, or the connection's own when it
+// closes.
 func (p *Peer) release() {
 	if p.exit != nil {
 		p.exit.release()
@@ -162,12 +162,12 @@ func (k *Kernel) peerOfSocket(socket int, e *exits) (*Peer, error) {
 	if k.pidfs {
 		p.inode = inodeOf(pidfd)
 	}
-	// The order matters: read the start time and the place first, then ask the pidfd. If the pidfd
-	// says that the process is still alive, its PID cannot have been reused, so what was read is
-	// about the right one.
+	// Read the start time and the cgroup before polling the pidfd, to rule out PID reuse: if the
+	// process is still alive afterwards, the data from /proc was its own.
 	command, ticks, err := k.readStat(p.PID)
 	var place Place
-	// Only with SO_PEERPIDFD is the pidfd certainly that of the process that connected.
+	// Trust the cgroup only with SO_PEERPIDFD: a pidfd from pidfd_open may be of another process after
+	// PID reuse.
 	if err == nil && k.Places && k.peerPidfd != nil {
 		place, err = k.readPlace(p.PID)
 	}
@@ -229,8 +229,8 @@ func (k *Kernel) openPID(pid int32) (int, error) {
 	_, after, err := k.readStat(pid)
 	switch {
 	case err == nil && exited(fd):
-		// The pidfd's process has exited. Either it is the one that connected, or it
-		// reused the PID after that one had exited.
+		// The peer has exited, whether the pidfd refers to the peer or to a later process that reused its
+		// PID.
 	case err == nil && (before == 0 || after == 0):
 		err = errUnwatched
 	case err == nil && before != after:

@@ -11,24 +11,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Place is where a process runs, as its control group says.
+// Place is the systemd unit and the Kubernetes pod of a process, derived from its cgroup.
 type Place struct {
-	// Unit is the systemd unit, such as "bank.service". For a process that a user has
-	// started, it is the unit that systemd made for that user, such as "session-3.scope" or
-	// "user@1000.service": below that, users choose the names of control groups themselves.
-	// Pod is the uid of the Kubernetes pod. Both are empty if there is none.
+	// Unit is the systemd unit, such as "bank.service". For a user's process it is the unit that
+	// systemd made for the user, such as "session-3.scope" or "user@1000.service", because users can
+	// name the cgroups below that freely. Pod is the uid of the Kubernetes pod. Both are empty if
+	// there is none.
 	Unit, Pod string
-	// Known means that the agent could see the control group, and it certainly belongs to the
-	// process that connected.
+	// Known means that the cgroup was visible to the agent, and certainly is that of the connecting
+	// process.
 	Known bool
 }
 
-// initialCgroupNamespace is the inode of the namespace in which paths of control groups are
-// complete. Every kernel gives it this number.
+// initialCgroupNamespace is the inode of the host's cgroup namespace, which shows full cgroup
+// paths. It is the same in every kernel.
 const initialCgroupNamespace = 0xEFFFFFFB
 
-// readPlace returns where a process runs. The caller has to make sure that the PID has not been
-// reused. An error means that this agent is out of file descriptors or memory.
+// readPlace returns the unit and the pod of a process. The caller has to make sure that the PID has
+// not been reused. An error means that this agent is out of file descriptors or memory.
 func (k *Kernel) readPlace(pid int32) (Place, error) {
 	if pid == 0 {
 		return Place{}, nil
@@ -45,8 +45,8 @@ func (k *Kernel) readPlace(pid int32) (Place, error) {
 		return Place{}, nil
 	}
 	p := placeOf(path)
-	// In its own cgroup namespace, the agent sees only the end of each path. A pod that is named
-	// there is certain, but a pod or a unit may be hidden.
+	// An agent in a private cgroup namespace sees only relative paths. A pod found in such a path is
+	// reliable, but finding no pod or unit proves nothing.
 	hidden := !k.wholeCgroups && (path == "/" || strings.HasPrefix(path, "/.."))
 	p.Known = p.Pod != "" || !hidden
 	return p, nil
@@ -75,9 +75,9 @@ var (
 	podDirectory = regexp.MustCompile(`^pod([0-9a-f-]+)$`)
 )
 
-// placeOf finds the unit and the pod in the path of a control group. It reads from the top,
-// and stops at the first name that is not a slice, because a user may have made the ones below
-// it. For example, the path
+// placeOf finds the unit and the pod in the path of a control group. It stops at the first path
+// element that is not a slice, because users can create the cgroups below that. For example, the
+// path
 //
 //	/user.slice/user-1000.slice/user@1000.service/app.slice/bank.service
 //

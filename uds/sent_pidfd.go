@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watchSentPidfd waits for the first bytes of a peer that this agent cannot watch by itself, and
-// leaves them unread. If a pidfd comes with them, its process is watched as the peer. That works
-// across PID namespaces from Linux 5.3 on.
+// watchSentPidfd watches the peer's exit through a pidfd that the peer sends with its first bytes,
+// if the kernel gave the agent no pidfd. The bytes stay unread. This works across PID namespaces
+// from Linux 5.3 on.
 //
-// Nothing proves whose pidfd it is, so it says nothing about who the peer is or where it runs. With
-// the pidfd of another process, a client only changes when its own sessions end.
+// The pidfd is unverified, so it is not used to identify the peer. A client that sends another
+// process's pidfd only changes when its own sessions end.
 func (c *conn) watchSentPidfd(watching *exits) {
 	if c.peer.exit != nil {
 		return
@@ -21,7 +21,7 @@ func (c *conn) watchSentPidfd(watching *exits) {
 	if !ok {
 		return
 	}
-	// Any other descriptor could become readable while the peer lives.
+	// Accept only a pidfd. Another descriptor could become readable, which would look like an exit.
 	if kind, _ := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); kind != "anon_inode:[pidfd]" {
 		_ = unix.Close(fd)
 		return

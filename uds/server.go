@@ -45,8 +45,9 @@ const (
 // connection.
 const acceptPause = 50 * time.Millisecond
 
-// lastAnswers is how long a stopping server waits, from the last accept, for new connections to get
-// their first answer. It is long because a busy host may delay a client or a handler.
+// lastAnswers is the grace period, from the last accept, in which a stopping server lets new
+// connections get their first answer. It is long because a busy host may delay a client or a
+// handler.
 const lastAnswers = time.Second
 
 // Server serves one socket. Listen makes it; then either Run or Close has to be
@@ -54,7 +55,7 @@ const lastAnswers = time.Second
 type Server struct {
 	config   Config
 	log      *slog.Logger
-	claim    *claim // nil with a Listener that was handed in
+	claim    *claim // nil if Config.Listener is set
 	listener net.Listener
 	used     atomic.Bool
 
@@ -71,8 +72,8 @@ type Server struct {
 
 	// notServed limits how often accept logs that a connection was not served.
 	notServed rate.Sometimes
-	// accepted is when the last client connected. Only accept uses it, and answerLast
-	// after that has returned.
+	// accepted is when the last client connected. It needs no mutex: answerLast reads it only after
+	// accept has returned.
 	accepted time.Time
 }
 
@@ -182,7 +183,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// A client that has sent nothing is disconnected when silent ends.
+	// Cancelling the context silent disconnects the clients that have sent nothing yet.
 	silent, endSilent := context.WithCancel(context.Background())
 	defer endSilent()
 	var running, routing sync.WaitGroup
@@ -255,9 +256,9 @@ func (s *Server) stopServing() {
 	s.calls.Wait()
 }
 
-// answerLast waits until the connections that were accepted before Run's ctx ended
-// got an answer. Later clients wait in the listener's queue for the next agent, if
-// systemd holds the listener, so no client is refused.
+// answerLast waits at shutdown, for at most lastAnswers, until each accepted connection has had its
+// first answer. With systemd socket activation no client is then refused: later ones wait in the
+// listen backlog for the next agent.
 func (s *Server) answerLast(running *sync.WaitGroup) {
 	answered := make(chan struct{})
 	running.Go(func() {
@@ -270,7 +271,8 @@ func (s *Server) answerLast(running *sync.WaitGroup) {
 	}
 }
 
-// countHTTP is called by net/http, which does not wait for handlers itself.
+// countHTTP counts the open HTTP connections, so that stopServing can wait for their handlers.
+// http.Server.Close does not wait.
 func (s *Server) countHTTP(_ net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
@@ -280,8 +282,8 @@ func (s *Server) countHTTP(_ net.Conn, state http.ConnState) {
 	}
 }
 
-// accept takes connections until ctx ends or the listener fails. It closes those that
-// serve refuses.
+// accept takes connections until ctx ends or the listener fails. It closes a connection if serve
+// returns an error for it.
 func (s *Server) accept(ctx context.Context, serve func(net.Conn) error) error {
 	for {
 		n, err := s.listener.Accept()
@@ -289,7 +291,7 @@ func (s *Server) accept(ctx context.Context, serve func(net.Conn) error) error {
 		case ctx.Err() != nil && err != nil:
 			return nil
 		case outOfResources(err):
-			// There may be room again when other connections have ended.
+			// Retry after a pause: connections that end meanwhile free descriptors and memory.
 			s.logNotServed(err)
 			if !wait(ctx, acceptPause) {
 				return nil
@@ -306,7 +308,7 @@ func (s *Server) accept(ctx context.Context, serve func(net.Conn) error) error {
 	}
 }
 
-// identify finds out which process connected, and whether there is room for it.
+// identify finds out which process connected, and applies the connection limits.
 func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 	u, err := asUnixConn(n)
 	if err != nil {
@@ -326,9 +328,9 @@ func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 	return c, nil
 }
 
-// route reads the first bytes, and hands the connection to gRPC if they begin HTTP/2,
-// to Config.Lines if they begin a JSON object, else to HTTP/1.1. If they do not come in time,
-// or before silent ends, it closes the connection.
+// route detects the protocol from the first bytes: HTTP/2 goes to gRPC, a JSON object to
+// Config.Lines, and anything else to HTTP/1.1. It closes the connection if the bytes do not arrive
+// before Config.FirstBytesTimeout or the end of silent.
 func (s *Server) route(silent context.Context, c *conn, watching *exits) {
 	stop := context.AfterFunc(silent, func() { _ = c.Close() })
 	var first [3]byte

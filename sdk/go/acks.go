@@ -2,8 +2,8 @@ package raftlock
 
 import "slices"
 
-// ackAboveMax is how many sequence numbers above the mark one request can acknowledge. The rest are
-// acknowledged when the mark has advanced.
+// ackAboveMax limits how many out-of-order sequence numbers (acks.above) one request acknowledges.
+// The rest are acknowledged later, as the gaps below them are filled.
 const ackAboveMax = 1024
 
 // acks holds the sequence numbers that were answered: all up to mark, and those in above.
@@ -12,7 +12,7 @@ type acks struct {
 	above []uint64 // ascending
 }
 
-// add notes that no answer to seq is needed any more. Adding it twice is harmless.
+// add acknowledges seq: its answer is no longer needed. It is idempotent.
 func (a *acks) add(seq uint64) {
 	if seq <= a.mark {
 		return

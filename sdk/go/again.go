@@ -17,13 +17,13 @@ type heldKey struct{ name string }
 // is released when all of its handles are unlocked. Unlocking a handle twice is harmless.
 // Without such a context, LockAgain is Lock.
 //
-// Goroutines have no identity, so the context decides who may reenter. Pass it only to code that
-// works for the holder.
+// The context decides who may reenter, because goroutines have no identity. Pass the context only
+// to code that runs on behalf of the holder.
 //
-// If the handle of the context is lost or unlocked, LockAgain fails with ErrLost or ErrReleased,
-// even if another handle still holds the lock. If the lock is shared or has permits, LockAgain
-// fails with ErrInvalid, because its caller relies on exclusive access. For the same reason,
-// Downgrade fails while the lock has several handles.
+// If the handle that ctx came from is lost or unlocked, LockAgain fails with ErrLost or
+// ErrReleased, even if another handle still holds the lock. If the lock is shared or has permits,
+// LockAgain fails with ErrInvalid, because its caller relies on exclusive access. For the same
+// reason, Downgrade fails while the lock has several handles.
 func (s *Session) LockAgain(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	h, ok := ctx.Value(heldKey{name}).(*Lock)
 	if !ok || h.session != s {
@@ -36,7 +36,7 @@ func (s *Session) LockAgain(ctx context.Context, name string, opts ...LockOption
 	return l, nil
 }
 
-// enter returns another handle for the hold of l.
+// enter returns another handle for the same grant as l, for LockAgain.
 func (l *Lock) enter(ctx context.Context) (*Lock, error) {
 	s, h := l.session, l.hold()
 	if s.forked() {
@@ -68,7 +68,7 @@ func (l *Lock) hold() *Lock {
 	return l
 }
 
-// handles returns how many handles of a hold are not unlocked.
+// handles counts the handles of this grant that are not unlocked: l and those from LockAgain.
 func (l *Lock) handles() int {
 	if l.unlocked {
 		return len(l.entered)
@@ -76,8 +76,8 @@ func (l *Lock) handles() int {
 	return len(l.entered) + 1
 }
 
-// leave makes a handle invalid and ends its context. It reports whether the handle was the last one
-// of its hold: then the caller has to release the lock. The caller holds the session's mutex.
+// leave makes a handle invalid and ends its context. It reports whether this was the grant's last
+// handle, in which case the caller must release the lock. The caller holds the session's mutex.
 func (l *Lock) leave() (last bool) {
 	h := l.hold()
 	released := refused(raftlockv1.Reason_REASON_RELEASED, "")

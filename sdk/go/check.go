@@ -9,8 +9,8 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// These are limits of the cluster. The SDK checks them too, so that its errors can name the
-// caller's parameter, and because text that is not UTF-8 could not even be sent.
+// These limits are the cluster's. The SDK checks them too, so that its errors can name the caller's
+// parameter. It also checks for valid UTF-8, which protobuf strings require.
 const (
 	nameBytesMax     = 512
 	metadataBytesMax = 4 << 10
@@ -18,7 +18,7 @@ const (
 	minimumTimeMax   = 24 * time.Hour
 )
 
-// checkName does not repeat the name in its errors, because its callers put the name in front.
+// checkName validates a lock name. Its errors omit the name, because the callers add it.
 func checkName(name string) error {
 	switch {
 	case len(name) == 0 || len(name) > nameBytesMax:
@@ -80,7 +80,7 @@ func checkMinimumTime(parameter string, d time.Duration) error {
 	return nil
 }
 
-// checkTerms refuses terms that exclude each other.
+// checkTerms rejects a shared lock with permits or with a minimum time.
 func checkTerms(t *raftlockv1.Terms) error {
 	switch {
 	case t.GetMode() != raftlockv1.Mode_MODE_SHARED:

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostClock reads CLOCK_BOOTTIME, which, unlike Go's own clock, runs on while
-// the host is suspended.
+// hostClock returns a function that reads CLOCK_BOOTTIME. Unlike Go's monotonic clock,
+// CLOCK_BOOTTIME keeps running while the host is suspended.
 func hostClock() (func() time.Duration, error) {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {

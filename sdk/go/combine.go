@@ -17,8 +17,8 @@ import (
 const (
 	// combinedMax is how many reads one request combines at most.
 	combinedMax = 64
-	// combinedTimeout limits a combined request. If a caller has a deadline, the request gets at
-	// most half of the time until then. The other half is left for a read of its own.
+	// combinedTimeout is the timeout of a combined request. It is cut to half of a caller's remaining
+	// time, so that the caller can still retry its read separately.
 	combinedTimeout = time.Second
 )
 
@@ -32,7 +32,7 @@ type combiner struct {
 	next *combined  // the request that reads can still join, or nil
 }
 
-// combined is a combined request.
+// combined is one GetSeveral request that carries the reads of several callers.
 type combined struct {
 	locks   []string
 	timeout time.Duration
@@ -41,13 +41,13 @@ type combined struct {
 	results []*raftlockv1.GetResult
 }
 
-// get reads a lock together with others. It returns nil if the caller has to make a request of its
-// own: nobody else reads at the same time, or the combined request has failed. The second request
-// then tells the caller why. An error is the agent's refusal of this read.
+// get reads a lock as part of a combined request. It returns nil, nil if there was no concurrent
+// read or the combined request failed: the caller must then send a separate Get. An error means
+// that the agent refused this read.
 func (b *combiner) get(ctx context.Context, lock string) (*raftlockv1.GetResponse, error) {
 	r, place := b.join(ctx, lock)
 	if place == 0 {
-		runtime.Gosched() // let other goroutines join that are ready to run
+		runtime.Gosched() // let runnable goroutines add their reads
 		b.complete(r)
 		if len(r.locks) == 1 {
 			return nil, nil
@@ -73,8 +73,8 @@ func (b *combiner) get(ctx context.Context, lock string) (*raftlockv1.GetRespons
 	return nil, status.ErrorProto(&refusal)
 }
 
-// join adds a read to the next request, and returns its place there. The caller with the first
-// place has to complete the request and to send it.
+// join adds a read to the next request, and returns the read's index in it. The caller with index 0
+// must complete and send the request.
 func (b *combiner) join(ctx context.Context, lock string) (r *combined, place int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -92,7 +92,7 @@ func (b *combiner) join(ctx context.Context, lock string) (r *combined, place in
 	return r, len(r.locks) - 1
 }
 
-// complete makes sure that no more reads join a request.
+// complete closes r to further reads.
 func (b *combiner) complete(r *combined) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -101,7 +101,7 @@ func (b *combiner) complete(r *combined) {
 	}
 }
 
-// send sends a request, and tells its callers that the answer has come.
+// send sends r, and wakes its callers when it has succeeded or failed.
 func (b *combiner) send(r *combined) {
 	defer close(r.done)
 	shared := &b.client.shared

@@ -9,14 +9,14 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// conversion is a change of how a lock is held, or of its metadata. It is sent again on every
-// new stream until it is answered. A lock has one at a time.
+// conversion is an Upgrade, Downgrade or Describe in progress. It is resent on every new stream
+// until it is answered. A lock has at most one conversion at a time.
 type conversion struct {
 	number   uint64 // matches the answer to the request
 	mode     raftlockv1.Mode
 	describe bool // replace the metadata, and keep the mode
 	metadata map[string]string
-	sent     bool          // it may have reached an agent
+	sent     bool          // the request may have reached an agent
 	done     chan struct{} // closed when the conversion has ended; err is set before that
 	err      error
 }
@@ -24,8 +24,8 @@ type conversion struct {
 // sharing reports whether the conversion lets others share the lock.
 func (c *conversion) sharing() bool { return !c.describe && c.mode == raftlockv1.Mode_MODE_SHARED }
 
-// Downgrade lets others share a lock that was held exclusively. It never waits for them. The
-// lock gets a new fencing token, so call Token again. If the lock is shared already, nothing
+// Downgrade lets others share a lock that was held exclusively. It never waits for other callers.
+// The lock gets a new fencing token, so call Token again. If the lock is shared already, nothing
 // changes.
 //
 // If ctx ends before the answer, the error says AppliedUnknown: the lock may be shared already,
@@ -81,8 +81,8 @@ func (l *Lock) convertTo(ctx context.Context, verb string, c *conversion) error 
 	return nil
 }
 
-// startConversion starts a conversion. If an earlier one of this lock is not answered yet, it
-// starts nothing and returns that one.
+// startConversion starts c, unless the lock has an unanswered conversion. In that case it returns
+// the earlier conversion for the caller to wait on.
 func (l *Lock) startConversion(ctx context.Context, c *conversion) (earlier *conversion, err error) {
 	s, h := l.session, l.hold()
 	s.mu.Lock()
@@ -159,7 +159,7 @@ func (s *Session) converted(a *raftlockv1.Converted, now time.Duration) {
 	c := l.convert
 	switch {
 	case c == nil:
-	case a.GetNumber() != 0 && a.GetNumber() != c.number: // a repeated answer to an earlier one
+	case a.GetNumber() != 0 && a.GetNumber() != c.number: // a duplicate answer to an earlier conversion
 	case a.GetReason() != raftlockv1.Reason_REASON_OK:
 		err := refused(a.GetReason(), a.GetDetail())
 		if a.GetUnknown() {
@@ -170,12 +170,12 @@ func (s *Session) converted(a *raftlockv1.Converted, now time.Duration) {
 	case c.describe || st.GetMode() == c.mode:
 		l.endConversion(nil)
 	default:
-		// An agent of an older release does not say which conversion it answers. This is a
-		// repeated answer to the one before: the lock is not yet held as it is wanted now.
+		// The lock is not in the requested mode, so this is a duplicate answer to the previous
+		// conversion. Older agents do not number their answers.
 	}
 }
 
-// endConversion ends the conversion that is not answered yet, if there is one.
+// endConversion ends the lock's unanswered conversion, if any, with the result err.
 func (l *Lock) endConversion(err error) {
 	if c := l.convert; c != nil {
 		l.convert, c.err = nil, err

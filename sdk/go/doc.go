@@ -27,18 +27,18 @@
 // cannot be recalled. Only the token protects such a write, if that system checks
 // it.
 //
-// Lock.Lost, Lock.Revoked and Lock.Context report a loss as soon as the scheduler
-// lets them, so they may be late. The checks above are never late. A process that is
-// paused learns of a loss when it runs again.
+// Lock.Lost, Lock.Revoked and Lock.Context may report a loss late, because they depend on goroutine
+// scheduling. Valid and Token are never late. A process that is paused learns of a loss when it
+// runs again.
 //
 // Two calls of Lock for the same name wait for each other, even in one session. LockAgain is
 // for functions that call each other under the same lock.
 //
 // # Exec
 //
-// Close every session before syscall.Exec. The process lives on, so the agent does not end its
-// sessions, but the new program cannot resume them. Their locks would stay held until the TTL has
-// passed, also against the new program. Child processes (os/exec) need no such care.
+// Close every session before syscall.Exec. The agent sees no exit and keeps the sessions, but the
+// new program cannot resume them. Their locks would block everybody, the new program included,
+// until the TTL has passed. Child processes (os/exec) need no such care.
 //
 // # Other kinds of locks
 //
@@ -56,14 +56,15 @@
 //
 // # Goroutines
 //
-// A Session has three, and Close waits for all of them: run (dials, sends, sends
+// A Session has three goroutines, and Close waits for all of them: run (dials, sends, sends
 // heartbeats), a reader for the current stream, and watchDeadlines (marks locks as lost when their
-// deadline passes, and logs it). A Member has two: run and a reader. A Client has none of
-// its own; those of its shared connection belong to gRPC and end with Client.Close.
+// deadline passes, and logs it). A Member has two: run and a reader. A Client has none of its own;
+// those of its shared connection belong to gRPC and end with Client.Close.
 //
 // The SDK calls your logger, your dialer and your tracer provider only while it holds no
-// mutex. It may hold one when it calls the functions of WithClock and WithRand, so these
-// must not call the SDK.
+// mutex. The functions of WithClock and WithRand may be called with a mutex held, so they must not
+// call the SDK.
+//
 // # Reads, and joining a session
 //
 // Client.Get, List, Locks and Status read. By default the answer is up to date

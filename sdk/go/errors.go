@@ -63,7 +63,7 @@ var (
 	ErrSessionEnded = errors.New("session ended")
 	// ErrExpired: the session's lease ran out.
 	ErrExpired = errors.New("expired")
-	// ErrUsedUp: the request's sequence number was used before.
+	// ErrUsedUp: the request's sequence number was already used in this session.
 	ErrUsedUp = errors.New("sequence used up")
 	// ErrExists: the session was opened earlier, by a request on another stream.
 	ErrExists = errors.New("session exists")
@@ -118,12 +118,12 @@ type Applied string
 const (
 	// AppliedNo: the request had no effect, and will have none.
 	AppliedNo Applied = "no"
-	// AppliedUnknown: the request may have had its effect, or may still have it. The SDK
-	// is undoing an acquire, and is still repeating a release.
+	// AppliedUnknown: the request may have had its effect, or may still have it. The SDK rolls such an
+	// acquire back, and keeps retrying such a release.
 	AppliedUnknown Applied = "unknown"
 )
 
-// Error is the error of every failed request, wrapped or not.
+// Error describes a failed request. It may be wrapped, so use errors.As to get it.
 type Error struct {
 	Reason  raftlockv1.Reason
 	Detail  string
@@ -135,13 +135,13 @@ type Error struct {
 	undone bool
 }
 
-// Error returns the reason and the detail. It says so if the effect is unknown and the
-// caller may have to do something about it.
+// Error returns the reason and the detail. It adds "(applied: unknown)" if the request may have
+// been applied and the SDK does not roll it back.
 func (e *Error) Error() string {
 	text := sentinel(e.Reason).Error()
 	switch {
 	case strings.HasPrefix(e.Detail, text):
-		text = e.Detail // the agent has named the reason
+		text = e.Detail // the detail already begins with the reason
 	case e.Detail != "":
 		text += ": " + e.Detail
 	}
@@ -228,7 +228,7 @@ func FromStatus(err error) error {
 }
 
 // cancelledError returns the error of a call whose context ended before the answer came.
-// If the agent had reported that it reaches no leader or no quorum, that is the reason.
+// Its reason is NO_LEADER or NO_QUORUM if the agent last reported that (reach), else CANCELLED.
 func cancelledError(reach raftlockv1.Reason, applied Applied, cause error) *Error {
 	if reach == raftlockv1.Reason_REASON_NO_LEADER || reach == raftlockv1.Reason_REASON_NO_QUORUM {
 		return &Error{Reason: reach, Applied: applied, cause: fmt.Errorf("%w: %w", ErrCancelled, cause)}
@@ -236,9 +236,8 @@ func cancelledError(reach raftlockv1.Reason, applied Applied, cause error) *Erro
 	return &Error{Reason: raftlockv1.Reason_REASON_CANCELLED, Applied: applied, cause: cause}
 }
 
-// socketDenied returns the error for a user who may not open the socket. For every other
-// result of a dial it returns nil. The difference matters because waiting does not help
-// such a user, while an agent that is not running yet may still start.
+// socketDenied returns ErrDenied if the dial failed for lack of permission, and otherwise nil.
+// Retrying does not fix a permission error, whereas a missing agent may still start.
 func socketDenied(dial error) *Error {
 	if !errors.Is(dial, fs.ErrPermission) {
 		return nil
@@ -247,8 +246,7 @@ func socketDenied(dial error) *Error {
 		"%w; join the group that owns the socket (ls -l shows it) and log in again, or run as root", dial)}
 }
 
-// maybeApplied returns a copy of the error for a request that had already been sent, and so may
-// have been applied.
+// maybeApplied returns a copy of e with AppliedUnknown, for a request that was already sent.
 func (e *Error) maybeApplied() *Error {
 	out := *e
 	out.Applied = AppliedUnknown
@@ -273,7 +271,7 @@ func lostError(r raftlockv1.Reason, detail string) *Error {
 }
 
 // endReasonError returns the error for the reason with which the agent ended a session.
-// The reason OK means that the session's opener ended it.
+// The reason OK means that the process that opened the session closed it.
 func endReasonError(r raftlockv1.Reason) *Error {
 	if r == raftlockv1.Reason_REASON_OK || r == raftlockv1.Reason_REASON_UNSPECIFIED {
 		r = raftlockv1.Reason_REASON_SESSION_ENDED
@@ -289,8 +287,8 @@ func sessionEndedError(cause error) *Error {
 	return &Error{Reason: raftlockv1.Reason_REASON_SESSION_ENDED, Applied: AppliedNo, cause: cause}
 }
 
-// errorThatAlsoMatches has the text of one error, but errors.Is and errors.As find a
-// second one too.
+// errorThatAlsoMatches has the message of the embedded error, but errors.Is and errors.As match the
+// error in the field also as well.
 type errorThatAlsoMatches struct {
 	error
 	also error

@@ -46,10 +46,10 @@ func (c *Client) AskRelease(ctx context.Context, lock, why string) (bool, error)
 	return resp.GetHeld(), err
 }
 
-// AskReleaseWithin asks the holders of a lock to give it up within a time, and waits for that. It
-// tells them why, and the time. If all of them have given it up, it returns true at once; others can
-// hold the lock by then. It returns false when the time is over. Then wait longer, or take the lock
-// away (ForceRelease).
+// AskReleaseWithin asks the holders of a lock to release it, tells them the reason and the timeout,
+// and waits. It returns true as soon as all current holders have released it; a new holder may have
+// the lock by then. It returns false after the timeout. You can then wait longer or call
+// ForceRelease.
 //
 // If nobody holds the lock, it returns true. If holders could not be asked in time, it fails as
 // AskRelease does.
@@ -65,9 +65,9 @@ func (c *Client) AskReleaseWithin(ctx context.Context, lock, why string, within 
 	defer end(nil)
 	defer time.AfterFunc(within, func() { end(errTimeOver) }).Stop()
 	var asked map[heldBy]int // who was asked, and has not given the lock up yet
-	// A session can hold a shared lock several times, so the value is a count.
+	// holders counts the holds of each holder: a session can hold a shared lock several times.
 	holders, complete := map[heldBy]int{}, false
-	// As a pattern, a name matches itself, and others only if it has a "*" or "?".
+	// The filter also matches other locks if the name contains "*" or "?". The loop skips those.
 	for change, err := range c.Watch(limited, WatchFilter{Prefix: lock, Pattern: lock}) {
 		if err != nil {
 			if asked != nil && context.Cause(limited) == errTimeOver {
@@ -129,9 +129,9 @@ func holderIn(c Change) heldBy {
 // for that. It returns false if nobody holds the lock.
 //
 // It fails with ErrDenied unless the policy of this host allows it to this user. It is sent only
-// once, because a repetition could hit the next holder. So if the connection breaks before the
-// answer, the error is an ErrCancelled that says AppliedUnknown. Other errors are those of Get,
-// and ErrUnsupported.
+// once, because a retry could revoke the next holder's lock. If the connection breaks before the
+// answer, the error is an ErrCancelled that says AppliedUnknown. Other errors are those of Get, and
+// ErrUnsupported.
 func (c *Client) ForceRelease(ctx context.Context, lock, why string) (bool, error) {
 	if err := checkWhy(lock, why); err != nil {
 		return false, fmt.Errorf("force-release %q: %w", lock, err)

@@ -18,9 +18,9 @@ type terms struct {
 }
 
 // RLock takes the lock together with everybody else who takes it with RLock. It waits as long as
-// somebody holds the lock with Lock. If somebody waits in Lock, later calls of RLock wait behind
-// that. All holders that share the lock at the same time have the same fencing token. Otherwise
-// RLock is like Lock.
+// somebody holds the lock with Lock. Later calls of RLock queue behind a waiting call of Lock. All
+// holders that share the lock at the same time have the same fencing token. Otherwise RLock is like
+// Lock.
 //
 // RLock fails with ErrUnsupported as long as this host's agent, or a voter of the cluster,
 // runs a release that does not know shared locks.
@@ -36,8 +36,8 @@ func (s *Session) TryRLock(ctx context.Context, name string, opts ...LockOption)
 
 func sharedTerms() *raftlockv1.Terms { return &raftlockv1.Terms{Mode: raftlockv1.Mode_MODE_SHARED} }
 
-// errOldAgent is the answer to a request that this host's agent would ignore, because it runs
-// a release that only knows ordinary locks.
+// errOldAgent is the error for a request that an older agent would ignore, because it supports only
+// exclusive locks.
 func errOldAgent() *Error {
 	return refused(raftlockv1.Reason_REASON_UNSUPPORTED, "this host's agent runs an older release")
 }
@@ -53,8 +53,8 @@ func refusalOfOldAgent(err error) error {
 	return st.Err()
 }
 
-// refuseUnsupported ends all requests that the agent's release would ignore. Without that, their
-// callers would wait for ever.
+// refuseUnsupported fails all pending requests that an older agent would ignore. Their callers
+// would otherwise wait forever.
 func (s *Session) refuseUnsupported() {
 	for seq, r := range s.unanswered {
 		if r.message.GetTake() == nil {
@@ -78,8 +78,8 @@ func (s *Session) refuseUnsupported() {
 // does not wait for the cluster; a call of Unlock after it does. If the lock is not held any
 // more, Discard does nothing.
 //
-// A handle that has entered the lock again (LockAgain) cannot give back the minimum time of its
-// caller. For such a handle, Discard is StartUnlock.
+// On a handle from LockAgain, Discard acts like StartUnlock: it does not cancel the minimum time
+// that the outer Lock call asked for.
 func (l *Lock) Discard() {
 	s := l.session
 	if l.again != nil {
@@ -102,9 +102,8 @@ func (l *Lock) Discard() {
 	s.startGiveBack(g)
 }
 
-// Shared reports whether others can share the lock: it was taken with RLock, or downgraded. It
-// is true as soon as Downgrade may have had its effect, also if that call has failed with
-// AppliedUnknown.
+// Shared reports whether others can share the lock: it was taken with RLock, or downgraded. It is
+// true as soon as a Downgrade may have been applied, even one that failed with AppliedUnknown.
 func (l *Lock) Shared() bool { return l.termsNow().shared }
 
 // Permit returns the number of the permit, starting at 0. It returns -1 if the lock was not taken
@@ -138,8 +137,8 @@ func (l *Lock) Wanted() Wanted {
 	return l.hold().wanted
 }
 
-// revokedCause says who has taken a lock away, and why. It matches ErrRevoked, and also other if
-// that is not nil.
+// revokedCause returns an ErrRevoked that says who revoked the lock, and why. The error also
+// matches other, if not nil.
 func revokedCause(w Wanted, other error) error {
 	cause := ErrRevoked
 	if w.By != "" {
@@ -154,8 +153,8 @@ func revokedCause(w Wanted, other error) error {
 	return &errorThatAlsoMatches{error: cause, also: other}
 }
 
-// note stores what the agent says about how the lock is held, and who wants it. The caller
-// holds the session's mutex.
+// note stores the lock's mode and permit from a status report, and who asked for its release. The
+// caller holds the session's mutex.
 func (l *Lock) note(st *raftlockv1.Standing) {
 	l.terms = terms{shared: st.GetMode() == raftlockv1.Mode_MODE_SHARED, permit: -1}
 	if st.GetMode() == raftlockv1.Mode_MODE_PERMIT {

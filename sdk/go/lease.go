@@ -26,8 +26,8 @@ import (
 //  6. A request for a smaller TTL shortens the deadlines before it is sent (tryRequestTTL,
 //     safeDeadline).
 
-// heartbeatsPerTTL is how often a process sends heartbeats. The agent renews a session only while
-// its last heartbeat is younger than TTL/3.
+// heartbeatsPerTTL is how many heartbeats a process sends per TTL. The agent renews a session only
+// while its last heartbeat is younger than TTL/3.
 const heartbeatsPerTTL = 9
 
 // leaseState is the part of a Session that tracks its lease. The session's mutex guards it. Times
@@ -119,9 +119,9 @@ func (s *Session) deadlineOf(l *Lock) time.Duration {
 	return deadline
 }
 
-// holderDeadline returns a lock's holder deadline. A renewal extends all locks at once through
-// s.renewed, because there can be many. It applies only to locks that the agent has confirmed on
-// this stream: the others may have been revoked while the session was disconnected.
+// holderDeadline returns a lock's holder deadline. A renewal sets only s.renewed, to avoid a loop
+// over all locks. s.renewed counts only for locks that the agent has confirmed on this stream:
+// others may have been revoked during the disconnect.
 func (s *Session) holderDeadline(l *Lock) time.Duration {
 	if l.state == lockHeld && l.stream == s.stream && !l.isRevoked {
 		return max(l.deadline, s.renewed)
@@ -129,7 +129,8 @@ func (s *Session) holderDeadline(l *Lock) time.Duration {
 	return l.deadline
 }
 
-// freezeDeadline copies the renewals so far into l.deadline, before they stop applying to l.
+// freezeDeadline stores the current holder deadline in l.deadline. Call it before s.renewed stops
+// counting for l.deadline, before they stop applying to l.
 func (s *Session) freezeDeadline(l *Lock) { l.deadline = s.holderDeadline(l) }
 
 // startMaximumTime limits a held lock to atMost, counted from now. 0 means no limit.
@@ -179,7 +180,7 @@ func (s *Session) receive(resp *raftlockv1.SessionResponse) error {
 // renew extends the holder deadline of the session and of its locks; see holderDeadline.
 func (s *Session) renew(lease *raftlockv1.Lease, now time.Duration) {
 	if toDuration(lease.GetClockNanos()) > now {
-		return // the agent reads another clock, so its deadline means nothing here
+		return // a reading from the future: the agent uses another clock, so ignore its deadline
 	}
 	reported := s.safeDeadline(lease.GetDeadlineNanos())
 	s.deadline = max(s.deadline, reported)
@@ -240,8 +241,8 @@ func (l *Lock) markRevoked() {
 func (s *Session) heartbeatInterval() time.Duration { return s.ttls.low() / heartbeatsPerTTL }
 
 // send sends msg. If msg renews the lease (Open, Resume, Beat), send adds a clock reading taken
-// just now. A reading that had waited in a queue could claim that the process was alive when it had
-// already been stopped.
+// just now. The reading proves that the process was running at that time, so it is taken at the
+// send, not when the message is queued.
 func (s *Session) send(st Stream, msg *message) error {
 	var reading *uint64
 	switch r := msg.Request.(type) {
@@ -287,7 +288,7 @@ func (s *Session) loseExpired(now time.Duration) {
 	}
 }
 
-// lose ends a handle in any state; err says why.
+// lose ends a handle with err. A pending acquire fails, and a held lock is reported as lost.
 func (s *Session) lose(l *Lock, err error) {
 	switch l.state {
 	case lockRequested, lockWaiting:
@@ -366,8 +367,8 @@ func (s *Session) watchDeadlines(ctx context.Context) {
 }
 
 // checkDeadlines marks expired locks as lost. It returns the time until the next check, and the
-// locks that were lost since the last one. While a lock is held, that time is at most a heartbeat
-// interval, because timers stop while the host is suspended.
+// locks that were lost since the last one. While a lock is held, the next check is due within a
+// heartbeat interval, because timers stop while the host is suspended.
 func (s *Session) checkDeadlines() (time.Duration, []*Lock) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

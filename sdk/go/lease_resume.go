@@ -12,8 +12,8 @@ import (
 
 // attachMessage returns the first request of a stream: Open, or later Resume.
 //
-// Open keeps its sequence number until it is answered. Resume gets a new one on each stream, and
-// acknowledges the previous one, whose answer no longer matters.
+// Open keeps its sequence number until it is answered. Resume gets a new sequence number on each
+// stream, and acknowledges the previous Open or Resume, whose answer no longer matters.
 func (s *Session) attachMessage() *message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,7 +23,7 @@ func (s *Session) attachMessage() *message {
 	s.stream++
 	s.renewed = 0
 	s.phase, s.queue, s.named = phaseAttaching, nil, nil
-	s.reach = raftlockv1.Reason_REASON_UNSPECIFIED // the agent reports it first, if not OK
+	s.reach = raftlockv1.Reason_REASON_UNSPECIFIED // a new stream reports NO_LEADER or NO_QUORUM again
 	if !s.resume {
 		if s.attachSeq == 0 {
 			s.lastSeq++
@@ -55,7 +55,7 @@ func (s *Session) handleAttached(a *raftlockv1.Attached, now time.Duration) erro
 	opening, first := !s.resume, !s.attachedOnce
 	s.resume, s.attachedOnce = true, true
 	s.streamBound = a.GetStreamBound()
-	s.oldAgent = !a.GetLongLists() // both features came in the same release
+	s.oldAgent = !a.GetLongLists() // long lists came in the same release as shared locks
 	s.ttls.confirm(toDuration(a.GetTtlNanos()))
 	if err := checkAgentClock(a, s.attachTime, now); err != nil {
 		if !first {
@@ -78,8 +78,8 @@ func (s *Session) handleAttached(a *raftlockv1.Attached, now time.Duration) erro
 	return nil
 }
 
-// checkAgentClock returns ErrClock unless the agent read its clock between the time when a request
-// was sent and the time when the answer was received.
+// checkAgentClock returns ErrClock unless the agent's clock reading lies between sent and received.
+// A reading outside that range comes from a different clock.
 func checkAgentClock(a *raftlockv1.Attached, sent, received time.Duration) error {
 	if clock := toDuration(a.GetClockNanos()); clock < sent || clock > received {
 		return fmt.Errorf("%w: the agent's clock read %v, expected %v to %v", ErrClock, clock, sent, received)
@@ -94,7 +94,7 @@ func (s *Session) notAttached(a *raftlockv1.Attached) error {
 	switch a.GetReason() {
 	case raftlockv1.Reason_REASON_EXISTS, raftlockv1.Reason_REASON_SUPERSEDED, raftlockv1.Reason_REASON_USED_UP:
 		if !s.resume {
-			// An earlier Open created the session, on a stream or an agent that is gone. Resume it.
+			// An earlier Open created the session, but its answer was lost. Resume the session.
 			s.resume = true
 			return err
 		}
@@ -112,9 +112,9 @@ func (s *Session) notAttached(a *raftlockv1.Attached) error {
 const listPartMax = 4096
 
 // reconcile lists the session's unanswered requests, waits and held locks. The cluster releases
-// whatever is not listed, which also ends cancelled waits and lost locks. It ignores sequence
-// numbers from next on, which belong to later requests. A long list is split into several messages
-// if the agent supports that.
+// whatever is not listed, which also ends cancelled waits and lost locks. Requests made later
+// (sequence numbers from Reconcile.Next on) are not affected. A long list is split into several
+// messages if the agent supports that.
 func (s *Session) reconcile(longLists bool) (queue []outgoing) {
 	var named []*raftlockv1.Belief
 	for seq, r := range s.unanswered {
@@ -174,8 +174,8 @@ func (s *Session) handleReconciled(r *raftlockv1.Reconciled, now time.Duration) 
 		}
 	}
 	for seq, g := range s.giveBacks {
-		// If a lost lock was not listed, the reconcile has released it. A cancel must
-		// stay, because its acquire may still be on its way to the cluster.
+		// The cluster has released every lost lock that Reconcile did not list. Pending cancels are kept,
+		// because their acquires may still be in flight.
 		if _, named := s.named[seq]; g.token != 0 && !named {
 			s.givenBack(seq)
 		}
@@ -226,7 +226,7 @@ func (st *sessionStream) Close() error {
 
 var errClosedHere = errors.New("closed by this process")
 
-// streamClosing ends the session if it cannot live without its stream.
+// streamClosing ends the session if it cannot be resumed on another stream (StreamBound).
 func (s *Session) streamClosing(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,9 +12,8 @@ type ttls struct {
 	current, requested time.Duration // the last confirmed TTL, and that of the unanswered SetTTL
 	// unknownLow and unknownHigh are the range of the SetTTL requests with an unknown outcome.
 	unknownLow, unknownHigh time.Duration
-	// safe is a deadline that is safe with any of these TTLs: the time of the SetTTL request plus
-	// the holder's share of the new TTL. The leader counts from when it applied the change, which
-	// is later.
+	// safe is a holder deadline that is valid under any of these TTLs: the time of the SetTTL request
+	// plus 98% of the new TTL. The leader starts counting later, when it applies the change.
 	safe time.Duration
 }
 
@@ -33,8 +32,8 @@ func (t *ttls) low() time.Duration {
 // that is only requested does not count: it is not used before the request is answered.
 func (t *ttls) high() time.Duration { return max(t.current, t.unknownHigh) }
 
-// confirm stores the TTL in effect. It comes from an answer that is newer than every
-// request with an unknown result, so those no longer matter.
+// confirm stores the TTL that the agent reported as in effect. The report supersedes all earlier
+// SetTTL requests with an unknown outcome.
 func (t *ttls) confirm(ttl time.Duration) {
 	if ttl != 0 {
 		t.current = max(ttl, TTLMin) // heartbeats depend on it, so never go below TTLMin
@@ -42,7 +41,7 @@ func (t *ttls) confirm(ttl time.Duration) {
 	t.unknownLow, t.unknownHigh = 0, 0
 }
 
-// request notes that a new TTL is requested now.
+// request records a SetTTL request made at the time now.
 func (t *ttls) request(ttl, now time.Duration) {
 	t.requested = ttl
 	safe := now + holderShare(ttl)
@@ -62,10 +61,9 @@ func (t *ttls) markUnknown() {
 // clock drift (design section 5).
 func holderShare(ttl time.Duration) time.Duration { return ttl / 100 * 98 }
 
-// safeDeadline returns the deadline that is safe to use when the agent has reported one. While the
-// TTL is being lowered, a deadline in flight may have been computed from the old TTL, and so be
-// later than what the leader guarantees. safeDeadline subtracts the difference, but does not go
-// below ttls.safe.
+// safeDeadline shortens a deadline from the agent if necessary. While the TTL is being lowered, a
+// deadline in flight may have been computed from the old TTL, and so be later than what the leader
+// guarantees. safeDeadline subtracts the difference, but does not go below ttls.safe.
 //
 // For example, while the TTL changes from 10 s to 2 s, up to 7.84 s (98% of 8 s) are
 // subtracted.
@@ -79,10 +77,9 @@ func (s *Session) safeDeadline(nanos uint64) time.Duration {
 }
 
 // SetTTL requests another TTL and returns when it is in effect. A smaller TTL shortens the
-// deadlines in this process at once, whatever the answer will be. A larger one has an
-// effect when the agent reports later deadlines. If ctx ends during the request, the
-// request goes on, and the error says AppliedUnknown. Only one SetTTL runs at a time;
-// others wait.
+// deadlines in this process at once, whatever the answer will be. A larger TTL takes effect when
+// the agent reports later deadlines. If ctx ends during the request, the request goes on, and the
+// error says AppliedUnknown. Only one SetTTL runs at a time; others wait.
 func (s *Session) SetTTL(ctx context.Context, ttl time.Duration) error {
 	if s.forked() {
 		return ErrForked

@@ -20,8 +20,8 @@ const (
 	lockEnded                      // released, lost, failed or cancelled; final
 )
 
-// Lock is a handle for one grant of a lock. Once it is unlocked or lost, it stays so. All
-// methods are safe from any goroutine.
+// Lock is a handle for one grant of a lock. An unlocked or lost handle never becomes valid again.
+// All methods are safe from any goroutine.
 type Lock struct {
 	session *Session
 	name    string
@@ -43,15 +43,15 @@ type Lock struct {
 	granted       time.Duration     // when this process got the grant
 	stream        uint64            // the last stream on which the agent confirmed this lock
 	isRevoked     bool              // renewals no longer extend the deadline
-	terms         terms             // how it is held
+	terms         terms             // shared or not, and the permit
 	isAsked       bool              // the channel asked is closed
-	wanted        Wanted            // who asked the holder to release it
+	wanted        Wanted            // who asked for the release, and why
 	convert       *conversion       // the unanswered conversion, or nil
 	returned      bool              // Lock has returned the handle, so work may have begun
 	unlocked      bool              // this handle was unlocked
 	unlockedEarly bool              // unlocked while another handle (LockAgain) kept the lock
 	entered       []*Lock           // the handles from LockAgain that are not unlocked
-	gone          raftlockv1.Reason // why the cluster no longer has it
+	gone          raftlockv1.Reason // why the hold or wait ended in the cluster
 	release       *request
 	err           error // why the handle has ended; nil if it was unlocked
 }
@@ -61,9 +61,9 @@ type Lock struct {
 //
 // If ctx ends first, the error matches ctx's error, and the SDK undoes the request in the
 // background, even if it was granted. The error is also ErrNoQuorum or ErrNoLeader if the agent had
-// reported that it cannot reach enough voters or a leader. AppliedNo then means that the request
-// never left this process. The deadline of ctx also limits the round trip to the cluster, so a very
-// short one fails even if the lock is free. To not wait, use TryLock.
+// reported that it cannot reach enough voters or a leader. AppliedNo in the error means that the
+// request never left this process. The deadline of ctx also limits the round trip to the cluster,
+// so a very short one fails even if the lock is free. To avoid waiting for a holder, use TryLock.
 //
 // Other errors: ErrInvalid, ErrDenied, ErrLimit, ErrQueueFull, ErrSessionEnded, and
 // ErrLost if the grant came too late to be used (safe to repeat).
@@ -84,7 +84,7 @@ func (s *Session) acquire(ctx context.Context, a *raftlockv1.Acquire, opts []Loc
 	return s.startAcquire(ctx, newLockRequest(a, opts)).wait(ctx)
 }
 
-// pendingAcquire is a call that has requested a lock. Its method wait must be called once.
+// pendingAcquire is an acquire in progress. Its method wait must be called exactly once.
 type pendingAcquire struct {
 	span trace.Span
 	name string
@@ -155,15 +155,14 @@ func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost
 	return l, nil
 }
 
-// makeContext gives a handle its context. The handle lives longer than the call that asked for
-// it, and keeps only the values of that call's context.
+// makeContext gives a handle its context. The context has the values of ctx but not its
+// cancellation, because the handle outlives the call.
 func (l *Lock) makeContext(ctx context.Context) {
 	l.ctx, l.cancel = context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), heldKey{l.name}, l))
 }
 
-// finishAcquire decides what the caller gets: the lock if it is held by now, otherwise
-// the reason why not. If ctx ended first, it cancels the request, which also ends its
-// wait in the cluster.
+// finishAcquire returns nil if the lock is held by now, and otherwise the caller's error. If ctx
+// ended first, it cancels the request, which also ends its wait in the cluster.
 func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,8 +178,8 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
 	err := s.cancelledErrorLocked("", AppliedUnknown, ctx.Err())
 	switch {
 	case r == nil:
-		// The request was waiting in the lock's queue, so the cause is the holder, even if the
-		// agent cannot reach a leader now.
+		// The request was already in the lock's queue. Name the holder as the cause, even if the agent
+		// cannot reach a leader now.
 		err = cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown,
 			fmt.Errorf("%s: %w", s.holderOf(l.name), s.withConnectionErrorLocked(ctx.Err())))
 	case !r.sent:
@@ -225,9 +224,8 @@ func (s *Session) checkOpen() error {
 // Name returns the lock's name.
 func (l *Lock) Name() string { return l.name }
 
-// Lost is closed when the lock is lost, also if that is because its session has ended. It
-// may be closed a little after the deadline, as soon as the scheduler lets it. Valid is
-// never late.
+// Lost is closed when the lock is lost, including when its session ends. Goroutine scheduling can
+// delay that slightly past the deadline. Valid is never late.
 func (l *Lock) Lost() <-chan struct{} { return l.lost }
 
 // Revoked is closed when an administrator wants the lock back. The lock is still held

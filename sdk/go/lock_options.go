@@ -28,8 +28,8 @@ func WithMetadata(m map[string]string) LockOption {
 // permit: a number from 0 to n-1 that no other holder has (Lock.Permit). So a lock can also
 // hand out n devices or ports.
 //
-// The tokens of one permit rise from holder to holder. So let each device check the tokens of
-// its own permit, and do not compare the tokens of different permits.
+// Fencing tokens increase from holder to holder of the same permit. Check them for each permit
+// separately, and do not compare the tokens of different permits.
 //
 // All callers should give the same n. Shared locks have no permits: RLock with this option
 // fails with ErrInvalid. If the cluster does not know permits yet, Lock fails with
@@ -60,7 +60,7 @@ func WithHoldAtLeast(d time.Duration) LockOption {
 		return invalidOption(err)
 	}
 	return func(a *raftlockv1.Acquire) {
-		if d != 0 || a.Terms != nil { // without any terms it is an ordinary lock
+		if d != 0 || a.Terms != nil { // 0 needs no Terms, which older agents do not support
 			termsOf(a).LeastNanos = uint64(d)
 		}
 	}
@@ -105,8 +105,8 @@ type lockRequest struct {
 }
 
 // requestsInProgress maps an Acquire to its *lockRequest while newLockRequest applies the options.
-// The released type LockOption gives an option only the Acquire, which has no field for an error
-// or for WithHoldAtMost.
+// Options use it to store an error or WithHoldAtMost. They receive only the Acquire, and the
+// signature of LockOption cannot change.
 var requestsInProgress sync.Map
 
 // requestOf returns the lockRequest that a belongs to.
@@ -114,7 +114,7 @@ func requestOf(a *raftlockv1.Acquire) *lockRequest {
 	if r, ok := requestsInProgress.Load(a); ok {
 		return r.(*lockRequest)
 	}
-	return &lockRequest{} // the application calls an option on an Acquire of its own
+	return &lockRequest{} // the application called the option directly
 }
 
 // newLockRequest applies the options to a, and validates the result.

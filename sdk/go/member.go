@@ -13,13 +13,13 @@ import (
 )
 
 // notFoundGrace is the minimum time for which a member retries after NOT_FOUND. A restarted agent
-// does not know the session until its opener has resumed it, and an election may delay that.
+// does not know the session until the process that opened it has resumed it, which an election may
+// delay.
 const notFoundGrace = 5 * time.Second
 
-// Member is this process's membership in a session that another process opened. The session does
-// not end with the opener's exit while a member lives: the members' heartbeats then keep it alive.
-// A member holds no locks, cannot see the session's locks, and cannot end the session. All methods
-// are safe from any goroutine.
+// Member is this process's membership in a session that another process opened. If the opening
+// process exits, the members' heartbeats keep the session alive. A member holds no locks, cannot
+// see the session's locks, and cannot end the session. All methods are safe from any goroutine.
 type Member struct {
 	cfg  config
 	pass Pass
@@ -52,11 +52,10 @@ type Member struct {
 // session is attached. It returns when the cluster has applied that, and waits for the
 // agent and the cluster until ctx ends. It is safe to repeat: a process counts only once.
 //
-// The agent watches the process, not the connection. So a process may join and then
-// replace itself by another program (exec). That closes the connection, but the process
-// stays a member until it exits. The new program sends no heartbeats, however. If the
-// opener dies, the session then lives only until its lease runs out.
-// The same is true before Linux 5.3, where the agent does not learn of the opener's death.
+// A process may join and then exec another program. It stays a member until it exits, because the
+// agent watches the process, not the connection. But the new program sends no heartbeats, so if the
+// opening process dies, the session lasts only until its lease expires. The same happens before
+// Linux 5.3, where the agent cannot detect that the opening process died.
 //
 // Errors: ErrNotFound (the agent does not know the session), ErrSessionEnded, ErrDenied
 // (the secret is wrong), ErrLimit, ErrClock, and ctx's, which is also ErrNoQuorum or
@@ -108,8 +107,8 @@ func (m *Member) Close() {
 }
 
 // Done is closed when the session has ended, when the member was closed, or when this
-// process has joined the session again with another Join. The member learns of the
-// session's end only while it is connected to the agent, or when it is connected again.
+// process has joined the session again with another Join. A disconnected member learns of the
+// session's end only after it reconnects.
 func (m *Member) Done() <-chan struct{} { return m.done }
 
 // Err returns why Done is closed, or nil if it is not. After Close that is ErrClosed,
@@ -272,7 +271,7 @@ func (m *Member) receive(resp *raftlockv1.SessionResponse) error {
 	return nil
 }
 
-// handleAttached handles the answer to Join. Later answers of this kind report a new TTL.
+// handleAttached handles the answer to Join. The agent sends Attached again when the TTL changes.
 func (m *Member) handleAttached(a *raftlockv1.Attached) error {
 	if a.GetReason() != raftlockv1.Reason_REASON_OK {
 		return m.notAttached(a)
@@ -310,8 +309,8 @@ func (m *Member) notAttached(a *raftlockv1.Attached) error {
 	return m.endMembership(err)
 }
 
-// endMembership ends the member. If it had joined before, this means that the session has
-// ended, and the error says so.
+// endMembership ends the member. If the member had joined successfully before, the error also
+// matches ErrSessionEnded.
 func (m *Member) endMembership(err error) error {
 	if m.joinedOnce {
 		err = sessionEndedError(err)

@@ -65,9 +65,8 @@ func Socket() string {
 	return firstExisting(DefaultSocket, podSocket)
 }
 
-// SocketPath returns the path from the address of a Unix socket, as other tools write it:
-// for unix:///run/raftlock.sock it returns /run/raftlock.sock. A plain path is returned
-// unchanged.
+// SocketPath converts a Unix socket address, as other tools write it, to a path: for
+// unix:///run/raftlock.sock it returns /run/raftlock.sock. A plain path is returned unchanged.
 func SocketPath(address string) string {
 	path, found := strings.CutPrefix(address, "unix:")
 	if !found {
@@ -113,17 +112,16 @@ func WithTTL(ttl time.Duration) Option { return func(c *config) { c.ttl = ttl } 
 // long.
 //
 // By default the session ends as soon as the process exits, and its locks are free
-// milliseconds later. That makes late writes more likely, not less. Something that the
-// dead process has started may still be on its way to another system: a running query, a
-// request in a proxy, or the work of a child process that goes on. It may arrive when the
-// next holder has already begun. The lease gives such work time to finish.
+// milliseconds later. But work that the dead process started may still be in flight: a running
+// query, a request in a proxy, or a child process. Its writes may arrive after the next holder has
+// begun. Waiting for the lease gives such work time to finish.
 //
 // With or without this option, only the fencing token distinguishes late writes from new ones, and
 // only if the other system checks it. Close still ends the session at once.
 func WithLeaseOnExit() Option { return func(c *config) { c.leaseOnExit = true } }
 
-// WithRand replaces crypto/rand as the source of session ids, secrets and jitter. Two
-// sessions must never read the same bytes.
+// WithRand replaces crypto/rand as the source of session ids, secrets and jitter. r must never give
+// two sessions the same bytes.
 func WithRand(r io.Reader) Option { return func(c *config) { c.rand = r } }
 
 // WithLogger sets the logger for broken streams (level Debug), lost locks, and sessions

@@ -19,7 +19,7 @@ type Pass struct {
 	secret [32]byte
 }
 
-// passPrefix names the format, so that there can be another one later.
+// passPrefix is the version of the encoding.
 const passPrefix = "raftlock1."
 
 // Pass returns what another process of this host needs to join the session.
@@ -27,8 +27,8 @@ func (s *Session) Pass() Pass {
 	return Pass{id: [16]byte(s.id), secret: [32]byte(s.secret)}
 }
 
-// Encode returns the pass as one word of ASCII letters, digits and "-_.". The word is as
-// secret as the pass.
+// Encode returns the pass as a string of ASCII letters, digits and "-_.". The string contains the
+// secret.
 func (p Pass) Encode() string {
 	return passPrefix + base64.RawURLEncoding.EncodeToString(append(p.id[:], p.secret[:]...))
 }

@@ -17,13 +17,14 @@ func withPidfd(c net.Conn) net.Conn {
 	return c
 }
 
-// pidfdConn is for one writer at a time, like gRPC.
+// pidfdConn sends a pidfd with its first write. It does not support concurrent writes; gRPC makes
+// none.
 type pidfdConn struct {
 	net.Conn
 	first *net.UnixConn // nil after the first write
 }
 
-// Write implements net.Conn. If the pidfd cannot be opened or sent, the bytes go without it.
+// Write implements net.Conn. If the pidfd cannot be opened or sent, the bytes are sent without it.
 func (c *pidfdConn) Write(p []byte) (int, error) {
 	sent := 0
 	if u := c.first; u != nil && len(p) > 0 {

@@ -44,9 +44,9 @@ type PlainLock struct {
 	hold  *plainHold // nil if it was never held
 }
 
-// Valid reports whether the lock's deadline is still ahead, by this host's clock, and the Client
-// that returned it has not been asked to release it since. It does not see a renewal, which
-// returns a new PlainLock, nor a release by another Client with the same owner name.
+// Valid reports whether the deadline has not passed on this host's clock, and Release has not been
+// called for the lock on the same Client. It does not see a renewal, which returns a new PlainLock,
+// nor a release by another Client with the same owner name.
 func (l PlainLock) Valid() bool {
 	return l.hold != nil && !l.hold.ended.Load() && l.clock() < l.Deadline
 }
@@ -77,11 +77,10 @@ type PlainAcquire struct {
 	// Priority and Metadata do not change.
 	Priority int32
 	Metadata map[string]string
-	// RequestID names the wait, so that a repeated request can keep its place in the
-	// queue. It keeps the place if the first call is still open, or if that call's agent
-	// has died and the request is repeated at another agent. The place is lost if the
-	// caller hangs up, or if the connection breaks while the agent lives. If RequestID is
-	// empty, Acquire makes one.
+	// RequestID identifies the wait, so that a retry keeps its position in the queue. That works while
+	// the first call is still open, or at another agent after the first agent has died. The position
+	// is lost if the caller disconnects from a running agent. If RequestID is empty, Acquire generates
+	// one.
 	RequestID string
 	// Shared takes the lock together with others, as Session.RLock does.
 	Shared bool
@@ -106,21 +105,21 @@ func (r PlainAcquire) terms() *raftlockv1.Terms {
 	return t
 }
 
-// PlainRenew is a request to move the deadline of a lock without a session.
+// PlainRenew is a request to renew a lock without a session.
 type PlainRenew struct {
 	Lock, Owner string
-	// TTL: 0 keeps the TTL that the lock has.
+	// TTL is the new TTL; 0 keeps the current one.
 	TTL time.Duration
-	// Token: 0 means the grant that the owner has when the agent gets the request.
+	// Token is the fencing token of the grant to renew; 0 means the owner's current grant.
 	Token uint64
 }
 
 // PlainRelease is a request to release a lock without a session.
 type PlainRelease struct {
 	Lock, Owner string
-	// Token: 0 means the grant that the owner has when the agent gets the request. It is
-	// safer to set the token. Otherwise, if the lock was lost and then granted to another
-	// process with the same owner name, that process loses it.
+	// Token is the fencing token of the grant to release; 0 means the owner's current grant. Setting
+	// it is safer: with 0, a caller that has lost the lock can release the grant of another process
+	// with the same owner name.
 	Token uint64
 }
 
@@ -158,8 +157,7 @@ func (c *Client) Acquire(ctx context.Context, r PlainAcquire) (PlainLock, error)
 	err = c.change(ctx, fmt.Sprintf("acquire %q", r.Lock), safeToRepeat, func(ctx context.Context, agent raftlockv1.RaftLockClient) (err error) {
 		asked = c.cfg.clock()
 		if r.Wait > 0 {
-			// Send only what is left of Wait, so that a repeated request does not wait
-			// from the start.
+			// Send only the remaining part of Wait, so that a retry does not restart the timeout.
 			req.WaitNanos = proto.Uint64(uint64(max(until-asked, 0)))
 		}
 		if terms := r.terms(); terms != nil {
@@ -191,15 +189,14 @@ func (r PlainAcquire) validate() error {
 func (c *Client) requestID() (string, error) {
 	id := make([]byte, 16)
 	if _, err := io.ReadFull(c.cfg.rand, id); err != nil {
-		return "", fmt.Errorf("make a request id: %w", err)
+		return "", fmt.Errorf("generate a random request id: %w", err)
 	}
 	return hex.EncodeToString(id), nil
 }
 
-// Renew moves the deadline of a lock without a session. It is safe to repeat, and Renew
-// itself repeats the request if the connection breaks. Without a token it renews the
-// grant that the owner has when the agent gets the request, and the answer says which one
-// that is.
+// Renew extends the lease of a lock without a session. It is safe to repeat, and Renew itself
+// retries if the connection breaks. Without a token it renews the owner's current grant, and
+// returns that grant's token.
 //
 // Errors: ErrNotHeld, ErrNotOwner and ErrStaleToken (the lock is no longer held, or not
 // by this owner or with this token), and those of Acquire except ErrHeld.
@@ -246,8 +243,9 @@ func (c *Client) Release(ctx context.Context, r PlainRelease) (PlainLock, error)
 	return c.newPlainLock(resp.GetLock(), 0), err
 }
 
-// change is read for requests that change state: its error also says whether the request may have
-// been applied. It sets that before it wraps the error, because wrapping freezes the message.
+// change is like Client.read, for requests that change state. Its error also says whether the
+// request may have been applied. That is set before the error is wrapped, because fmt.Errorf
+// formats the message at once.
 func (c *Client) change(ctx context.Context, doing string, repeat repetition, send func(context.Context, raftlockv1.RaftLockClient) error) error {
 	tries, refusedByAgent, broke := 0, false, false
 	err := c.untilAnswered(ctx, repeat, func(ctx context.Context, agent raftlockv1.RaftLockClient) error {
@@ -260,8 +258,8 @@ func (c *Client) change(ctx context.Context, doing string, repeat repetition, se
 	if err == nil {
 		return nil
 	}
-	// An interrupted attempt may have been applied, whatever the answer to the retry says. So may a
-	// request without any answer, unless the client never connected.
+	// The outcome is unknown if an attempt was interrupted, whatever the retry's answer says. It is
+	// also unknown if no answer came, unless the client could not connect.
 	if tries > 1 || broke || tries > 0 && !refusedByAgent && c.shared.lastDialError() == nil {
 		err = markMaybeApplied(err)
 	}
@@ -276,7 +274,7 @@ func markMaybeApplied(err error) error {
 		return cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown, err)
 	}
 	failed.Applied = AppliedUnknown
-	// What the agent said about the effect is true for the last try only.
+	// The agent's "applied: no" is true only for the last attempt.
 	failed.Detail = strings.ReplaceAll(failed.Detail, "; applied: no", "")
 	return err
 }
@@ -289,8 +287,8 @@ func checkToken(l *raftlockv1.PlainLock, err error) error {
 	return err
 }
 
-// heldPlainLock is newPlainLock for the answer to Acquire or Renew. before is the owner's hold at the
-// time of the request.
+// heldPlainLock is newPlainLock for the answer to Acquire or Renew. before is the grant that the
+// client tracked for this lock and owner when it sent the request.
 func (c *Client) heldPlainLock(l *raftlockv1.PlainLock, asked time.Duration, before *plainHold) PlainLock {
 	p := c.newPlainLock(l, asked)
 	if p.Token != 0 {
@@ -299,13 +297,13 @@ func (c *Client) heldPlainLock(l *raftlockv1.PlainLock, asked time.Duration, bef
 	return p
 }
 
-// newPlainLock converts the answer to a request that was sent when the clock read asked.
+// newPlainLock converts the agent's answer. asked is the time at which the request was sent.
 func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) PlainLock {
 	p := PlainLock{Name: l.GetLock(), Owner: l.GetOwner(), Token: l.GetToken(), TTL: toDuration(l.GetTtlNanos()),
 		Deadline: toDuration(l.GetDeadlineNanos()), clock: c.cfg.clock,
 		Shared: l.GetMode() == raftlockv1.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetPermit())}
-	// The holder deadline cannot be more than a TTL ahead. If it is, this process and the agent
-	// read different clocks (a time namespace), so count from when this process sent the request.
+	// A deadline more than a TTL ahead means that the agent reads a different clock (a time
+	// namespace). Compute the deadline from the request's send time instead.
 	if share := holderShare(p.TTL); p.Deadline > c.cfg.clock()+share {
 		p.Deadline = asked + share
 	}

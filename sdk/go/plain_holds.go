@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// plainHold is what all PlainLocks of one grant share, so that a release invalidates them all.
+// plainHold is the state shared by all PlainLock values of one grant, so that a release invalidates
+// them all.
 type plainHold struct {
 	token    uint64
-	deadline time.Duration // the latest one; the mutex of plainHolds guards it
+	deadline time.Duration // the latest deadline; plainHolds.mu guards it
 	ended    atomic.Bool
 }
 
@@ -29,8 +30,9 @@ func (p *plainHolds) find(lock, owner string) *plainHold {
 	return p.last[plainKey{lock, owner}]
 }
 
-// track returns the hold to which an answer belongs. before is what find returned before the
-// request was sent: if it was released meanwhile, the answer must not make it valid again.
+// track returns the plainHold for the grant in l, and creates it if needed. before is the result of
+// find from before the request. Reusing it keeps a late answer from reviving a grant that was
+// released meanwhile.
 func (p *plainHolds) track(l PlainLock, before *plainHold, now time.Duration) *plainHold {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,7 +51,7 @@ func (p *plainHolds) track(l PlainLock, before *plainHold, now time.Duration) *p
 		p.last = map[plainKey]*plainHold{}
 	}
 	if former := p.last[key]; former != nil {
-		former.ended.Store(true) // an owner holds a lock only once
+		former.ended.Store(true) // a new grant replaces the owner's earlier one
 	}
 	p.last[key] = &plainHold{token: l.Token, deadline: l.Deadline}
 	return p.last[key]

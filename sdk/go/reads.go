@@ -48,9 +48,8 @@ type LockInfo struct {
 	Permit *int `json:"permit,omitempty"`
 	// Holders is the number of holders if there are several, and otherwise 0.
 	Holders uint64 `json:"holders,omitempty"`
-	// Kept is the longest time for which the lock stays taken, because of its minimum time
-	// (WithHoldAtLeast), after its holder is gone. Otherwise it is 0. In JSON it is a string, like
-	// TTL.
+	// Kept is set if the holder is gone but the lock's minimum time (WithHoldAtLeast) has not passed.
+	// It is the longest time for which the lock stays taken. In JSON it is a string, like TTL.
 	Kept time.Duration `json:"-"`
 	// HeldBy lists all holders. It is empty unless there are several, or WithPeople was given.
 	// Queue lists the waiters, in the order in which they get the lock. It is empty unless
@@ -67,13 +66,13 @@ type Holder struct {
 	Token   uint64 `json:"token"`
 	// Permit is the number of this holder's permit. It is nil if the lock has no permits.
 	Permit *int `json:"permit,omitempty"`
-	// WaitsFor is another lock for which this holder waits now, and WaitsForOwner holds that one.
+	// WaitsFor is another lock that this holder is waiting for. WaitsForOwner is that lock's holder.
 	WaitsFor      string `json:"waits_for,omitempty"`
 	WaitsForOwner string `json:"waits_for_owner,omitempty"`
 	// Process says whether the holder's process lives: "running", "silent" if it does not answer
 	// its agent, or "unreachable" if the cluster does not hear from that agent. It is "gone" if the
-	// holder has released the lock, and its place stays taken for its minimum time. It is empty if
-	// nothing is known: the read was stale, or the lock is held without a session.
+	// holder has released the lock, but its minimum time has not passed. It is empty if nothing is
+	// known: the read was stale, or the lock is held without a session.
 	Process string `json:"process,omitempty"`
 	// LeaseLeft is how long the holder's lease lasts if nothing renews it. In JSON it is a string,
 	// like TTL. It is 0 if the read was stale.
@@ -216,8 +215,8 @@ type Filter struct {
 	// Expiring selects locks whose lease ends within this time if nobody renews them. 0
 	// selects all.
 	Expiring time.Duration
-	// Held leaves out the locks that nobody holds any more, and that stay taken for the rest of
-	// their minimum time (WithHoldAtLeast).
+	// Held excludes locks that have no holder and are taken only until their minimum time
+	// (WithHoldAtLeast) has passed.
 	Held bool
 	// Metadata selects locks whose holder has at least these entries.
 	Metadata map[string]string
@@ -278,15 +277,14 @@ type Status struct {
 	// Outlook lists the membership changes that the leader plans, and what blocks them, as
 	// human-readable sentences.
 	Outlook []string `json:"outlook"`
-	// ClusterVersion says which commands the cluster uses. ClusterVersionPossible is the
-	// newest version that all voters know: if it is higher, an upgrade is not finished. 0
-	// means that it is not known.
+	// ClusterVersion is the version of the Raft commands in use. ClusterVersionPossible is the newest
+	// version that all voters support: if it is higher, an upgrade is not finished. 0 means unknown.
 	ClusterVersion         uint32 `json:"cluster_version"`
 	ClusterVersionPossible uint32 `json:"cluster_version_possible"`
 	// VotersWanted is the target number of voters; 0 if that is not known.
 	VotersWanted uint32 `json:"voters_wanted"`
-	// Keys lists the keys with which the agents authenticate each other. First come those of this
-	// agent, in the order of its key file.
+	// Keys lists the keys with which the agents authenticate each other. This agent's keys come first,
+	// in the order of its key file.
 	Keys []Key `json:"keys"`
 	// Plaintext: this agent also accepts agents without a key.
 	Plaintext bool `json:"plaintext"`
@@ -332,9 +330,9 @@ type ReadOption func(*readConfig)
 // it is linearizable: the leader confirms its leadership before it answers.
 func Stale() ReadOption { return func(c *readConfig) { c.stale = true } }
 
-// WithPeople makes Get also list all holders, the locks for which they wait themselves, and this
-// lock's waiters: LockInfo.HeldBy and LockInfo.Queue. With many of them, it lists the first 1000.
-// List lists the first 10 of each lock, and then at most 100 locks on a page.
+// WithPeople adds a lock's holders, with the locks that they wait for, and its waiters to the
+// answer: LockInfo.HeldBy and LockInfo.Queue. Get lists the first 1000. List lists the first 10 for
+// each lock, and returns at most 100 locks per page.
 func WithPeople() ReadOption { return func(c *readConfig) { c.people = true } }
 
 func readOptions(opts []ReadOption) (c readConfig) {
@@ -383,9 +381,9 @@ func (c *Client) get(ctx context.Context, req *raftlockv1.GetRequest) (resp *raf
 	return resp, err
 }
 
-// combines reports whether a read may be combined with others. A read that is traced needs a
-// request of its own, because the agent makes one span for each request. A read with WithPeople may
-// have a large answer.
+// combines reports whether a read may be combined with others. Traced reads are not combined,
+// because the agent makes one span per request. Nor are reads with WithPeople, whose answers can be
+// large.
 func (c *Client) combines(ctx context.Context, req *raftlockv1.GetRequest) bool {
 	return !req.People && c.cfg.dialer == nil && !c.shared.tooOld.Load() && !trace.SpanContextFromContext(ctx).IsSampled()
 }
@@ -420,7 +418,7 @@ func (c *Client) Locks(ctx context.Context, f Filter, opts ...ReadOption) iter.S
 		for f := f; ; {
 			page, err := c.List(ctx, f, opts...)
 			if err == nil && page.Next != "" && page.Next <= f.After {
-				err = fmt.Errorf("list locks: the page after %q leads back to %q", f.After, page.Next)
+				err = fmt.Errorf("list locks: pagination does not advance: the page after %q leads back to %q", f.After, page.Next)
 			}
 			if err != nil {
 				yield(LockInfo{}, err)

@@ -38,8 +38,8 @@ func (s *Session) handleAnswer(a *raftlockv1.Answer, now time.Duration) {
 	}
 }
 
-// lateAnswer handles an answer for which no request waits. Either its acquire was
-// cancelled, or the answer is a repetition. The lock status in it is still applied.
+// lateAnswer handles a duplicate answer, or the answer to a cancelled acquire. The lock status in
+// it is still applied.
 func (s *Session) lateAnswer(a *raftlockv1.Answer, now time.Duration) {
 	if g := s.giveBacks[a.GetSeq()]; g != nil && g.unanswered {
 		g.unanswered = false
@@ -80,8 +80,8 @@ func endsHolds(r raftlockv1.Reason) bool {
 	return false
 }
 
-// releaseAnswered ends an Unlock. If the answer leaves open whether the lock is still
-// held, the lock is also given back, which is repeated until that is known.
+// releaseAnswered ends an Unlock. If the lock may still be held after this answer, the session
+// keeps releasing it in the background until the cluster confirms.
 func (s *Session) releaseAnswered(r *request, a *raftlockv1.Answer) {
 	l := r.lock
 	var err error
@@ -91,8 +91,8 @@ func (s *Session) releaseAnswered(r *request, a *raftlockv1.Answer) {
 		raftlockv1.Reason_REASON_NOT_OWNER, raftlockv1.Reason_REASON_STALE_TOKEN,
 		raftlockv1.Reason_REASON_LOST, raftlockv1.Reason_REASON_REVOKED,
 		raftlockv1.Reason_REASON_EXPIRED, raftlockv1.Reason_REASON_CANCELLED:
-		// The hold had already gone. If the reason was a release, an earlier copy of this
-		// request did it, and that is a success.
+		// The lock was no longer held. That is a success only if an earlier attempt of this request
+		// released it.
 		if l.gone != raftlockv1.Reason_REASON_RELEASED {
 			err = lostError(l.gone, "before it was unlocked")
 		}
@@ -106,12 +106,12 @@ func (s *Session) releaseAnswered(r *request, a *raftlockv1.Answer) {
 	s.endLock(l, err)
 }
 
-// updateLock handles what the agent reports about one acquire. The same report may come
-// twice.
+// updateLock applies the agent's status report for one acquire: waiting, held or gone. Reports may
+// be duplicated.
 func (s *Session) updateLock(st *raftlockv1.Standing, now time.Duration) {
 	seq := st.GetSeq()
 	if s.giveBacks[seq] != nil {
-		// If it is still held or waiting, it is already being given back.
+		// A release or cancel is already pending, so only the report that it has ended matters.
 		if st.GetState() == raftlockv1.Standing_STATE_GONE {
 			s.givenBack(seq)
 		}
@@ -158,7 +158,7 @@ func (s *Session) nowGone(l *Lock, st *raftlockv1.Standing) {
 	}
 	switch l.state {
 	case lockRequested, lockWaiting:
-		err := refused(l.gone, "").maybeApplied() // it may have been granted before it ended
+		err := refused(l.gone, "").maybeApplied() // the lock may have been granted in between
 		if r := s.unanswered[l.seq]; r != nil {
 			s.answered(r, err)
 		}

@@ -9,14 +9,13 @@ import (
 
 type message = raftlockv1.SessionRequest
 
-// request is a request that has a sequence number. It exists until it is answered. Until
-// then it is sent again on every new stream.
+// request is an unanswered request with a sequence number. It is resent on every new stream.
 type request struct {
 	seq     uint64
 	message *message // never changed after it was made
 	lock    *Lock    // for acquires and releases
 	acquire bool
-	sent    bool // it may have reached an agent
+	sent    bool // the request may have reached an agent
 	// done is closed when the request has ended; err is set before that.
 	done chan struct{}
 	err  error
@@ -28,13 +27,13 @@ type giveBack struct {
 	seq   uint64 // the sequence of the acquire
 	token uint64 // the token of a lost lock to release, or 0 to cancel the acquire
 	// unanswered means that the acquire has no answer yet. Its sequence number is acknowledged when
-	// the answer comes, or when the give-back is confirmed.
+	// the answer comes, or when the cluster confirms the cancel.
 	unanswered bool
-	// release, if not nil, is completed when the cluster confirms the give-back.
+	// release, if not nil, is completed when the cluster confirms the cancel. Unlock waits for it
+	// after Discard.
 	release *request
-	// lock is set only when an acquire with a minimum time is cancelled. Reconcile must list such
-	// an acquire. Otherwise the cluster would treat it as a lost lock, and keep it for its minimum
-	// time.
+	// lock is the lock's name, set only if the cancelled acquire has a minimum time (WithHoldAtLeast).
+	// Reconcile must list that acquire, or the cluster would keep the lock taken for the minimum time.
 	lock string
 }
 
@@ -55,8 +54,8 @@ func (s *Session) newRequest(build func(seq uint64) *message) *request {
 	return r
 }
 
-// enqueue queues a message if the stream is ready for requests. Otherwise it does
-// nothing: when the stream is ready, sendAll makes the queue from the session's state.
+// enqueue queues a message if the stream is ready for requests. Otherwise it drops the message:
+// sendAll rebuilds the queue from the session's state when the stream is ready.
 func (s *Session) enqueue(o outgoing) {
 	if s.phase != phaseReady || s.closing {
 		return
@@ -78,14 +77,15 @@ func (s *Session) drop(r *request, err error) {
 	close(r.done)
 }
 
-// startGiveBack gives back a hold or a wait, and repeats that on new streams until givenBack.
+// startGiveBack releases a lock or cancels a wait in the background. The request is resent on each
+// new stream until the cluster confirms it.
 func (s *Session) startGiveBack(g *giveBack) {
 	s.giveBacks[g.seq] = g
 	s.enqueue(outgoing{message: g.message()})
 }
 
-// undo returns a giveBack that cancels an acquire, including its minimum time. Use it only for
-// locks under which no work has begun.
+// undo returns a giveBack that cancels an acquire, including its minimum time. Use it only if the
+// application has done no work under the lock.
 func undo(l *Lock) *giveBack {
 	g := &giveBack{seq: l.seq}
 	if l.atLeast {
@@ -102,7 +102,7 @@ func (g *giveBack) message() *message {
 	return &message{Request: &raftlockv1.SessionRequest_Cancel{Cancel: &raftlockv1.Cancel{Target: g.seq}}}
 }
 
-// givenBack records that the cluster has confirmed the give-back of an acquire.
+// givenBack records that the cluster has confirmed a background release or cancel.
 func (s *Session) givenBack(seq uint64) {
 	if g := s.giveBacks[seq]; g != nil {
 		delete(s.giveBacks, seq)
@@ -111,7 +111,7 @@ func (s *Session) givenBack(seq uint64) {
 	}
 }
 
-// end wakes the caller that waits for the give-back, if there is one.
+// end wakes an Unlock that waits for g, if any.
 func (g *giveBack) end(err error) {
 	if g.release != nil {
 		g.release.err = err
@@ -119,8 +119,9 @@ func (g *giveBack) end(err error) {
 	}
 }
 
-// sendAll marks the stream as ready and queues everything that must be sent on it. Give-backs come
-// first, so that a new acquire cannot overtake the release of the same lock.
+// sendAll marks the stream as ready and queues everything that must be sent on it. Background
+// releases and cancels come first, so that a new acquire cannot overtake the release of the same
+// lock.
 func (s *Session) sendAll() {
 	if s.oldAgent {
 		s.refuseUnsupported()

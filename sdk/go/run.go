@@ -14,8 +14,8 @@ import (
 
 const (
 	redialMin = 10 * time.Millisecond
-	// redialMax is short, because an agent that restarts may be away for less than a
-	// second, and because dialling a Unix socket costs next to nothing.
+	// redialMax is short, because an agent can restart in less than a second, and dialling a Unix
+	// socket is cheap.
 	redialMax = 250 * time.Millisecond
 )
 
@@ -53,9 +53,9 @@ func (s *Session) streamClosed(err error) time.Duration {
 	return pause
 }
 
-// finishIfDenied ends the session if this user may not open the socket. If the session
-// was attached before, it goes on trying until its deadline, because somebody may correct
-// the mode of the socket.
+// finishIfDenied ends the session if the dial failed with a permission error, and reports whether
+// it did. A session that was connected before keeps retrying until its holder deadline, in case an
+// operator fixes the socket's permissions.
 func (s *Session) finishIfDenied(dial error) bool {
 	if !errors.Is(dial, fs.ErrPermission) {
 		return false
@@ -69,9 +69,8 @@ func (s *Session) finishIfDenied(dial error) bool {
 	return true
 }
 
-// redialPause returns how long to wait before the next dial. It is never longer than the
-// interval between two heartbeats, because little of the lease may be left when the agent
-// is back.
+// redialPause returns the backoff before the next dial. It is at most one heartbeat interval, so
+// that the session reconnects before its lease expires.
 func (c *config) redialPause(ttl time.Duration, attempt int) time.Duration {
 	upper := max(redialMin, min(redialMax, ttl/heartbeatsPerTTL))
 	if attempt < 7 {
@@ -90,8 +89,8 @@ func (c *config) jitter(upper time.Duration) time.Duration {
 }
 
 // useStream runs transmit in this goroutine and read in another one, until the stream
-// breaks or ctx ends. It closes st, and returns after both have returned. When read ends,
-// the channel given to transmit is closed, and transmit then returns nil.
+// breaks or ctx ends. It closes st, and waits for read and transmit to return. When read ends, the
+// channel given to transmit is closed, and transmit then returns nil.
 func useStream(ctx context.Context, st Stream, read func(Stream) error,
 	transmit func(context.Context, Stream, <-chan struct{}) error) error {
 	var readErr error
@@ -99,7 +98,7 @@ func useStream(ctx context.Context, st Stream, read func(Stream) error,
 	go func() {
 		defer close(ended)
 		readErr = read(st)
-		// This also ends a Send that is blocked.
+		// Closing the stream also unblocks a pending Send.
 		_ = st.Close()
 	}()
 	unhook := context.AfterFunc(ctx, func() { _ = st.Close() })
@@ -143,8 +142,8 @@ func (s *Session) transmit(ctx context.Context, st Stream, read <-chan struct{})
 	}
 }
 
-// nextMessage returns what to send now: a heartbeat if one is due, otherwise the oldest
-// request in the queue that still matters, or nil if there is none. It also returns the time
+// nextMessage returns what to send now: a heartbeat if one is due, otherwise the oldest queued
+// request that is not cancelled or answered, or nil if there is none. It also returns the time
 // until the next heartbeat, and whether there is more to send at once.
 func (s *Session) nextMessage() (msg *message, due time.Duration, more bool) {
 	s.mu.Lock()

@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	// graceMax limits how long Unlock and Close wait if their context has already ended, as it has
-	// in the deferred calls of a cancelled request.
+	// graceMax is the timeout of Unlock and Close if their context has already ended, as is common in
+	// deferred calls.
 	graceMax = 5 * time.Second
-	// unansweredMax is how many requests of a session can be unanswered, with or without
-	// a connection to the agent, before new acquires are refused. Releases are never
-	// refused: there cannot be more of them than holds.
+	// unansweredMax limits a session's unanswered requests, also while it is disconnected. At the
+	// limit, new acquires are refused. Releases are never refused: the number of held locks bounds
+	// them.
 	unansweredMax = 1024
 )
 
-// Client knows how to reach an agent. Each session and each member has a connection of
-// its own, and is closed by its own Close. Reads and requests without a session share one
-// connection: the first of them opens it, and Client.Close closes it. If a client made no
-// such request, there is nothing to close. All methods are safe from any goroutine.
+// Client is a client of this host's agent. Each session and each member has a connection of its
+// own, and is closed by its own Close. Reads and requests without a session share one connection:
+// the first of them opens it, and Client.Close closes it. If a client made no such request, there
+// is nothing to close. All methods are safe from any goroutine.
 type Client struct {
 	cfg    config
 	shared sharedConnection
-	// These combine concurrent calls of Get.
+	// linearizable and stale batch concurrent calls of Get.
 	linearizable, stale combiner
 	plain               plainHolds
 }
@@ -63,7 +63,7 @@ func NewSession(ctx context.Context, opts ...Option) (*Session, error) {
 	return c.Session(ctx)
 }
 
-// phase says how far the session has got on its current stream.
+// phase is the state of the session's handshake on its current stream.
 type phase uint8
 
 const (
@@ -73,9 +73,8 @@ const (
 	phaseReady                    // requests can be sent
 )
 
-// Session keeps locks alive. Its locks and its waits live as long as the session, and the
-// session lives as long as its process, its agent and the cluster keep it alive. All
-// methods are safe from any goroutine.
+// Session owns locks and waits, and renews their lease with heartbeats. They all end when the
+// session does. All methods are safe from any goroutine.
 type Session struct {
 	cfg        config
 	id, secret []byte
@@ -112,8 +111,8 @@ type Session struct {
 	unanswered  map[uint64]*request  // by sequence
 	locks       map[uint64]*Lock     // requested, waiting, held, releasing; by the acquire's sequence
 	giveBacks   map[uint64]*giveBack // by the acquire's sequence
-	// named has the sequence numbers that the unanswered Reconcile listed. A value is true once the
-	// answer has included that entry.
+	// named tracks a reconcile (the state sync after a reconnect). Its keys are the sequence numbers
+	// sent in Reconcile, and a value turns true when the agent's answer includes that number.
 	named map[uint64]bool
 	queue []outgoing // to be sent on this stream
 
@@ -141,7 +140,7 @@ func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) 
 	}
 	for _, secret := range [][]byte{s.id, s.secret} {
 		if _, err := io.ReadFull(cfg.rand, secret); err != nil {
-			return nil, fmt.Errorf("make a session id: %w", err)
+			return nil, fmt.Errorf("generate a random session id: %w", err)
 		}
 	}
 	s.log = cfg.log.With("session", hex.EncodeToString(s.id))
@@ -157,8 +156,7 @@ func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) 
 }
 
 func (s *Session) start(ctx context.Context) {
-	// ctx limits only the opening. The session lives longer than ctx and keeps its
-	// values.
+	// ctx limits only the opening. The session keeps the values of ctx, but not its cancellation.
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.goroutines.Go(func() { s.run(ctx) })
 	s.goroutines.Go(func() { s.watchDeadlines(ctx) })
@@ -178,8 +176,8 @@ func (s *Session) awaitOpen(ctx context.Context) error {
 	if refusal == nil {
 		return nil
 	}
-	// The session is open although it cannot be used, so end it. If that fails, no harm
-	// is done, because the session holds nothing.
+	// The session exists in the cluster but is unusable (ErrClock), so close it. A failure to close is
+	// harmless, because the session holds nothing.
 	ctx, cancel := context.WithTimeout(ctx, graceMax)
 	defer cancel()
 	_ = s.Close(ctx)
@@ -200,7 +198,7 @@ func (s *Session) notOpenedInTime(err error) error {
 	defer s.mu.Unlock()
 	applied := AppliedUnknown
 	if s.stream == 0 {
-		applied = AppliedNo // there was never a stream on which to ask
+		applied = AppliedNo // never connected, so Open was never sent
 	}
 	return s.cancelledErrorLocked("", applied, err)
 }
@@ -218,8 +216,7 @@ func (s *Session) cancelledErrorLocked(detail string, applied Applied, err error
 	return e
 }
 
-// withConnectionErrorLocked adds to a context's error why there is no connection, if there is
-// none.
+// withConnectionErrorLocked adds the last connection error to err if the session is disconnected.
 func (s *Session) withConnectionErrorLocked(err error) error {
 	if s.downErr == nil || s.phase == phaseReady {
 		return err
@@ -273,10 +270,9 @@ func (s *Session) StreamBound() bool {
 // and it returns when the cluster has applied that.
 //
 // If the agent is gone, Close returns when the session's lease has ended by this host's
-// clock, because nothing is left to give back then. So "defer
-// session.Close(context.Background())" is fine. If ctx ends first, the error says that
-// the session will end with its lease. If ctx has already ended when Close is called,
-// Close still waits, but for a few seconds at most.
+// clock, because all its locks have expired by then. So "defer session.Close(context.Background())"
+// is fine. If ctx ends first, the error says that the session will end with its lease. If ctx has
+// already ended when Close is called, Close still waits, but for a few seconds at most.
 //
 // Close also waits for the session's goroutines. It is safe to repeat. No other call is
 // needed to clean up.
@@ -295,7 +291,7 @@ func (s *Session) Close(ctx context.Context) error {
 	if !s.closing && s.err == nil {
 		for _, l := range s.locks {
 			if l.atLeast && !l.returned {
-				s.startGiveBack(undo(l)) // otherwise the end of the session would start its minimum time
+				s.startGiveBack(undo(l)) // else the unused lock stays taken for its minimum time
 			}
 		}
 		s.closing = true
@@ -326,9 +322,9 @@ func (s *Session) Close(ctx context.Context) error {
 // errLeaseEnded is what await returns if the lease ended before an answer came.
 var errLeaseEnded = errors.New("the lease ended before the agent answered")
 
-// await returns nil when done is closed, and ctx's error when ctx ends. It returns
-// errLeaseEnded when the clock has passed both until and the session's deadline: everything that
-// was to be given back has expired by then, with or without an answer.
+// await returns nil when done is closed, and ctx's error when ctx ends. It returns errLeaseEnded
+// once the time until and the session's deadline have both passed: the locks being released have
+// expired by then.
 func (s *Session) await(ctx context.Context, done <-chan struct{}, until time.Duration) error {
 	for {
 		left, beat := s.leaseLeft(until)
@@ -346,13 +342,13 @@ func (s *Session) await(ctx context.Context, done <-chan struct{}, until time.Du
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(min(left, beat)):
-			// Sleep for only a part of the remaining time, because timers stop while the host is suspended.
+			// Recheck the clock every heartbeat interval, because timers stop while the host is suspended.
 		}
 	}
 }
 
-// leaseLeft returns how long it takes until the clock has passed both until and the session's
-// deadline, and the interval between two heartbeats.
+// leaseLeft returns the time left to the later of until and the session's deadline, and the
+// heartbeat interval.
 func (s *Session) leaseLeft(until time.Duration) (left, beat time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -366,8 +362,8 @@ func (s *Session) connectionError() error {
 	return s.downErr
 }
 
-// graceContext returns ctx. If ctx has already ended, it returns a context that ends
-// after a short time instead.
+// graceContext returns ctx. If ctx has already ended, it returns a new context with a timeout of at
+// most graceMax instead.
 func (s *Session) graceContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Err() == nil {
 		return ctx, func() {}

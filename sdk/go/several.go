@@ -23,13 +23,12 @@ const initialKeepFor = 500 * time.Millisecond
 // lock. The time of WithHoldAtMost begins when LockAll returns.
 //
 // LockAll waits in the queue of each lock that is held, in the order of the names. While it waits
-// for one lock, it keeps the earlier ones for a limited time, up to half a second at first. Then it
-// gives them back, so it cannot deadlock with callers that take the locks in another order. It
-// doubles that time whenever it was too short, so it gets its turn even if the locks are never free
-// at the same time.
+// for one lock, it keeps the earlier locks for at most half a second at first, and then releases
+// them. This prevents deadlocks with callers that lock in another order. The limit doubles after
+// each timeout, so LockAll does not starve even if the locks are never all free at once.
 //
-// Do not call LockAll while you hold one of the locks: it would wait for you. Errors are those
-// of Lock. ErrLost also means that one lock was lost while LockAll waited for another.
+// Do not call LockAll while you hold one of the locks: it would deadlock. Errors are those of Lock.
+// ErrLost also means that one lock was lost while LockAll waited for another.
 func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
 	if s.forked() {
 		return nil, ErrForked
@@ -59,7 +58,8 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 type collector struct {
 	session *Session
 	opts    []LockOption
-	// order has all names. While the call waits for a lock, it holds only locks that come before it.
+	// order has all names, in locking order. While LockAll waits for a lock, it holds only locks that
+	// are earlier in this order.
 	order   []string
 	held    map[string]*Lock
 	keepFor time.Duration // how long the call keeps its locks while it waits for another one
@@ -70,9 +70,8 @@ func (c *collector) collect(ctx context.Context) error {
 	if len(c.order) == 0 {
 		return nil
 	}
-	// Queue for the first lock before trying the others. Trying them all at once would save a
-	// commit, but a new caller could then take locks away from a caller that is already in the
-	// queue.
+	// Wait for the first lock before trying the others. Trying all at once would save a commit, but
+	// would let a new caller take locks that an already queued caller needs.
 	for next := c.order[0]; next != ""; {
 		c.giveBack(c.order[slices.Index(c.order, next)+1:])
 		err := c.waitFor(ctx, next)
@@ -93,8 +92,8 @@ func (c *collector) start(ctx context.Context, a *raftlockv1.Acquire) pendingAcq
 	return c.session.startAcquire(ctx, r)
 }
 
-// waitFor takes one lock. If that takes too long, it gives the others back, and keeps its place in
-// the queue.
+// waitFor acquires one lock. After a timeout of up to keepFor, it releases the locks collected so
+// far and keeps waiting.
 func (c *collector) waitFor(ctx context.Context, name string) error {
 	call := c.start(ctx, &raftlockv1.Acquire{Lock: name})
 	if call.err == nil && len(c.held) > 0 {
@@ -104,10 +103,9 @@ func (c *collector) waitFor(ctx context.Context, name string) error {
 		case <-time.After(c.keepFor/2 + c.session.jitter(c.keepFor/2)):
 			c.giveBack(c.order)
 			if c.keepFor > initialKeepFor {
-				// The holders of this lock may need the earlier ones, as nested calls of Lock do.
-				// Then keepFor is never long enough, so take this lock first from now on. A single
-				// timeout does not change the order, because callers with the same order never wait
-				// for each other in a cycle.
+				// After repeated timeouts, acquire this lock first: its holders may lock in the opposite order,
+				// and then no timeout is long enough. One timeout does not change the order, because callers
+				// that share an order cannot deadlock.
 				c.order = slices.Insert(slices.DeleteFunc(c.order, func(other string) bool { return other == name }), 0, name)
 			}
 			c.keepFor *= 2
@@ -126,7 +124,8 @@ func (s *Session) jitter(upper time.Duration) time.Duration {
 	return s.cfg.jitter(upper)
 }
 
-// tryRest tries the locks that are missing. It returns the first one that somebody else holds, or "".
+// tryRest calls TryLock for the remaining locks. It returns the first name that somebody else
+// holds, or "".
 func (c *collector) tryRest(ctx context.Context) (busy string, err error) {
 	rest := slices.DeleteFunc(slices.Clone(c.order), func(name string) bool { return c.held[name] != nil })
 	for len(rest) > 0 && busy == "" && err == nil {
@@ -169,8 +168,9 @@ func (c *collector) finish(names []string, atMost time.Duration) (Locks, error) 
 	return locks, nil
 }
 
-// LockAll sends tries together until the session has triesMax unanswered requests. Above that, it sends
-// one at a time. The value is far below unansweredMax, so that many callers do not reach that limit.
+// triesMax is the number of unanswered requests up to which LockAll pipelines its TryLock requests.
+// Above it, LockAll sends one at a time. It is far below unansweredMax, so that concurrent calls do
+// not reach that limit.
 const triesMax = 64
 
 func (s *Session) hasRoomForTries() bool {
@@ -179,9 +179,9 @@ func (s *Session) hasRoomForTries() bool {
 	return len(s.unanswered)+len(s.giveBacks) < triesMax
 }
 
-// tryTogether sends tries for as many names as there is room for, at least one, and then waits for
-// the answers. So the tries can share a commit. It returns the locks that it got, and for the first
-// failure either the name of the held lock or the error.
+// tryTogether pipelines TryLock requests, so that they can share a commit: at least one, and as
+// many as triesMax allows. It returns the acquired locks. For the first failure it also returns the
+// lock's name if somebody else holds it, or else the error.
 func (c *collector) tryTogether(ctx context.Context, names []string) (locks Locks, held string, err error) {
 	var calls []pendingAcquire
 	for _, name := range names[:min(len(names), triesMax)] {
@@ -222,8 +222,8 @@ func (l Locks) Valid() bool {
 }
 
 // Context returns a context that ends as soon as one of the locks is lost or unlocked;
-// context.Cause tells why. It has the values of the context given to LockAll. Let the work that
-// needs all locks end with it.
+// context.Cause tells why. It has the values of the context given to LockAll. Use it for work that
+// needs all the locks.
 func (l Locks) Context() context.Context {
 	if l == nil {
 		ended, end := context.WithCancelCause(context.Background())
@@ -240,11 +240,12 @@ func (l Locks) Context() context.Context {
 	return ctx
 }
 
-// endWith returns a context that ends with ctx or with the lock. LockAgain finds the lock in it.
+// endWith returns a context that ends with ctx or with the lock. The context carries the lock, for
+// LockAgain.
 func (l *Lock) endWith(ctx context.Context) context.Context {
 	ctx, end := context.WithCancelCause(context.WithValue(ctx, heldKey{l.name}, l))
 	if l.ctx.Err() != nil {
-		end(context.Cause(l.ctx)) // AfterFunc would do it a moment too late
+		end(context.Cause(l.ctx)) // end it now: AfterFunc runs asynchronously
 	}
 	context.AfterFunc(l.ctx, func() { end(context.Cause(l.ctx)) })
 	return ctx

@@ -40,16 +40,15 @@ func newConn(dial func(context.Context, string) (net.Conn, error), opts ...grpc.
 	}, opts...)...)
 }
 
-// sharedConnection is the one connection that all reads of a client share, and its
-// requests without a session. The first of them opens it. If it breaks, gRPC connects
-// again.
+// sharedConnection carries a client's reads and its requests without a session. The first such call
+// opens it, and gRPC reconnects if it breaks.
 type sharedConnection struct {
 	mu      sync.Mutex // guards all of it
 	conn    *grpc.ClientConn
 	closed  bool
 	dialErr error // the error of the last try to connect
-	// permitted ends when it turns out that this user may not open the socket. Calls that
-	// wait for the connection end with it.
+	// permitted is cancelled when a dial fails with a permission error. That aborts the calls that are
+	// waiting for the connection.
 	permitted context.Context
 	deny      context.CancelCauseFunc
 
@@ -193,7 +192,7 @@ func (c *Client) requestError(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return cancelledError(raftlockv1.Reason_REASON_OK, AppliedNo, c.noAnswer(ctx.Err()))
 	case status.Code(err) == codes.DeadlineExceeded:
-		// The agent's timer, or gRPC's, ended a little before ours.
+		// The deadline fired in the agent or in gRPC slightly before it did in ctx.
 		return cancelledError(raftlockv1.Reason_REASON_OK, AppliedNo, c.noAnswer(context.DeadlineExceeded))
 	}
 	return FromStatus(err)

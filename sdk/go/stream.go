@@ -14,14 +14,15 @@ import (
 )
 
 // messageBytesMax is the largest message that an agent may send. It must be large,
-// because the answer to a reconcile lists every wait and every hold of the session.
+// because after a reconnect the agent lists every wait and every hold of the session.
 const messageBytesMax = 16 << 20
 
 // windowBytes is the HTTP/2 flow control window of a stream, and of a connection.
 const windowBytes = 1 << 20
 
-// processKey identifies this process to the agent where the kernel cannot. It is never in a Pass.
-// No goroutine survives a fork, so a child does not send it.
+// processKey is a random key by which the agent recognizes this process if the kernel cannot
+// identify it. Other processes never send the key: a Pass does not contain it, and a forked child
+// has no SDK goroutines.
 var processKey = sync.OnceValue(func() []byte { return []byte(rand.Text()) })
 
 // Stream is one session stream to an agent. One goroutine sends and another one receives.
@@ -44,7 +45,7 @@ type socketStream struct {
 }
 
 func dialSocket(ctx context.Context, path string) (Stream, error) {
-	var dialErr atomic.Pointer[error] // gRPC returns it as text only, inside a longer one
+	var dialErr atomic.Pointer[error] // gRPC would flatten the dial error into a string
 	conn, err := newConn(func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := dialUnix(path)(ctx, addr)
 		dialErr.Store(&err)

@@ -89,9 +89,8 @@ func endReleaseSpan(span trace.Span, err error) {
 	}
 }
 
-// recordFailure records why a call did not do what it was asked to. Two results are not
-// marked as errors, because the service works: somebody else holds the lock, or the
-// caller stopped waiting.
+// recordFailure records a failed call in its span. ErrHeld and a cancelled wait do not set the
+// span's error status, because they are not faults of the service.
 func recordFailure(span trace.Span, err error) {
 	outcome := "refused"
 	var e *Error

@@ -38,8 +38,8 @@ func (l *Lock) Unlock(ctx context.Context) error {
 }
 
 // StartUnlock releases the lock like Unlock, but does not wait for the cluster. The handle is invalid
-// at once, and others can get the lock a moment later. If the program goes on to take another lock,
-// both requests can share a commit. So a loop that takes one lock after the other is much faster.
+// at once, and others can get the lock a moment later. A loop that takes one lock after another is
+// much faster with it, because each release can share a commit with the next acquire.
 //
 // StartUnlock reports no errors, and makes no span. Call Unlock after it if you want to wait, or to know
 // whether the lock had been lost. Until the release is applied, the lock still counts for limits and
@@ -87,10 +87,9 @@ func (l *Lock) unlockError(err error) error {
 	return fmt.Errorf("unlock %q: %w", l.name, err)
 }
 
-// startRelease starts the release, and returns its request and the last deadline of the
-// hold. If a release was started before, it returns that one. If the lock is not held, it
-// returns no request but the reason. If the hold has another handle that is not unlocked, it
-// returns neither.
+// startRelease starts the release, or finds the one already started, and returns its request and
+// the lock's last deadline. If the lock is not held, it returns only the error. If another handle
+// (LockAgain) still holds the lock, both r and err are nil.
 func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Duration, err error) {
 	s, h := l.session, l.hold()
 	s.mu.Lock()

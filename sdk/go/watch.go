@@ -42,12 +42,12 @@ const (
 	Kept What = "kept"
 	// Described means that the holder has changed the lock's metadata.
 	Described What = "described"
-	// Current means that all locks that were held when the watch began have been reported. The
-	// changes after it are new. This change names no lock.
+	// Current means that all locks that were held when the watch began have been reported. Later
+	// changes are live. Change.Lock is empty.
 	Current What = "current"
-	// Missed means that some changes were lost, because the watcher was too slow or began too
-	// long ago. Forget all locks that you know: the locks that are held now follow as Taken or
-	// Kept, and then Current. This change names no lock.
+	// Missed means that some changes were lost, because the watcher was too slow or resumed from a
+	// position that is too old. Discard your cached state: the locks that are held now follow as Taken
+	// or Kept, and then Current. Change.Lock is empty.
 	Missed What = "missed"
 )
 
@@ -105,7 +105,7 @@ func (c *Client) Watch(ctx context.Context, f WatchFilter) iter.Seq2[Change, err
 		defer cancel()
 		err = c.read(ctx, "watch", func(ctx context.Context, agent raftlockv1.RaftLockClient) error { return w.follow(ctx, agent) })
 		for _, ended := range []error{context.DeadlineExceeded, context.Canceled} {
-			if w.connected && errors.Is(err, ended) { // the agent is not at fault
+			if w.connected && errors.Is(err, ended) { // the caller ended the watch; omit "no answer"
 				err = &errorThatAlsoMatches{error: ended, also: err}
 			}
 		}
@@ -131,7 +131,7 @@ func (w *watching) follow(ctx context.Context, agent raftlockv1.RaftLockClient) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if w.begun && w.after == nil && !w.tell(Change{What: Missed}) {
-		return nil // the connection broke before Current, so the list of locks begins again
+		return nil // the caller left the loop at Missed, which restarts an interrupted initial list
 	}
 	stream, err := agent.Watch(ctx, &raftlockv1.WatchRequest{Prefix: w.filter.Prefix, Pattern: w.filter.Pattern, After: w.after}, grpc.WaitForReady(true))
 	for err == nil {

@@ -65,15 +65,16 @@ type readLock struct {
 	Queue   []waiter     `json:"queue,omitempty"`
 }
 
-// lockHolder is a holder in the answer to a read. Its own fields are set only with people=true.
+// lockHolder is a holder in the answer to a read. The fields other than holder are set only with
+// people=true.
 type lockHolder struct {
 	holder
 	// Process says whether the holder's process lives.
 	Process   string `json:"process,omitempty"`
 	LeaseLeft string `json:"lease_left,omitempty"`
-	// HeldFor is for how long it has held the lock. It is absent if the leader does not know.
+	// HeldFor is how long the holder has held the lock. It is absent if the leader does not know.
 	HeldFor string `json:"held_for,omitempty"`
-	// WaitsFor is another lock for which the holder waits itself, and WaitsForOwner holds that one.
+	// WaitsFor is another lock that the holder is waiting for. WaitsForOwner is that lock's holder.
 	WaitsFor      string `json:"waits_for,omitempty"`
 	WaitsForOwner string `json:"waits_for_owner,omitempty"`
 }

@@ -11,8 +11,7 @@ import (
 type healthBody struct {
 	Status string `json:"status"`
 	Reason string `json:"reason,omitempty"`
-	// Behind is how many entries of the log are still missing at a voter that is
-	// catching up.
+	// Behind is how many log entries this voter lacks while it catches up.
 	Behind uint64 `json:"behind,omitempty"`
 	// Detail says what a starting agent waits for.
 	Detail string `json:"detail,omitempty"`
@@ -68,7 +67,7 @@ type nodeInfo struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	// State is leader, voter, standby, forwarder, fresh (belongs to no cluster yet), or
-	// unknown while no leader can say.
+	// unknown while there is no leader.
 	State string `json:"state"`
 	Alive bool   `json:"alive"`
 }

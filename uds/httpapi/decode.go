@@ -41,9 +41,8 @@ var (
 	releaseFields = fields{"release", []string{"key", "owner"}, []string{"ttl", "version"}}
 )
 
-// requestBody is the body of a request. An absent field is nil or zero. Zero is safe, because
-// the API takes it for absent and a caller cannot send it: empty names and version 0
-// are refused.
+// requestBody is the body of a request. An absent field is nil or zero. Zero is unambiguous,
+// because explicit empty names and version 0 are refused.
 type requestBody struct {
 	key, owner, requestID string
 	ttl, wait             *uint64
@@ -108,8 +107,8 @@ func decode(w http.ResponseWriter, r *http.Request, f fields) (*requestBody, err
 	return parse(body, f)
 }
 
-// readBody reads the body of a request to its end. This is necessary because net/http
-// notices only then that a caller closes the connection.
+// readBody reads the body of a request to its end. net/http detects a client's disconnect only
+// after the whole body has been read.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyBytesMax))
 	var large *http.MaxBytesError
@@ -148,9 +147,8 @@ func parse(body []byte, f fields) (*requestBody, error) {
 	return q, nil
 }
 
-// named returns the field that a name in a request means. Letter case, "_" and "-"
-// make no difference, because languages write names in different ways: "requestId"
-// is request_id.
+// named maps a field name from a request to its canonical name. Letter case, "_" and "-" make no
+// difference, because languages write names in different ways: "requestId" is request_id.
 func (f fields) named(given string) (string, error) {
 	for _, field := range slices.Concat(f.must, f.other) {
 		if bare(field) == bare(given) {
@@ -168,8 +166,8 @@ func (f fields) list() string {
 	return strings.Join(f.must, ", ") + " and optionally " + strings.Join(f.other, ", ")
 }
 
-// escape returns the number of a \u escape whose u is at i. It reports false if there
-// is none.
+// escape returns the value of the \uXXXX escape whose "u" is body[i]. It reports false if there is
+// no such escape.
 func escape(body []byte, i int) (uint64, bool) {
 	if i+5 > len(body) || body[i] != 'u' {
 		return 0, false
@@ -181,8 +179,8 @@ func escape(body []byte, i int) (uint64, bool) {
 // errNotJSON means that a text is not exactly one JSON object.
 var errNotJSON = errors.New("not JSON")
 
-// notAnObject says where a body is not JSON, in the words of encoding/json, and what to
-// write.
+// notAnObject returns the error for a body that is not a JSON object, with the position of the
+// syntax error and an example.
 func notAnObject(body []byte) error {
 	const example = `{"key":"jobs","owner":"me","ttl":"30s"}`
 	var syntax *json.SyntaxError
@@ -193,8 +191,7 @@ func notAnObject(body []byte) error {
 	return invalid("the body is not JSON (%s): %v. It must be an object, such as %s", position(body, at), syntax, example)
 }
 
-// position returns the place of a byte in a text as line and column, counted as editors
-// do.
+// position converts a byte offset to a line and a column, both counted from 1.
 func position(text []byte, at int) string {
 	before := text[:at]
 	line := bytes.Count(before, []byte("\n")) + 1
@@ -202,8 +199,8 @@ func position(text []byte, at int) string {
 	return fmt.Sprintf("line %d, column %d", line, column)
 }
 
-// object reads one JSON object, and refuses any text after it. known returns the field
-// that a name in the text means, and take gets the value of each field.
+// object reads one JSON object, and refuses any text after it. known maps each key to its canonical
+// field name, and take receives the value of each field.
 func object(text []byte, known func(given string) (field string, err error), take func(field string, v json.RawMessage) error) (seen map[string]bool, err error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	if t, err := d.Token(); err != nil || t != json.Delim('{') {
@@ -282,7 +279,7 @@ func name(field, s string) error {
 func parseDuration(field string, v json.RawMessage, minimum time.Duration) (*uint64, error) {
 	s := string(v)
 	if len(v) > 0 && v[0] == '"' {
-		_ = json.Unmarshal(v, &s) // it cannot fail: the decoder has accepted this text already
+		_ = json.Unmarshal(v, &s) // cannot fail: the decoder has already validated v
 	} else if len(v) > 0 && (v[0] == '{' || v[0] == '[' || v[0] == 't' || v[0] == 'f') {
 		return nil, invalid(`%s: must be a string with a unit, such as "30s", got %s`, field, quoted(s))
 	}

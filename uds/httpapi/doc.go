@@ -1,7 +1,7 @@
-// Package httpapi serves RaftLock's plain requests and reads as JSON over HTTP/1.1, for
-// curl and for languages without an SDK (design section 11). Health checks and metrics are
-// there too. It only translates: each request goes to an api.RaftLockServer, and the answer
-// or the error comes back as JSON. This package has no rules about locks.
+// Package httpapi serves reads and requests without a session as JSON over HTTP/1.1, for curl and
+// for languages without an SDK (design section 11). Health checks and metrics are there too. It
+// only translates: each request goes to an api.RaftLockServer, and the answer or the error comes
+// back as JSON. This package has no rules about locks.
 //
 //	POST /locks/acquire   {"key","owner","ttl"} and optional "wait", "priority", "metadata", "request_id", "shared", "permits", "hold_at_least"
 //	POST /locks/renew     {"key","owner"} and optional "ttl", "version"
@@ -39,13 +39,11 @@
 //
 // # Over TCP
 //
-// With [Config.TCP], the Host header of a request must name a loopback host. Otherwise
-// a web page could reach the agent by giving its own host name a loopback address. Only
-// /healthz and /readyz are answered for any host.
+// With [Config.TCP], the Host header of a request must name a loopback host. This stops DNS
+// rebinding by web pages. Only /healthz and /readyz are answered for any host.
 //
-// Writes are refused unless Config.Writes is set. Then their Content-Type must say
-// JSON, and they must not come from another origin. A web page cannot fake either of
-// these.
+// Writes are refused unless Config.Writes is set. Even then they must have a JSON Content-Type and
+// must not be cross-origin, which stops request forgery (CSRF) by web pages.
 //
 // Any user of this host can connect over TCP, even a user who may not use the
 // application socket.

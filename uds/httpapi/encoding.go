@@ -10,11 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// asUTF8 returns a body as UTF-8 without a byte-order mark. Editors and PowerShell put
-// such a mark at the start of what they save. UTF-16 is recognised by its mark, or by
-// the zero byte beside the first character, because JSON begins with an ASCII
-// character. Any other encoding has to be refused. Its characters would be read as
-// different ones, and the request would be for another lock.
+// asUTF8 returns a body as UTF-8 without a byte-order mark. Editors and PowerShell often add a BOM.
+// UTF-16 is detected by its BOM, or by the zero byte of the first character, which is ASCII in
+// JSON. Other encodings are refused, because a misread name would address the wrong lock.
 func asUTF8(body []byte, contentType string) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(body, []byte("\ufeff")):
@@ -61,7 +59,7 @@ func fromUTF16(text []byte, order binary.ByteOrder) ([]byte, error) {
 		units[i] = order.Uint16(text[2*i:])
 	}
 	runes := utf16.Decode(units)
-	// Decode replaces half of a surrogate pair by another character.
+	// Detect unpaired surrogates, which Decode silently replaces by U+FFFD.
 	if !slices.Equal(utf16.Encode(runes), units) {
 		return nil, invalid("the body is UTF-16 with half of a surrogate pair: write the character itself, or send UTF-8")
 	}

@@ -19,7 +19,7 @@ import (
 // domain is the domain in the ErrorInfo of every refusal.
 const domain = "raftlock"
 
-// retryAfter is when the caller should try again, if the refusal does not say.
+// retryAfter is the default delay for the header Retry-After.
 const retryAfter = time.Second
 
 // errorBody is a refusal. Its field names are fixed (design section 11).
@@ -45,8 +45,7 @@ type holder struct {
 	Permit *int `json:"permit,omitempty"`
 }
 
-// failure is a refusal by this package whose HTTP status is not the usual one of its
-// reason.
+// failure is an error with an explicit HTTP status, which overrides the default for its reason.
 type failure struct {
 	status int
 	error

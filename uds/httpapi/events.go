@@ -50,7 +50,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 		refuse(w, err)
 		return
 	}
-	// A browser that connects again sends the same URL. So its header is newer than "after".
+	// Last-Event-ID overrides "after", because a reconnecting browser reuses the original URL.
 	if resumed := r.Header.Get("Last-Event-Id"); resumed != "" {
 		last = resumed
 	}
@@ -61,7 +61,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	}
 	s := &eventStream{w: w, ctx: r.Context()}
 	if r.Method == http.MethodHead {
-		s.begin() // nobody would see the events, and the answer would never end
+		s.begin() // HEAD has no body, so send the header and start no watch
 		return
 	}
 	if err = h.c.API.Watch(q, s); err == nil || s.begun {
@@ -79,9 +79,9 @@ func temporary(code int) bool {
 	return code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable || code == http.StatusGatewayTimeout
 }
 
-// acceptsEvents reports whether the caller asks for server-sent events by name, as an EventSource
-// does. An EventSource never connects again after a status other than 200. Other callers, such as
-// curl --fail, need the status.
+// acceptsEvents reports whether the Accept header lists text/event-stream, as a browser's
+// EventSource sends it. Such callers get temporary errors as events, because an EventSource never
+// reconnects after a status other than 200. Others, such as curl --fail, need the error status.
 func acceptsEvents(r *http.Request) bool {
 	return strings.Contains(strings.ToLower(strings.Join(r.Header.Values("Accept"), ",")), "text/event-stream")
 }
@@ -100,8 +100,8 @@ func positionOf(id string) (*api.Position, error) {
 	return &api.Position{Index: i, Number: n}, nil
 }
 
-// eventStream writes the answers of a watch as events. It implements the stream of gRPC that the
-// API writes to.
+// eventStream writes the answers of a watch as events. It implements the gRPC server stream that
+// API.Watch writes to.
 type eventStream struct {
 	w     http.ResponseWriter
 	ctx   context.Context
@@ -117,9 +117,9 @@ func (s *eventStream) begin() {
 	s.w.WriteHeader(http.StatusOK)
 }
 
-// retry answers with one event that has the refusal, and tells an EventSource when to connect again.
-// The event has a type of its own, so that onmessage gets only changes. It repeats the caller's
-// position, because an event without an id may reset it.
+// retry sends the error as a "refused" event, which onmessage does not receive, and tells the
+// EventSource when to reconnect. The event repeats the caller's position as its id, because an
+// event without an id may reset Last-Event-ID.
 func (s *eventStream) retry(p problem, later time.Duration, at *api.Position) {
 	s.begin()
 	_, _ = fmt.Fprintf(s.w, "retry: %d\nevent: refused\n", max(later, retryAfter).Milliseconds())

@@ -23,10 +23,9 @@ func (h *Handler) mayWrite(r *http.Request) error {
 	return nil
 }
 
-// typed reports whether the Content-Type allows the body to be JSON. Over TCP it must
-// say so, because a web page can send that type to another origin only if the server
-// agrees first. On the Unix socket there are no web pages, and programs send JSON under
-// several types: curl calls it a form, others plain text.
+// typed reports whether the Content-Type is acceptable for a JSON body. TCP requires
+// application/json, which a web page cannot send cross-origin without a CORS preflight. The Unix
+// socket also accepts the defaults of common clients, such as curl's form type.
 func (h *Handler) typed(r *http.Request) bool {
 	given := r.Header.Get("Content-Type")
 	if given == "" {

@@ -16,8 +16,8 @@ const (
 	// take to arrive.
 	bodyBytesMax = 64 << 10
 	bodyTimeout  = 10 * time.Second
-	// answerTimeout is how long a request may take until its answer is written. The API
-	// answers in less time. If the request waits for a lock, the wait is added.
+	// answerTimeout is the write timeout of a request, longer than the API's own timeout. An acquire
+	// gets its wait time in addition.
 	answerTimeout = 30 * time.Second
 )
 
@@ -32,7 +32,7 @@ type Config struct {
 	// Behind is how many entries of the log this voter still lacks; 0 if it has caught
 	// up. It is for /readyz and must not block.
 	Behind func() uint64
-	// Starting says for /readyz why the agent has not been ready since its start; "" if it has.
+	// Starting tells /readyz what the agent waits for before it is first ready; "" after that.
 	// Draining reports whether it refuses new locks. Neither may block.
 	Starting func() string
 	Draining func() bool
@@ -75,7 +75,7 @@ func New(c Config) *Handler {
 		h.addPage()
 	}
 	for path, write := range map[string]http.HandlerFunc{"acquire": h.acquire, "renew": h.renew, "release": h.release} {
-		// A lock may have one of these names, so a GET reads the lock with that name.
+		// A GET of these paths reads the lock named "acquire", "renew" or "release".
 		h.fixed["/locks/"+path] = route{http.MethodPost: h.writes(write), http.MethodGet: h.getLock}
 	}
 	return h
@@ -111,7 +111,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		refuse(w, failure{http.StatusMethodNotAllowed, invalid("%s", text)})
 	default:
-		r.Pattern = method + " " + pattern // calls are counted by this pattern; a mux would set it too
+		r.Pattern = method + " " + pattern // the label for metrics, as a ServeMux would set it
 		serve(w, r)
 	}
 }
@@ -137,7 +137,8 @@ func (t route) allow() string {
 	return strings.Join(allowed, ", ")
 }
 
-// writes refuses requests that may not change anything, and passes on the others.
+// writes wraps the handler of a write. It refuses requests that mayWrite denies or that have a
+// query.
 func (h *Handler) writes(write http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if no := h.mayWrite(r); no != nil {
@@ -205,11 +206,9 @@ func (h *Handler) release(w http.ResponseWriter, r *http.Request) {
 	answerLock(w, a.GetLock(), err)
 }
 
-// deadlines sets new deadlines for a request on its connection, in place of those of
-// the request before. When the whole request has been read, net/http goes on reading,
-// to notice if the caller closes the connection. So there must be no read deadline from
-// then on: it would end the request. Errors are ignored, because only the writers of
-// tests have no deadlines.
+// deadlines resets the connection's deadlines for a new request. The read deadline covers only the
+// body: net/http keeps reading afterwards to detect a disconnect, and a timeout there would cancel
+// the request. Errors are ignored, because only test writers lack deadlines.
 func deadlines(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	_ = c.SetWriteDeadline(time.Now().Add(answerTimeout))

@@ -7,15 +7,15 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Health says how urgent it is to do something.
+// Health is the cluster's condition, as the web page shows it.
 type Health string
 
 // The values of Health.
 const (
 	Good Health = "good"
-	// Degraded: locks work, but somebody has to do something.
+	// Degraded: locks work, but an operator should look at the cluster.
 	Degraded Health = "degraded"
-	// Down: nobody gets a lock.
+	// Down: this agent cannot grant locks.
 	Down Health = "down"
 )
 

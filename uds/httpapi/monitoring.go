@@ -2,8 +2,8 @@ package httpapi
 
 import "net/http"
 
-// Monitoring returns a handler for /metrics, /healthz and /readyz alone. It may face the
-// network: it changes nothing, and no answer names a lock. It does not use c.API.
+// Monitoring returns a handler for /metrics, /healthz and /readyz alone. It is safe to expose to
+// the network: it changes nothing, and no answer names a lock. It does not use c.API.
 func Monitoring(c Config) http.Handler {
 	h, mux := &Handler{c: c}, http.NewServeMux()
 	mux.HandleFunc("GET /healthz", h.alive)

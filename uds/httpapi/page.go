@@ -22,8 +22,8 @@ type Minute struct {
 	Slow   float64 `json:"slow"`
 }
 
-// addPage adds the web page. It gets the locks from /events and /locks, as any program can. It gets
-// the rest from /page/cluster, which is not a stable API.
+// addPage adds the web page. The page reads locks from the public /events and /locks, and
+// everything else from /page/cluster, which is not a stable API.
 func (h *Handler) addPage() {
 	directory, err := fs.Sub(pageFiles, "page")
 	if err != nil {

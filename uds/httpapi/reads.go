@@ -140,8 +140,8 @@ func listParameter(q *api.ListRequest, name, value string) (err error) {
 }
 
 // parameters calls take for each parameter of the query. Each may be there only once,
-// and must have a value. An empty one such as "prefix=" would select every lock, which
-// may not be what the caller wants.
+// and must have a value. An empty value such as "prefix=" would select every lock, probably by
+// mistake.
 func parameters(r *http.Request, take func(name, value string) error) error {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {

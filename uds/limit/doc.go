@@ -1,6 +1,5 @@
 // Package limit limits what one identity (one user) may ask of an agent: its request rate, and its
-// requests in flight. It exists so that one user's loop does not keep another user's requests
-// waiting.
+// requests in flight. This keeps one user's busy loop from delaying other users.
 //
 // An identity that stays below its limits is never refused because of others. The package
 // does not know what a request asks for: the caller chooses which requests are limited.

@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 )
 
-// lineBytes is what net/http needs for a line of a header, in addition to its text.
+// lineBytes is net/http's memory overhead for one header line, in addition to its text.
 const lineBytes = 128
 
-// HTTP makes s count the requests and answers of its connections, and returns the listener
-// that s must serve in place of l. Set s.ConnContext and s.ConnState before, if at all.
+// HTTP counts the memory of the requests and answers of s, and returns the listener that s must
+// serve in place of l. It wraps s.ConnContext and s.ConnState, so set those first.
 func (m *Memory) HTTP(s *http.Server, l net.Listener, identity func(net.Conn) string) net.Listener {
 	connContext, connState := s.ConnContext, s.ConnState
 	s.ConnContext = func(ctx context.Context, n net.Conn) context.Context {
@@ -50,21 +50,22 @@ func (l httpListener) Accept() (net.Conn, error) {
 	return &httpConn{Conn: n, account: l.memory.Open(l.identity(n), func(string) { _ = n.Close() })}, nil
 }
 
-// httpConn counts a request until it is answered, and an answer while it is being written.
+// httpConn counts the memory of a request until it is answered, and of an answer while it is being
+// written.
 type httpConn struct {
 	net.Conn
 	account *Account
-	request atomic.Int64 // what is counted for the current request
+	request atomic.Int64 // bytes counted for the current request
 }
 
-// Read implements net.Conn. Each byte counts twice: as it was read, and as it was parsed.
+// Read implements net.Conn. Each byte counts twice, for the read buffer and the parsed copy.
 func (c *httpConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	cost := 2*n + lineBytes*bytes.Count(p[:n], []byte{'\n'})
 	c.request.Add(int64(cost))
 	c.account.Add(cost)
 	if c.account.full() {
-		runtime.Gosched() // so that heartbeats do not wait until a flood of requests is parsed
+		runtime.Gosched() // yield, so that parsing a flood of requests does not delay heartbeats
 	}
 	return n, err
 }

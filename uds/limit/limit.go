@@ -39,11 +39,11 @@ type Config struct {
 type Limiter struct {
 	c  Config
 	mu sync.Mutex // guards the rest
-	// of has an entry of a few hundred bytes for each identity that ever made a request.
+	// of is keyed by identity. Entries take a few hundred bytes and are never removed.
 	of map[string]*counts
 }
 
-// counts is what is counted for one identity.
+// counts has one identity's token buckets and its number of requests in flight.
 type counts struct {
 	requests, renewals *rate.Limiter
 	concurrent         int
@@ -93,7 +93,8 @@ func (l *Limiter) Admit(identity string) (later time.Duration, ok bool) {
 	return take(l.find(identity).requests)
 }
 
-// Renew counts a renewal. Other requests do not use up its rate.
+// Renew applies the rate limit to a renewal. Renewals have their own token bucket, so other
+// requests cannot starve them.
 func (l *Limiter) Renew(identity string) (later time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

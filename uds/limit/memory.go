@@ -18,9 +18,9 @@ const MemoryDefault = 128 << 20
 // Memory limits the bytes that the agent keeps for the connections of each identity: requests
 // that are unfinished or being served, and answers that the client has not read.
 //
-// At the limit, callers refuse new requests (see Full). Requests that began earlier can still
-// grow, and some are never refused. So at one and a half times the limit, Memory closes the
-// identity's connection that uses the most.
+// At the limit, callers refuse new requests (see Full). Usage can still grow, through running
+// requests and those that are never refused. At 1.5 times the limit, Memory closes the identity's
+// connection that uses the most.
 type Memory struct {
 	refuseAt, closeAt int64
 	log               *slog.Logger
@@ -31,7 +31,7 @@ type Memory struct {
 	users map[string]*user
 }
 
-// user is the sum of one identity's accounts.
+// user is the memory use of all connections of one identity.
 type user struct {
 	identity string
 	bytes    atomic.Int64
@@ -58,7 +58,7 @@ type Account struct {
 }
 
 // Open makes the account of a new connection. disconnect must close that connection without blocking.
-// It is called from within Add, of this or another account of the identity.
+// Add may call it on any account of the same identity.
 func (m *Memory) Open(identity string, disconnect func(reason string)) *Account {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,7 +96,8 @@ func (a *Account) Add(n int) bool {
 	return open
 }
 
-// evict closes and returns the largest account of u. It returns nil if u does not use too much.
+// evict closes and returns the largest account of u. It returns nil if u's usage is not above
+// closeAt.
 func (m *Memory) evict(u *user) (largest *Account) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -162,7 +163,7 @@ func Full(ctx context.Context) error {
 
 func (a *Account) full() bool { return a.user.bytes.Load() >= a.memory.refuseAt }
 
-// Count counts n more bytes for the connection of a request, or fewer if n is negative. It does
+// Count adds n bytes, which may be negative, to the memory use of the request's connection. It does
 // not block.
 func Count(ctx context.Context, n int) {
 	if a, ok := ctx.Value(accountKey{}).(*Account); ok {

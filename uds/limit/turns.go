@@ -11,8 +11,8 @@ const atOnce = 2
 // Turns limits how many CPU-heavy tasks run at once, and is fair between identities. For example,
 // if one identity submits a thousand tasks, another one waits for a few of them, not for all.
 //
-// Tasks that wait for the network, for example for a leader, must not share a Turns with tasks that
-// do not.
+// Use a separate Turns for tasks that wait for the network, for example for a leader. They would
+// otherwise block local tasks.
 type Turns struct {
 	running chan struct{} // has one element for each running task
 
@@ -20,8 +20,8 @@ type Turns struct {
 	of map[string]*places
 }
 
-// places limits how many tasks of one identity are running or next in line. Its other tasks wait
-// behind them.
+// places is one identity's semaphore. It limits how many of that identity's tasks run or queue for
+// Turns.running.
 type places struct {
 	taken   chan struct{}
 	callers int // calls of Take whose tasks have not finished
@@ -32,8 +32,8 @@ func NewTurns() *Turns {
 	return &Turns{running: make(chan struct{}, atOnce), of: make(map[string]*places)}
 }
 
-// Take waits for a turn. done must be called when the work is done. If ctx ends first,
-// Take returns the cause.
+// Take waits until the identity's task may run. done must be called when the work is done. If ctx
+// ends first, Take returns the cause.
 func (t *Turns) Take(ctx context.Context, identity string) (done func(), err error) {
 	p := t.enter(identity)
 	if err := wait(ctx, p.taken); err != nil {

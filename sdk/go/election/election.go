@@ -12,8 +12,8 @@
 //
 // The leader is the holder of a lock, so a leader has the same guarantees as a holder. At most one
 // process leads at a time: Leads and Token compare the clock with the lock's deadline each time
-// they are called, and nobody else can lead before that deadline. The context can end a little
-// after it. A write that was already on its way then can only be refused by its token.
+// they are called, and nobody else can lead before that deadline. The context may end slightly
+// after the deadline. Only the fencing token can stop a write that is already in flight by then.
 package election
 
 import (
@@ -37,11 +37,12 @@ const retryAfter = 100 * time.Millisecond
 const lookupTimeout = 500 * time.Millisecond
 
 // ErrNoLeader is returned by Leader if nobody leads now. The errors of Proclaim and Token match it
-// if this process does not lead. It has nothing to do with raftlock.ErrNoLeader, which is about the
+// if this process does not lead. It is unrelated to raftlock.ErrNoLeader, which is about the
 // cluster's own leader.
 var ErrNoLeader = errors.New("election: nobody leads")
 
-// notLeadingError is an ErrNoLeader that is only about this process: another one may lead.
+// notLeadingError says that this process does not lead. It matches ErrNoLeader, although another
+// process may lead.
 type notLeadingError struct {
 	name   string
 	leader string // who leads instead; empty if unknown
@@ -93,7 +94,7 @@ func New(client *raftlock.Client, session *raftlock.Session, name string) *Elect
 	return &Election{client: client, session: session, name: name}
 }
 
-// Campaign waits until this process leads, or until ctx ends. The others can read value; see
+// Campaign waits until this process leads, or until ctx ends. Other processes can read value with
 // Leader. If this process leads already, Campaign only publishes the new value. After a term was
 // lost, call Campaign again to lead again. Errors are those of Session.Lock.
 func (e *Election) Campaign(ctx context.Context, value string) error {
@@ -151,7 +152,7 @@ func (e *Election) Leads() bool {
 }
 
 // Token returns the fencing token of the term if this process leads now. Otherwise it fails with
-// ErrNoLeader. To say in that error who leads, Token asks the agent, for half a second at most; Leads
+// ErrNoLeader. That error names the current leader, and the lookup can take half a second. Leads
 // never waits.
 func (e *Election) Token() (token uint64, err error) {
 	if l := e.Term(); l != nil {
@@ -162,8 +163,8 @@ func (e *Election) Token() (token uint64, err error) {
 	return 0, e.notLeading(context.Background(), err)
 }
 
-// notLeading returns the error of a process that does not lead. It looks up who does, unless the term
-// was lost: that caller has to stop its work without delay.
+// notLeading returns the error of a process that does not lead. It looks up the current leader for
+// the message, unless the lock was lost: the caller must then stop its work without delay.
 func (e *Election) notLeading(ctx context.Context, ended error) error {
 	out := &notLeadingError{name: e.name, ended: ended}
 	if e.client == nil || errors.Is(ended, raftlock.ErrLost) {
@@ -180,9 +181,9 @@ func (e *Election) notLeading(ctx context.Context, ended error) error {
 	return out
 }
 
-// Term returns the lock of the last term of this process, or nil if it has never led. Token, Leads and
-// Resign are about the term at the time of the call. So if this process can campaign again while the
-// work of a term still runs, pass Term's result to that work: it never refers to a later term.
+// Term returns the lock of the last term of this process, or nil if it has never led. Unlike Token,
+// Leads and Resign, the returned lock never refers to a later term. Pass it to work that may still
+// run when this process campaigns again.
 func (e *Election) Term() *raftlock.Lock {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -192,7 +193,7 @@ func (e *Election) Term() *raftlock.Lock {
 // Context returns a context that ends with the current term of this process. If this process does
 // not lead, the context has ended already. After a new Campaign, call Context again.
 //
-// If an administrator takes the lock away, the context ends with the lease. Term().Revoked()
+// If an administrator revokes the lock, the context ends when the lease expires. Term().Revoked()
 // signals it earlier, so that the leader can finish its work and resign.
 func (e *Election) Context() context.Context {
 	if l := e.Term(); l != nil {
@@ -216,7 +217,7 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 	return Leader{Value: info.Metadata[valueKey], Token: info.Token, Owner: info.Owner, Agent: info.Agent}, nil
 }
 
-// leaderNow is Leader, but goes on trying while the cluster has no leader or no quorum.
+// leaderNow is Leader, but retries while the cluster has no leader or no quorum.
 func (e *Election) leaderNow(ctx context.Context) (Leader, error) {
 	for {
 		now, err := e.Leader(ctx)
@@ -232,9 +233,9 @@ func (e *Election) leaderNow(ctx context.Context) (Leader, error) {
 }
 
 // Observe iterates over the leaders: first the one that leads now, and then each new leader and
-// each new value. While nobody leads, it waits. If leaders or values change quickly, it can leave
-// some out, but never the last one. The last value is an error, also when ctx has ended. Errors
-// are those of Client.Watch.
+// each new value. While nobody leads, it waits. If leaders or values change quickly, it may skip
+// some, but never the latest. The iteration always ends with an error, even when ctx has ended.
+// Errors are those of Client.Watch.
 func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var last Leader

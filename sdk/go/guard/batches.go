@@ -3,7 +3,7 @@ package guard
 import "fmt"
 
 // store remembers the record, adds it to a batch, and returns when the batch is on disk.
-// The caller must have the resource's turn.
+// The caller must hold the resource's mutex (takeTurn).
 func (g *Guard) store(r record) error {
 	if g.log == nil {
 		g.setHighest(r)
@@ -31,8 +31,8 @@ func (g *Guard) setHighest(r record) {
 	g.highest[r.resource] = r.token
 }
 
-// awaitSynced returns when the batch is on disk. If nobody is writing, the caller itself
-// writes the batch for all waiting callers. It must hold g.mu, which is unlocked during the
+// awaitSynced returns when the batch is on disk. If no write is in progress, this goroutine writes
+// the batch for all waiters (group commit). The caller holds g.mu, which is unlocked during the
 // wait.
 func (g *Guard) awaitSynced(batch uint64) error {
 	for g.lastSynced < batch && g.err == nil {
@@ -48,7 +48,7 @@ func (g *Guard) awaitSynced(batch uint64) error {
 	return g.err
 }
 
-// writeBatch writes the collected batch to the disk and keeps the log small. Records that
+// writeBatch writes the collected batch to disk, and compacts the log if needed. Records that
 // arrive in the meantime are collected for the next batch.
 func (g *Guard) writeBatch() {
 	records, batch := g.batch, g.batchNumber
@@ -60,7 +60,7 @@ func (g *Guard) writeBatch() {
 	g.mu.Lock()
 	if err == nil {
 		g.lastSynced = batch
-		g.changed.Broadcast() // callers need not wait for a new log
+		g.changed.Broadcast() // callers need not wait for the compaction
 		err = g.compact()
 	}
 	if err != nil {
@@ -71,7 +71,7 @@ func (g *Guard) writeBatch() {
 }
 
 // compact rewrites the log when it is several times larger than its live records. The new log may
-// contain tokens of the next batch, which is harmless: the guard remembers them in any case.
+// contain tokens of the next batch, which is harmless: they are already in g.highest.
 func (g *Guard) compact() error {
 	if !g.log.tooLong() {
 		return nil

@@ -17,8 +17,8 @@
 //
 // Use one resource for one lock: tokens of different locks cannot be compared.
 //
-// If the store can compare tokens by itself, let it, and use no guard. With the token
-// stored beside the data, check and write are one step:
+// If the data store can compare tokens itself, you need no guard. With the token stored beside the
+// data, check and write are one step:
 //
 //	UPDATE accounts SET balance = ?, token = ? WHERE id = ? AND token <= ?
 //
@@ -44,22 +44,22 @@
 // # The file
 //
 // The file is a log of batches, each with a checksum. Each batch is appended and synced; checks
-// that arrive during a sync share the next one. If a crash cut a batch short, none of it was
-// accepted, and the next Open removes it. If a damaged batch has intact ones after it, it was
-// accepted once, and Open refuses the file (ErrCorrupt) rather than forget it. A damaged last batch
-// looks like one that was cut short. When the log is several times larger than its content, it is
-// compacted into a new file, which replaces the old one. After a failed write or sync the guard
-// accepts nothing any more (ErrFailed): only a new Open can tell what is on the disk.
+// that arrive during a sync share the next one. Open removes a damaged last batch as a torn write,
+// whose tokens were never accepted; it cannot distinguish later damage from that. A damaged batch
+// before an intact one held accepted tokens, so Open fails with ErrCorrupt. When the log is several
+// times larger than its content, it is compacted into a new file, which replaces the old one. After
+// a failed write or sync the guard accepts nothing any more (ErrFailed): only a new Open can tell
+// what is on the disk.
 //
-// Two other files can exist beside the log. The one with ".lock" added to its name stays
-// there. The one with ".new" added exists only during a compaction. If a crash
-// leaves it behind, the next Open removes it.
+// Two other files can exist beside the log. PATH.lock is never removed. PATH.new exists only during
+// a compaction; if a crash leaves it behind, the next Open removes it.
+//
 // # Limits
 //
-// Memory grows by about 60 bytes and the name for each resource. The file grows by up to
-// four times 10 bytes and the name. A guard remembers at most a million resources (change
-// this with WithMaxResources). After that it refuses new ones (ErrFull) and never forgets
-// old ones. Forget removes one. A resource's name has 1 to 1024 bytes, of any value.
+// Each resource takes about 60 bytes of memory plus its name. In the file it takes 10 bytes plus
+// its name, and up to four times that before a compaction. A guard remembers at most a million
+// resources (change this with WithMaxResources). After that it refuses new ones (ErrFull) and never
+// forgets old ones. Forget removes one. A resource's name has 1 to 1024 bytes, of any value.
 //
 // # Goroutines
 //

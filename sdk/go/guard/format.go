@@ -15,7 +15,7 @@ import (
 //	payload: records: length of name (2), token (8), name
 //
 // Numbers are big-endian. The checksum of a batch covers the salt, the batch's number and
-// length, and the payload. So nobody can choose a resource's name that looks like a
+// length, and the payload. The random salt prevents a crafted resource name from passing as a
 // batch.
 const (
 	fileMagic        = "RLGUARD1"
@@ -70,8 +70,7 @@ type contents struct {
 	salt    [8]byte
 	highest map[string]uint64
 	batches uint64
-	// intactBytes is the position where the intact part ends. What follows was cut short
-	// by a crash.
+	// intactBytes is the length of the file's intact part. Anything after it is a torn write.
 	intactBytes int
 }
 
@@ -116,10 +115,9 @@ func decodeBatch(salt [8]byte, b []byte) (number uint64, payload []byte) {
 	return binary.BigEndian.Uint64(fields), b[batchHeaderBytes:]
 }
 
-// checkTail decides whether the bad batch at the end of the intact part was cut short by
-// a crash, or was damaged later. A batch is written only when the one before it is on
-// disk. So if an intact batch follows, the bad one was once complete and accepted, and
-// has been damaged since.
+// checkTail returns ErrCorrupt unless the bad batch after the intact part can be a torn write. It
+// cannot be one if an intact batch follows, because each batch is synced before the next is
+// written.
 func (c *contents) checkTail(file []byte) error {
 	for at := c.intactBytes; ; at++ {
 		next := bytes.Index(file[at:], []byte(batchMagic))
@@ -128,7 +126,7 @@ func (c *contents) checkTail(file []byte) error {
 		}
 		at += next
 		if number, payload := decodeBatch(c.salt, file[at:]); payload != nil {
-			return fmt.Errorf("%w: at byte %d, before batch %d at byte %d", ErrCorrupt, c.intactBytes, number, at)
+			return fmt.Errorf("%w: damaged data at byte %d, before batch %d at byte %d", ErrCorrupt, c.intactBytes, number, at)
 		}
 	}
 }

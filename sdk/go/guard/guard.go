@@ -15,13 +15,13 @@ var (
 	// ErrInvalid: the resource's name or the token is not allowed. Nothing was
 	// remembered; do not retry.
 	ErrInvalid = errors.New("invalid")
-	// ErrFull: the guard takes no more resources. Nothing was remembered.
+	// ErrFull: the guard has reached its limit of resources (WithMaxResources). Nothing was
+	// remembered.
 	ErrFull = errors.New("too many resources")
 	// ErrClosed: the guard was closed.
 	ErrClosed = errors.New("guard is closed")
 	// ErrFailed: a write to the file failed, in this call or earlier. The token may have
-	// been remembered, but the write that it came with must not be done. Open the file
-	// again.
+	// been remembered, but do not perform the protected write. Open the file again.
 	ErrFailed = errors.New("guard failed")
 	// ErrInUse: another guard has the file open.
 	ErrInUse = errors.New("in use by another guard")
@@ -54,11 +54,12 @@ const (
 type Option func(*Guard)
 
 // WithMaxResources sets how many resources are remembered at most, which limits memory
-// and the file's size. If a file already has more, it can be opened, but takes no new
-// ones. If n is negative, Open fails with ErrInvalid, and so does every check of a guard from New.
+// and the file's size. A file with more resources can still be opened, but new resources are
+// refused. If n is negative, Open fails with ErrInvalid, and so does every check of a guard from
+// New.
 func WithMaxResources(n int) Option { return func(g *Guard) { g.maxResources = n } }
 
-// turn lets only one caller at a time work on a resource.
+// turn is a mutex for one resource. Waiting for it can be cancelled.
 type turn struct {
 	free    chan struct{} // capacity 1; holds a value while nobody has the turn
 	callers int           // how many callers have the turn or wait for it
@@ -70,7 +71,7 @@ type Guard struct {
 	maxResources int
 	log          *log // nil: in memory only
 
-	mu          sync.Mutex // guards everything below; not held during I/O or a write of Do
+	mu          sync.Mutex // guards everything below; not held during I/O or Do's callback
 	changed     sync.Cond  // signalled when lastSynced, writing or err changes
 	highest     map[string]uint64
 	turns       map[string]*turn
@@ -121,13 +122,13 @@ func (g *Guard) Do(ctx context.Context, resource string, token uint64, write fun
 	return g.do(ctx, resource, token, write)
 }
 
-// countWrites counts the calls of Do. The last one releases the file if the guard was closed
-// meanwhile.
+// countWrites adds n to the number of running calls of Do. If the guard was closed meanwhile, the
+// last call to return releases the file.
 func (g *Guard) countWrites(n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.writes += n
-	_ = g.releaseFile() // Close has returned already
+	_ = g.releaseFile() // no caller is left for the error: Close has returned
 }
 
 // releaseFile closes the file once the guard is closed and no Do is running. The caller holds mu.
@@ -185,8 +186,8 @@ func (g *Guard) Forget(resource string) error {
 // Close waits for checks that are in progress, and releases the file. Later checks fail
 // with ErrClosed. Safe to repeat.
 //
-// Close does not wait for a write of Do. But no other guard can open the file before that
-// write has returned. Otherwise a newer token could be accepted there, and its write come first.
+// Close does not wait for a running callback of Do, but the file stays locked until the callback
+// returns. Otherwise another guard could accept a newer token, whose write could overtake this one.
 func (g *Guard) Close() error {
 	g.mu.Lock()
 	if g.closed {
@@ -204,7 +205,7 @@ func (g *Guard) Close() error {
 	return g.releaseFile()
 }
 
-// takeTurn waits for the resource's turn and takes it. leave passes the turn on.
+// takeTurn locks the resource's mutex, waiting until ctx ends. leave unlocks it.
 func (g *Guard) takeTurn(ctx context.Context, resource string) (leave func(), err error) {
 	if len(resource) == 0 || len(resource) > resourceBytesMax {
 		return nil, fmt.Errorf("%w: the resource name must have 1 to %d bytes, got %d", ErrInvalid, resourceBytesMax, len(resource))
@@ -245,7 +246,8 @@ func (g *Guard) accept(r record) error {
 	case r.token < was:
 		return &StaleError{Resource: r.resource, Token: r.token, Highest: was}
 	case r.token == was:
-		// The token is already on disk: the caller that stored it kept the turn until the sync.
+		// The token is already on disk: the call that stored it held the resource's mutex until the
+		// fsync.
 		return nil
 	case !known && len(g.highest) >= g.maxResources:
 		return fmt.Errorf("%w: the guard has %d, which is the limit (WithMaxResources)", ErrFull, len(g.highest))

@@ -9,7 +9,7 @@ import (
 	"runtime"
 )
 
-// tryLock fails: on this system the guard has no lock that ends with the process.
+// tryLock fails: the guard's file lock is implemented for Unix only.
 func tryLock(*os.File) error {
-	return fmt.Errorf("%w: guards in files on %s", errors.ErrUnsupported, runtime.GOOS)
+	return fmt.Errorf("%w: a guard with a file is not available on %s", errors.ErrUnsupported, runtime.GOOS)
 }

@@ -17,8 +17,8 @@ const (
 	lockSuffix = ".lock"
 )
 
-// disk is one directory of the file system, with the operations that the log needs. Until
-// the directory is synced, a crash may undo a change of names.
+// disk is one directory of the file system, with the operations that the log needs. A crash may
+// undo a create, rename or remove until syncDir is called.
 type disk interface {
 	// read returns the whole file, or fs.ErrNotExist if there is none.
 	read(name string) ([]byte, error)
@@ -60,9 +60,8 @@ func randomSalt() (salt [8]byte) {
 }
 
 // openLog reads the file and returns its content; if there is no file, it makes one.
-// Before it returns, it syncs all of the content to the disk. This is necessary because
-// the last batch may still be in the system's memory only. It was perhaps never accepted,
-// but from now on the guard relies on it.
+// It fsyncs the file before it returns: after a process crash the last batch may be only in the
+// page cache, and the guard relies on that batch from now on.
 func openLog(d disk, name string, newSalt func() [8]byte, rewriteMin int) (*log, *contents, error) {
 	l := &log{disk: d, name: name, newSalt: newSalt, rewriteMin: rewriteMin}
 	if err := d.remove(name + newSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -118,19 +117,17 @@ func (l *log) append(records []record) error {
 	return nil
 }
 
-// rewrite writes a new log with just these records, and puts it in the place of the old
-// one.
+// rewrite writes a new log with just these records, and renames it over the old log.
 //
-// If the new log cannot be written, the old one is still good. That is no error: rewrite
-// is tried again when the old log has doubled. If rewrite does return an error, the log
-// can no longer be used, because nobody knows which of the two files would be there after
-// a crash.
+// A failure to write the new log is not an error if there is an old log: that stays in use, and
+// rewrite is retried when its size has doubled. After an error the log is unusable, because it is
+// unknown which file would survive a crash.
 func (l *log) rewrite(records []record) error {
 	next, err := l.writeNew(records)
 	if err != nil {
 		_ = l.disk.remove(l.name + newSuffix)
 		if l.file == nil {
-			return err // there is no old one
+			return err // there is no old log to fall back on
 		}
 		l.rewriteAt = 2 * l.size
 		return nil

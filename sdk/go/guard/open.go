@@ -31,8 +31,8 @@ func Open(path string, opts ...Option) (*Guard, error) {
 	return g, nil
 }
 
-// resolveLinks returns path with its symbolic links resolved. So two names of the same
-// file share one lock, and a new log replaces the file and not the link.
+// resolveLinks returns path with its symbolic links resolved. Two names of the same file then share
+// one lock, and a compaction replaces the file instead of the link.
 func resolveLinks(path string) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -114,8 +114,7 @@ func (d *osDisk) remove(name string) error { return os.Remove(d.at(name)) }
 
 func (d *osDisk) syncDir() error { return d.dir.Sync() }
 
-// close releases the lock last: when another guard gets the lock, everything else must be
-// done.
+// close releases the file lock last, because another guard may open the file from then on.
 func (d *osDisk) close() error { return errors.Join(d.dir.Close(), d.lock.Close()) }
 
 type osFile struct{ f *os.File }

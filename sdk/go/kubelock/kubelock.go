@@ -15,30 +15,30 @@
 //
 // # What it promises
 //
-// By itself, an elector notices only at its next renewal that it has lost its lock, two seconds
-// later by default. A resourcelock.Interface cannot tell it earlier. So New returns a context that
-// ends as soon as the lock is lost, or an administrator takes it away. Run the elector with that
-// context: then the context of OnStartedLeading ends at once too, and OnStoppedLeading is called.
-// Unless the process is paused, this happens before anybody else can lead. Stop the work then.
+// New returns a context that ends as soon as the lock is lost or revoked. Without that context, an
+// elector notices a loss only at its next renewal, two seconds later by default. Run the elector
+// with that context: then the context of OnStartedLeading ends at once too, and OnStoppedLeading is
+// called. Unless the process is paused, this happens before anybody else can lead. Stop the work
+// then.
 //
 // If a leader releases the lock or its process dies, the next candidate leads milliseconds later.
-// It waits in the lock's queue, and not for its next attempt. It leaves the queue only for one
-// RetryPeriod after it has heard of a new leader.
+// Candidates wait in the lock's queue instead of polling. A candidate leaves the queue only after
+// it has seen a new leader, for one RetryPeriod.
 //
 // # What it does not promise
 //
-// A leader that was paused learns of the end of its term when it runs again. Only the token
-// protects what it still writes to: see Lock.Token.
+// A leader that was paused learns of the end of its term when it runs again. Only the fencing token
+// can stop its late writes: see Lock.Token.
 //
 // # How long a term lasts
 //
 // The TTL of the session decides how long a leader without an agent keeps the lock. The durations
 // in the elector's configuration do not change that.
 //
-// The session renews the lock, also if the elector has ended. If the process exits, the lock is free
-// at once. A process that goes on has to close the session when its work has stopped. With
-// ReleaseOnCancel, the elector releases the lock as soon as its context ends, and does not wait
-// until your work has stopped.
+// The session keeps renewing the lock even after the elector has ended. If the process exits, the
+// lock is free at once. A process that goes on has to close the session when its work has stopped.
+// With ReleaseOnCancel, the elector releases the lock as soon as its context ends, and does not
+// wait until your work has stopped.
 //
 // A lost lock stays lost. To be a candidate again, call New again, with a new session if the old
 // one has ended. Most operators exit instead, and are started again.
@@ -125,8 +125,8 @@ func (l *Lock) holding() (*raftlock.Lock, error) {
 	return lock, nil
 }
 
-// lose ends the elector, and keeps it from leading again with this Lock, because it would mistake
-// the new term for the old one.
+// lose ends the elector and makes this Lock unusable. If the elector acquired the lock again, it
+// would mistake the new term for the old one.
 func (l *Lock) lose(err error) {
 	l.mu.Lock()
 	if l.lost == nil {
@@ -156,8 +156,8 @@ func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []b
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.told = token
-	// A lease of one second lets the elector try again later. Without a lease it would try to
-	// update this record at once.
+	// Report a lease of one second, so that the elector waits before it retries. With no lease it
+	// would try to update this record at once.
 	return encode(resourcelock.LeaderElectionRecord{HolderIdentity: leader, LeaseDurationSeconds: 1})
 }
 
@@ -166,8 +166,8 @@ func encode(r resourcelock.LeaderElectionRecord) (*resourcelock.LeaderElectionRe
 	return &r, raw, err
 }
 
-// otherLeader returns the identity and the token of somebody else who leads, if the elector was
-// not told yet.
+// otherLeader returns the leader's identity and token, if the leader is another process that Get
+// has not reported yet.
 func (l *Lock) otherLeader(ctx context.Context) (identity string, token uint64, err error) {
 	info, err := l.client.Get(ctx, l.name)
 	if err != nil {
@@ -200,7 +200,7 @@ func (l *Lock) Create(ctx context.Context, record resourcelock.LeaderElectionRec
 	lock, err := l.session.Lock(wait, l.name, raftlock.WithMetadata(map[string]string{identityKey: l.identity}))
 	switch {
 	case errors.Is(err, raftlock.ErrSessionEnded):
-		l.lose(err) // this candidate could wait for ever
+		l.lose(err) // without a session, the elector would retry forever
 		return err
 	case err != nil && context.Cause(wait) != nil:
 		return context.Cause(wait)

@@ -8,8 +8,8 @@
 //
 // # What happens when something fails
 //
-// The methods of a sync.Locker return no error, and the code between Lock and Unlock does not
-// ask whether it still holds the lock. So the default is to end the process:
+// By default a failure ends the process, because a sync.Locker cannot return errors, and the code
+// between Lock and Unlock does not check that it still holds the lock:
 //
 //   - If the lock can never be acquired, Lock panics. That happens if the session has ended, the name is
 //     not allowed, or this user may not take the lock. If somebody else holds the lock, if
@@ -17,13 +17,13 @@
 //   - If the lock is lost before Unlock, the Locker panics, usually on a goroutine of its own.
 //     Nothing can recover from a panic there, so the process ends.
 //
-// If you give New a function, the Locker calls it instead of the second panic. The code between
-// Lock and Unlock then goes on without the lock, unless your function stops it.
+// If you give New a function, the Locker calls it when the lock is lost, instead of panicking. The
+// code between Lock and Unlock then goes on without the lock, unless your function stops it.
 //
 // # What it does not promise
 //
 // A process that was paused learns of the loss when it runs again, and may write something
-// before it ends. Only the token protects what it writes to: see Token, and package guard.
+// before it ends. Only the fencing token can stop such writes: see Token, and package guard.
 package locker
 
 import (
@@ -46,18 +46,19 @@ type Locker struct {
 	name    string
 	lost    func(error)
 
-	// here is held from Lock to Unlock. So if the lock is lost, the next goroutine of this
-	// process still waits for Unlock.
+	// here is a local mutex, held from Lock to Unlock. It keeps this process's goroutines mutually
+	// exclusive even if the distributed lock is lost.
 	here sync.Mutex
 
 	mu   sync.Mutex // guards hold
 	hold *hold      // nil if not locked
 }
 
-// hold is the time between one Lock and its Unlock.
+// hold is the Locker's state between Lock and Unlock.
 type hold struct {
 	lock *raftlock.Lock
-	// unwatch ends the watch for a loss. It returns false if the watch has seen one.
+	// unwatch cancels the callback for a lost lock. It returns false if the callback has already
+	// started.
 	unwatch func() bool
 }
 
@@ -87,7 +88,7 @@ func (l *Locker) Lock() {
 	l.hold = h
 }
 
-// obtain takes the lock. It returns only errors that waiting does not fix.
+// obtain takes the lock. It retries temporary errors, and returns only permanent ones.
 func (l *Locker) obtain() (*raftlock.Lock, error) {
 	for {
 		lock, err := l.session.Lock(context.Background(), l.name)
@@ -117,7 +118,7 @@ func (l *Locker) Unlock() {
 	}
 	defer l.here.Unlock()
 	if h.unwatch() {
-		// The watch may be late, but Token is not: it looks at the clock.
+		// The lock may have expired before the callback could run. Token checks the clock.
 		if _, err := h.lock.Token(); err != nil {
 			l.lost(err)
 		}

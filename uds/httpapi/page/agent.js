@@ -18,7 +18,7 @@ async function ask(path) {
 
 // ---- agents ----
 
-// If there are very many, those that only forward and are well become one.
+// With more than agentsMax agents, collapses the healthy forwarders into one entry.
 function grouped(nodes) {
   const well = nodes.filter((n) => n.role === 'forwarder' && n.alive);
   if (nodes.length <= agentsMax || well.length < 2) return nodes;
@@ -26,7 +26,7 @@ function grouped(nodes) {
 }
 
 const order = ['voter', 'standby', 'unknown', 'fresh', 'forwarder'];
-const roles = { unknown: 'role unknown', fresh: 'new' }; // the others are called as everywhere
+const roles = { unknown: 'role unknown', fresh: 'new' }; // other roles keep their API names
 
 function drawAgents(state) {
   const nodes = grouped(state.nodes).sort((a, b) => order.indexOf(a.role) - order.indexOf(b.role));
@@ -69,14 +69,14 @@ const queueMax = 5;
 
 const processes = { silent: 'its process does not answer', unreachable: 'its host cannot be reached', gone: 'which is gone' };
 
-// "75.2s" is "1 min".
+// Formats a duration for display: "75.2s" becomes "1 min".
 function age(span) {
   const seconds = parseFloat(span);
   if (seconds < 60) return `${Math.floor(seconds)} s`;
   return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
 }
 
-// For how long a holder has the lock, and why it keeps the others waiting, if the cluster knows.
+// Describes a holder: how long it has held the lock, what it waits for, and its process's state.
 function state(holder) {
   const waits = holder.waits_for && `waits for ${holder.waits_for}${holder.waits_for_owner ? `, which ${holder.waits_for_owner} holds` : ''}`;
   return [holder.held_for && `for ${age(holder.held_for)}`, waits, processes[holder.process]].filter(Boolean).map((text) => `, ${text}`).join('');
@@ -102,7 +102,7 @@ async function drawWaits() {
   if (!all.length) all.push(make('li', 'soft', 'Nobody waits for a lock.'));
   if (next) all.push(make('li', 'soft', 'There are more: raftlock ls --contested'));
   const text = all.map((e) => e.textContent).join('\n');
-  if (text !== drawn) $('waits').replaceChildren(...all); // a selection stays if nothing has changed
+  if (text !== drawn) $('waits').replaceChildren(...all); // redrawing would clear the user's text selection
   drawn = text;
 }
 

@@ -1,20 +1,20 @@
 // Keeps every hold of every lock, from the changes that /events sends.
 
-// Who holds a lock: the session of a process, or the name that a caller without a session gives
-// itself. One process can have several permits.
+// Identifies a hold by its session, or else its owner name, and by its permit: one process can hold
+// several permits.
 const idOf = (hold) => `${hold.session || hold.owner} ${hold.permit ?? ''}`;
 
-// Reports whether a change, or a holder in a list, is about this hold. Each hold has a token of its
-// own, but those who share a lock have the same.
+// Reports whether a change, or a holder in a list, is about this hold. The fencing token decides,
+// except for shared holds, which all have the same token.
 const same = (hold, other) => hold.version === other.version && (!hold.shared || idOf(hold) === idOf(other));
 
 export class Holds {
   constructor() {
     this.locks = new Map(); // name of the lock -> (id of the hold -> hold)
-    this.current = false; // everything that is held now was told
+    this.current = false; // the initial list of held locks is complete
   }
 
-  // Applies a change, and returns whether it is news.
+  // Applies a change, and returns whether it is a live change, not part of the initial list.
   apply(change, now) {
     switch (change.what) {
       case 'missed':
@@ -46,7 +46,7 @@ export class Holds {
     holds.set(id, {
       ...change,
       since: known ? known.since : taken && this.current ? now : null,
-      times: known ? known.times + taken : 1, // a process can share a lock with itself
+      times: known ? known.times + taken : 1, // one process can hold a shared lock several times
       kept: change.what === 'kept',
     });
   }
@@ -57,12 +57,12 @@ export class Holds {
     if (!holds.size) this.locks.delete(change.key);
   }
 
-  // Notes since when somebody holds a lock.
+  // Records when a holder acquired a lock, unless that is known already.
   date(key, holder, since) {
     for (const hold of this.locks.get(key)?.values() ?? []) if (same(hold, holder)) hold.since ??= since;
   }
 
-  // Returns the holds in which some text occurs, sorted by lock.
+  // Returns the holds whose lock, owner or agent contains the text, sorted by lock.
   find(text) {
     const out = [];
     for (const name of [...this.locks.keys()].sort()) {

@@ -43,13 +43,13 @@ function drawRows() {
   askSince(first, last);
 }
 
-// Asks the cluster since when the locks in view are held, when the list stands still.
+// Fetches when the visible locks were acquired, once scrolling has stopped.
 let asking = 0;
 
 function askSince(first, last) {
   clearTimeout(asking);
   const unknown = found.slice(first, last).filter((hold) => !hold.since && !hold.asked);
-  if (!unknown.length || $('search').value) return; // what was found is not one page of /locks
+  if (!unknown.length || $('search').value) return; // search results do not match a page of /locks
   asking = setTimeout(async () => {
     for (const hold of unknown) hold.asked = true;
     const after = first ? `&after=${encodeURIComponent(found[first - 1].key)}` : '';
@@ -94,7 +94,7 @@ function dayOrTime(date) {
   return recent ? clock(date) : date.toLocaleDateString([], { day: 'numeric', month: 'short' });
 }
 
-// The owner of a session ends with the name of its agent already.
+// Names a holder and its agent. A session's owner name already ends with "@agent".
 export function who({ owner, agent }) {
   return agent && !owner.endsWith(`@${agent}`) ? `${owner} on ${agent}` : owner;
 }
@@ -132,7 +132,7 @@ export function watchLocks() {
       const now = new Date();
       if (!holds.current) opened = now;
       if (holds.apply(change, now)) news.push({ change, now });
-      if (holds.current) drawSoon(); // the first changes tell what is held already, which can be very much
+      if (holds.current) drawSoon(); // do not redraw during the initial list, which can be long
     },
   });
 }

@@ -26,10 +26,10 @@
 // While the handler of a unary call runs, all other calls for the same resource wait. So no call
 // with an older token can come in between.
 //
-// A stream can last for hours, so others do not wait for it. Each message that the handler receives
-// is checked, and the first stale one ends the stream. But what the handler does with a message may
-// still be in progress when a newer holder arrives. To prevent that, call guard.Guard.Do in the
-// handler.
+// A stream does not block other calls, because it can last for hours. Each message that the handler
+// receives is checked, and the first stale one ends the stream. But the handler may still be
+// processing a message when a newer holder's call arrives. To prevent that, call guard.Guard.Do in
+// the handler.
 //
 // # What it does not promise
 //

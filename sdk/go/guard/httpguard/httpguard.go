@@ -20,8 +20,8 @@
 // # One at a time
 //
 // While the handler runs, all other requests for the same resource wait. So no request with an
-// older token can come in between. It also means that a slow client keeps the others waiting
-// while the handler reads its request: set http.Server.ReadTimeout.
+// older token can come in between. Set http.Server.ReadTimeout, because a slow client blocks the
+// others while the handler reads its body.
 //
 // # What it does not promise
 //
@@ -47,15 +47,15 @@ const Header = "Raftlock-Token"
 // SetToken adds the token to the headers of a request, in place of an earlier one.
 func SetToken(h http.Header, token uint64) { h.Set(Header, strconv.FormatUint(token, 10)) }
 
-// Always is for a handler that writes to only one resource.
+// Always returns a resource function for a handler that writes to only one resource.
 func Always(resource string) func(*http.Request) string {
 	return func(*http.Request) string { return resource }
 }
 
 // Handler returns a handler that passes only requests with a valid token on to next. resource
 // names what a request writes to. Use one resource for one lock: tokens of different locks cannot
-// be compared. So do not take the name from a part of the request that the client can choose
-// freely, unless it also decides where next writes.
+// be compared. Take the name from client input only if that same input decides where next writes.
+// Otherwise a client can bypass the check.
 func Handler(g *guard.Guard, resource func(*http.Request) string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		sent := r.Header.Values(Header)

@@ -24,13 +24,13 @@
 //
 // # What it does not promise
 //
-// A transaction that is rolled back leaves no token behind. So if you first read, and decide by
-// that what to write, call Check before you read, in the same transaction.
+// A transaction that is rolled back leaves no token behind. If what you write depends on what you
+// read, call Check before you read, in the same transaction.
 //
 // # Errors of the database
 //
-// Several transactions at once can fail, as with any other write. Begin such a transaction again:
-// Check then tells whether the token is still good. In PostgreSQL that is SQLSTATE 40001 with the
+// Concurrent transactions can conflict, as with any other write. Retry the transaction: Check then
+// tells whether the token is still valid. In PostgreSQL a conflict is SQLSTATE 40001 with the
 // isolation levels "repeatable read" and "serializable". In SQLite it is SQLITE_BUSY; make Check
 // the first statement of the transaction, and set a busy_timeout, so that it waits instead.
 package sqlguard
