@@ -13,19 +13,16 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// timeoutTicks is the number of ticks in which ApplyTimeout is counted. If the process is stopped
-// (SIGSTOP) for a minute, that counts as one tick only, because its disk writes could make no
-// progress in that minute either.
+// timeoutTicks is the number of ticks into which ApplyTimeout is divided. Counting ticks keeps a
+// process pause (SIGSTOP) from looking like a hung disk: a pause of any length is one tick.
 const timeoutTicks = 10
 
-// errTooSlow is the ErrUnknown of a round that got no answer in time (see applyOnce).
-var errTooSlow = fmt.Errorf("%w: no answer in time", ErrUnknown)
+// errTooSlow means that Raft did not commit and apply an entry in time. It wraps ErrUnknown.
+var errTooSlow = fmt.Errorf("%w: timed out waiting for Raft to commit the entry", ErrUnknown)
 
-// apply puts the commands into the log as one entry of the leadership's term, and waits
-// until the entry is applied here. Its error says what is known about the outcome. After
-// ErrNotLeading, and after an error that was also passed to Fatal, the commands were
-// certainly not applied. After ErrUnknown, and so after errTooSlow, they may have been
-// applied.
+// apply writes the commands to the log as one entry, and waits until this node has applied it.
+// After ErrNotLeading, or an error that was also passed to Fatal, the commands were not applied.
+// After ErrUnknown (which includes errTooSlow), they may have been.
 func (n *Node) apply(l *Leadership, commands []*command.Command) (fsm.Outcome, error) {
 	entry := &command.Entry{
 		Format:    command.FormatEntry,
@@ -65,7 +62,7 @@ func outcomeOf(answer any, err error, commands int) (fsm.Outcome, error) {
 	}
 	out, ok := answer.(fsm.Outcome)
 	if ok && out.Void {
-		// The entry got into the log under another term, so it had no effect.
+		// The entry was appended in a different term than it was proposed in, so it had no effect.
 		return fsm.Outcome{}, ErrNotLeading
 	}
 	if !ok || len(out.Results) != commands || len(out.Events) != commands {
@@ -85,9 +82,8 @@ func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 	stop := make(chan struct{})
 	defer close(stop)
 	if !n.spawn(func() {
-		// The 0 means that raft has no timeout for accepting the entry. raft takes no entry while
-		// it waits for its disk. With a timeout, that would look like a refusal, although the node
-		// still leads.
+		// 0 disables raft's enqueue timeout. raft accepts no entry while it waits for its disk, so
+		// with a timeout a slow disk would look like lost leadership.
 		f := n.raft.Apply(data, 0)
 		if err := hraft.Wait(f, stop); err != nil {
 			answers <- answer{err: err}
@@ -105,8 +101,7 @@ func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 		case a := <-answers:
 			return a.value, a.err
 		case <-n.changed:
-			// A raft that was deposed answers the entry too, but maybe later. Goroutines
-			// that wait for Leadership.Done need not wait for that answer.
+			// If leadership is lost, close Leadership.Done now: raft may fail the entry only later.
 			if !n.leads(l.term) {
 				l.cancel()
 			}

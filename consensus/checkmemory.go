@@ -6,20 +6,18 @@ import (
 	"time"
 )
 
-// unverifiedTimeouts is how long a server that has not verified its log leaves an election to servers
-// with a newer log, as a number of election timeouts.
+// unverifiedTimeouts is how many election timeouts a server with an unverified log (see memory.go)
+// withholds its vote at most, so that a server with a newer log can win.
 const unverifiedTimeouts = 10
 
-// CheckMemory says whether this server's vote counts for a candidate whose log ends at the given
-// entry. If this server has not verified its log, it asks all other voters where their logs end.
-// Its vote counts on two conditions: the voters that answer are a majority together with this
-// server, and none of them has a newer log than the candidate. Then the candidate's log also has
-// every entry that only this server has forgotten. (Voters that hear from a leader refuse a
-// candidate anyway.)
+// CheckMemory reports whether this server's vote counts for a candidate whose log ends at the given
+// entry. If this server's log is unverified (it may have lost entries in a disk restore), it asks
+// all other voters where their logs end. The vote counts if a majority, including this server,
+// answers and no answer shows a newer log than the candidate's. The candidate then has any entry
+// that only this server has lost. (Voters that hear from a leader refuse a candidate anyway.)
 //
-// Either condition could block elections for ever: a server may have a newer log but be unable to
-// win an election, or the network may let only few servers reach each other. So this server insists
-// on each condition only for a limited time (unverifiedTimeouts).
+// Each of the two conditions is waived after unverifiedTimeouts, because it could block elections
+// forever: the server with the newer log may be unable to win, or the network may be partitioned.
 func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
 	switch {
 	case n.LogVerified():
@@ -29,7 +27,7 @@ func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
 	}
 	servers, err := n.Servers()
 	if err != nil {
-		return MemoryDoubted // it is stopping
+		return MemoryDoubted // the node is closing
 	}
 	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
 	answers := n.askVoters(ctx, servers, n.memory.fewVoters.isOver(limit))
@@ -55,17 +53,16 @@ func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
 	return MemoryBestKnown
 }
 
-// reasonToWait measures how long one reason has kept this server's vote from counting.
+// reasonToWait measures how long this server has withheld its vote for one reason.
 type reasonToWait struct {
 	mu sync.Mutex // guards the rest
 	// since is when the reason was first seen, and last is when it was last seen.
 	since, last time.Time
 }
 
-// mustWait records that the reason exists now. It reports whether this server should
-// still leave the election to others: it does so for at most the given time. If the
-// reason was not seen for longer than that, the time starts again from zero, because this
-// server may have been running for long but cut off from the others.
+// mustWait records that the reason applies now, and reports whether to keep withholding the vote:
+// true until limit has passed. The timer restarts if the reason was last seen more than limit ago,
+// as after a long partition.
 func (r *reasonToWait) mustWait(limit time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +74,8 @@ func (r *reasonToWait) mustWait(limit time.Duration) bool {
 	return now.Sub(r.since) < limit
 }
 
-// isOver reports whether the time for the reason has run out, and the reason was seen recently.
+// isOver reports whether the reason has lasted for at least limit, and was seen within the last
+// limit.
 func (r *reasonToWait) isOver(limit time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -85,10 +83,9 @@ func (r *reasonToWait) isOver(limit time.Duration) bool {
 	return now.Sub(r.last) <= limit && now.Sub(r.since) >= limit
 }
 
-// askVoters asks all other voters at once. It waits a quarter of an election timeout for all of
-// them. After that it returns as soon as a majority has answered: distant hosts need longer, and a
-// dead host never answers. If hurry is true, it does not wait for a majority. It never waits longer
-// than one election timeout.
+// askVoters asks all other voters in parallel where their logs end. It waits a quarter of an
+// election timeout for all answers, and after that only for a majority (or, if hurry is set, no
+// longer). Distant hosts need the extra time. The overall limit is one election timeout.
 func (n *Node) askVoters(ctx context.Context, servers []Server, hurry bool) map[ServerID]Voter {
 	type answer struct {
 		ServerID

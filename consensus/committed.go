@@ -10,30 +10,27 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// If the majority of the voters is lost for good, a new cluster can begin with the state of a
-// server that is left (package agent/recovery). Without a leader, such a server does not know which
-// of its last entries were committed. After a restart it has even applied nothing after its last
-// snapshot. This file finds the state that is known to be committed.
+// This file finds the state that is known to be committed, for recovery from a permanent loss of
+// quorum (package agent/recovery). Without a leader, a surviving server does not know which of its
+// last entries were committed, and after a restart it has applied only its last snapshot.
 
-// Committed returns the last entry that this server knows to be committed. Of two servers
-// of one cluster, the one with the higher index has everything that the other one has.
+// Committed returns the last entry that this server knows to be committed. Within a cluster, a
+// higher index includes every entry up to a lower one.
 func (n *Node) Committed() LogEnd {
 	noted := n.notedApplied()
 	index := max(n.raft.AppliedIndex(), noted)
 	if noted == 0 {
-		// An older version of the program ran here last, and has not recorded its applied index.
-		// The whole log may contain entries that were never committed, but using only an old
-		// snapshot would lose more.
+		// No applied index is stored: an older version ran here last. Use the whole log. It may
+		// include uncommitted entries, but falling back to the last snapshot would lose more.
 		index = n.raft.LastIndex()
 	}
 	return LogEnd{Term: n.raft.TermOf(index), Index: index}
 }
 
-// CommittedState returns a copy of the state as it is after the entry that Committed names.
+// CommittedState returns a copy of the state with all committed entries applied (see Committed).
 //
-// It does not include the entries after that, although some of them may have been
-// committed. Another entry may have been committed in their place, on disks that are lost
-// now. It may have granted the same lock with the same token to somebody else.
+// Later entries are left out, although some may have been committed. The lost voters may have
+// committed different entries at those indexes, granting the same lock and token to another client.
 func (n *Node) CommittedState() (*fsm.State, error) {
 	last := n.Committed().Index
 	kept, err := n.cfg.Snapshots.List()
@@ -42,16 +39,16 @@ func (n *Node) CommittedState() (*fsm.State, error) {
 	}
 	state, err := stateOf(n.machine.view())
 	if err != nil {
-		return nil, fmt.Errorf("copy the state: %w", err)
+		return nil, fmt.Errorf("copy the state machine's state: %w", err)
 	}
 	next := state.Index() + 1
 	if len(kept) > 0 {
-		next = max(next, kept[0].Index+1) // the state has all of the snapshot
+		next = max(next, kept[0].Index+1) // the state already includes the snapshot
 	}
 	for ; next <= last; next++ {
 		var l raft.Log
 		if err := n.cfg.Logs.GetLog(next, &l); err != nil {
-			return nil, fmt.Errorf("read entry %d: %w", next, err)
+			return nil, fmt.Errorf("read Raft log entry %d: %w", next, err)
 		}
 		if l.Type == raft.LogCommand {
 			state.Apply(l.Index, l.Term, l.Data)

@@ -11,9 +11,8 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// ServerID names a Raft server. It is random and is made together with the server's data
-// directory. So a server whose directory was emptied is a new server, and is never taken
-// for the old voter.
+// ServerID identifies a Raft server. It is generated at random with the data directory, so a server
+// whose directory was wiped gets a new id and is never mistaken for the old voter.
 type ServerID = raft.ServerID
 
 // Config is the configuration of a Node. Start from DefaultConfig and set every field that it
@@ -28,45 +27,43 @@ type Config struct {
 	// state belongs to another cluster, the node stops with ErrWrongCluster when it
 	// begins to lead.
 	ClusterID string
-	// Added is true if a leader added this server to an existing cluster. So even if its stores are
-	// empty, it may have forgotten something: the disk may have been restored from a time before
-	// the server had its first vote.
+	// Added is true if a leader added this server to an existing cluster. Empty stores then do not
+	// prove that nothing was lost: the disk may have been restored from before the first vote.
 	Added bool
-	// Led is true if a leader of the cluster has just told the agent to start this server.
+	// Led is true if the current leader has just told the agent to start this server.
 	Led bool
-	// Outgrown is called before the server starts, if its disk says that it is the only voter, and
-	// no leader has made it start. It reports whether another server of the cluster votes and has a
-	// newer log than end. known are the other members on this disk. See ErrOutgrown.
+	// Outgrown detects a stale data directory (see ErrOutgrown). It reports whether another voter
+	// has a newer log than end. It is called before the start if the stored configuration lists
+	// this server as the only voter and Led is false. known lists the other stored members.
 	Outgrown func(known []Server, end LogEnd) bool
 
 	// The node may call Asker and Lead before Open returns.
 	Asker Asker
-	// Lead begins leadership l. Its Establish was applied, and s is the state right after
-	// that. Lead must not keep s. From now on the agent may accept links. If a leadership
-	// is lost before its Establish was applied, Lead is not called. See Leader.
+	// Lead is called when leadership l begins, once its first command (Establish) is applied. s is
+	// the state at that point, and must not be retained. The agent may then accept links. If
+	// leadership is lost before Establish is applied, Lead is not called. See Leader.
 	Lead func(l *Leadership, s *fsm.State) Leader
 
-	// LeaderApplied returns the index up to which a leader had applied the log. The index must come
-	// from a leader that proved its leadership after the node was opened. It is 0 until there is
-	// one.
+	// LeaderApplied returns a leader's applied index, or 0 if none is known yet. That leader must
+	// have confirmed its leadership with a quorum after this node was opened.
 	LeaderApplied func() uint64
 
-	// Wall is the wall clock. Its time is stamped on entries, where only people read it.
-	// It is also the lowest value to which tokens jump (Node.jumpTokens), and the source
-	// of terms that were never used before (Node.unusedTerm).
+	// Wall is the wall clock. It timestamps entries, for display only. After a possible disk
+	// restore, it also provides a lower limit for fencing tokens (Node.jumpTokens) and an unused
+	// Raft term (Node.unusedTerm).
 	Wall func() time.Time
 
-	// QueueMax is the maximum number of proposals that wait for a round; default 4096.
-	// Vital proposals are counted separately, and ten times as many of them may wait.
+	// QueueMax is the maximum number of queued proposals; default 4096. Proposals with Vital set,
+	// such as releases, have a separate limit, ten times as high.
 	QueueMax int
 	// QueueBytesMax is the maximum size of all waiting proposals together, in bytes;
 	// default 64 MiB. Vital proposals are counted separately, with the same maximum.
 	QueueBytesMax int
-	// ApplyTimeout is the longest time that one round may take; default 5 s. A round can
-	// take longer if the leader's disk hangs while its heartbeats go on. The leader then
-	// gives up its leadership. If it is the only voter, the node stops with ErrStalled.
+	// ApplyTimeout limits the time to commit and apply one batch of proposals; default 5 s. It
+	// catches a leader whose disk hangs while its heartbeats continue. That leader steps down, or,
+	// if it is the only voter, stops with ErrStalled.
 	ApplyTimeout time.Duration
-	// ConfirmTimeout is the longest time that a confirm round may take; default 1 s.
+	// ConfirmTimeout limits one quorum check of leadership (Leadership.Confirm); default 1 s.
 	ConfirmTimeout time.Duration
 
 	// Fatal is called at most once, when the node must not go on: for example because a
@@ -78,14 +75,14 @@ type Config struct {
 	// Metrics receives measurements. If it is nil, nothing is measured.
 	Metrics Metrics
 
-	// Changes is told of every change of a lock, on every replica. Its methods must be
-	// quick. It may be nil.
+	// Changes receives every lock change, on every replica. Its methods must be quick. It may be
+	// nil.
 	Changes Changes
 	// Observe is for tests and simulation. Every replica calls it after each entry that
 	// it applied, while it holds the state machine's mutex.
 	Observe func(s *fsm.State, l *raft.Log, o fsm.Outcome)
-	// Confirmed is for simulation. It is called when a confirm has succeeded, before the
-	// caller of Confirm gets the answer. took is how long the confirm took.
+	// Confirmed is a hook for simulation. It is called just before Confirm returns successfully,
+	// with the call's duration.
 	Confirmed func(term uint64, took time.Duration)
 }
 
@@ -122,18 +119,18 @@ func (c Config) Validate() error {
 	need(c.Transport != nil, "transport is missing")
 	if c.Transport != nil {
 		_, ok := c.Transport.(raft.WithPreVote)
-		need(ok, "transport %T has no pre-vote: a server that was cut off would depose the leader on its return", c.Transport)
+		need(ok, "transport %T has no pre-vote support: it must implement raft.WithPreVote", c.Transport)
 	}
 	need(c.Logs != nil, "log store is missing")
 	need(c.Stable != nil, "stable store is missing")
 	need(c.Snapshots != nil, "snapshot store is missing")
-	need(c.Asker != nil, "Asker is missing")
-	need(c.Lead != nil, "Lead is missing")
-	need(c.LeaderApplied != nil, "LeaderApplied is missing")
-	need(c.Outgrown != nil, "Outgrown is missing")
-	need(c.Wall != nil, "wall clock is missing")
+	need(c.Asker != nil, "Config.Asker is required")
+	need(c.Lead != nil, "Config.Lead is required")
+	need(c.LeaderApplied != nil, "Config.LeaderApplied is required")
+	need(c.Outgrown != nil, "Config.Outgrown is required")
+	need(c.Wall != nil, "Config.Wall (the wall clock) is required")
 	need(c.Log != nil, "log is missing")
-	need(c.Fatal != nil, "Fatal is missing")
+	need(c.Fatal != nil, "Config.Fatal is required")
 	need(c.QueueMax > 0, "QueueMax must be positive, got %d", c.QueueMax)
 	need(c.QueueBytesMax >= entryBytesMax, "QueueBytesMax must be at least %d (one entry), got %d", entryBytesMax, c.QueueBytesMax)
 	need(c.ApplyTimeout > c.HeartbeatTimeout+c.ElectionTimeout,

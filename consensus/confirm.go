@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The library has a call of its own for this, raft.VerifyLeader. It proves too little, for
+// This file confirms leadership with a quorum. The library's raft.VerifyLeader is not enough, for
 // two reasons (no upstream issues):
 //
 //   - It counts the answers of non-voters (TestConfirmCountsVotersOnly).
@@ -21,22 +21,21 @@ import (
 // while ago. So the leader's agent asks the agents of the voters itself. (Probe calls
 // VerifyLeader, but only to see whether raft's main loop answers.)
 
-// askPause is the pause before a voter that did not say yes is asked again in the same
-// round.
+// askPause is the retry delay for a voter that failed or answered with a different term.
 const askPause = 50 * time.Millisecond
 
-// reservePause is how long a round waits for the voters that it asked first, before it asks the
-// others too. Most answers take less, and Raft's timeouts are much longer.
+// reservePause is how long Confirm waits for the fastest voters before it asks the remaining ones
+// too. Most answers arrive sooner, and Raft's timeouts are much longer.
 const reservePause = 10 * time.Millisecond
 
-// confirmer runs one confirm round at a time. All callers that arrive while a round is
-// under way share the next one.
+// confirmer batches calls of Confirm into rounds, each of which asks the voters for their term. One
+// round runs at a time, and callers that arrive meanwhile share the next.
 type confirmer struct {
-	// askers has a channel for each server that was ever asked. One goroutine reads it and
-	// asks the server. So a voter whose connection hangs has only one question outstanding,
-	// however many rounds pass. Only confirmRounds uses the map.
+	// askers has a channel for each server asked so far, served by one goroutine each. A hung voter
+	// therefore has at most one request in flight. Only confirmRounds uses the map.
 	askers map[ServerID]chan termQuestion
-	// quick has the voters whose answers completed the last round. Only confirmRounds uses it.
+	// quick has the voters that answered first in the last successful round. Only confirmRounds
+	// uses it.
 	quick map[ServerID]bool
 	// failed is true if the last round has failed.
 	failed atomic.Bool
@@ -46,7 +45,8 @@ type confirmer struct {
 	running bool
 }
 
-// termQuestion is what one confirm round wants from one voter.
+// termQuestion is a request to ask one voter for its term. If the term matches the leader's, the
+// voter's id is sent on yes.
 type termQuestion struct {
 	ctx context.Context // ends with the round
 	to  Server
@@ -91,8 +91,8 @@ func (l *Leadership) confirm(ctx context.Context) error {
 	}
 }
 
-// nextRound returns a round that has not begun. So every question of that round is sent
-// after the caller arrived.
+// nextRound returns the next confirm round. The caller must not join a running round, whose
+// requests were sent before it arrived.
 func (l *Leadership) nextRound() *confirmRound {
 	c := &l.confirms
 	c.mu.Lock()
@@ -142,9 +142,8 @@ func (l *Leadership) prove() error {
 		if err := l.ask(ctx, servers); err != nil {
 			return err
 		}
-		// The order matters. This server may count its own vote only after the others
-		// have answered, and only if at that time it is still the leader, in the same
-		// term, and the list of voters is the one that was asked.
+		// Count this server's own vote only now, after the others have answered, and only if it
+		// still leads in the same term with the same members.
 		now, err := l.node.Servers()
 		if err != nil {
 			return err
@@ -162,16 +161,14 @@ func (l *Leadership) prove() error {
 	}
 }
 
-// ask returns nil when enough voters said yes. Enough means a majority, in which this
-// server is counted if it is a voter. ask does not check whether this server may be
-// counted: prove does that afterwards.
+// ask returns nil once a majority of the voters has confirmed the term. If this server is a voter,
+// ask counts it without checking; prove checks it afterwards.
 //
-// A question costs both servers CPU time, so ask does not ask every voter at once. It begins with
-// those whose answers completed the last round. They suffice unless one of them has failed since
-// then.
+// To save CPU time, ask starts with the voters that answered first in the last round. They are a
+// majority unless one has failed since.
 func (l *Leadership) ask(ctx context.Context, servers []Server) error {
 	need, others := l.votersToAsk(servers)
-	// When ask returns, this ends the questions that have no answer yet.
+	// Cancel unanswered requests on return.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var first, reserve []Server
@@ -232,9 +229,8 @@ func (l *Leadership) votersToAsk(servers []Server) (need int, others []Server) {
 	return voters/2 + 1 - self, others
 }
 
-// assign gives a question for each voter to the goroutine that asks this voter, and starts that
-// goroutine if there is none. If a question of an earlier round still waits there, the new one
-// replaces it. It returns false if the node closes.
+// assign queues a term request for each voter's goroutine, starting the goroutine if needed. The
+// request replaces any still queued from an earlier round. It returns false if the node closes.
 func (l *Leadership) assign(ctx context.Context, voters []Server, answers chan<- ServerID) bool {
 	c := &l.confirms
 	for _, to := range voters {
@@ -258,7 +254,7 @@ func (l *Leadership) assign(ctx context.Context, voters []Server, answers chan<-
 	return true
 }
 
-// askVoter asks one voter the questions of all rounds, until the leadership ends.
+// askVoter sends term requests to one voter, one at a time, until the leadership ends.
 func (l *Leadership) askVoter(questions <-chan termQuestion) {
 	for {
 		select {
@@ -270,7 +266,7 @@ func (l *Leadership) askVoter(questions <-chan termQuestion) {
 	}
 }
 
-// askUntilYes asks one voter again and again, until it says yes or the round is over.
+// askUntilYes retries until the voter answers with this leader's term, or the request is cancelled.
 func (l *Leadership) askUntilYes(q termQuestion) {
 	for q.ctx.Err() == nil {
 		term, err := l.node.cfg.Asker.AskTerm(q.ctx, q.to.ID, q.to.Address)

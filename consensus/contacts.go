@@ -7,9 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// contacts tracks the followers' answers in the last term in which this server led. The library
-// knows them too, but does not export them. There is one entry for each server that the cluster has
-// had, so the map stays small.
+// contacts tracks each follower's last answer and replication progress in this server's latest term
+// as leader. The library does not export these. The map stays small: one entry per server.
 type contacts struct {
 	mu   sync.Mutex // guards the rest
 	term uint64
@@ -18,7 +17,7 @@ type contacts struct {
 	with  map[raft.ServerID]contact
 }
 
-// contact is what one server has answered.
+// contact is one follower's last answer time and replicated index.
 type contact struct {
 	// last is when the server last answered. If it has not answered yet, last is when it
 	// became a member.
@@ -27,7 +26,7 @@ type contact struct {
 	has      uint64 // see Contact
 }
 
-// sends records that this server sends something as the leader of a term.
+// sends is called before each AppendEntries. The first call in a new term resets all contacts.
 func (c *contacts) sends(term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,9 +59,8 @@ func (c *contacts) answered(id raft.ServerID, q *raft.AppendEntriesRequest, a *r
 	c.with[id] = now
 }
 
-// of returns what is known of a server. Its last answer is never before this leadership: a
-// leader does not know what happened before it began to lead. Otherwise a new leader would
-// take a server that just restarts for one that has been gone for long.
+// of returns a server's contact. A server that has not answered yet counts as silent since this
+// leadership began, so that a new leader does not mistake a restarting server for a long-dead one.
 func (c *contacts) of(id raft.ServerID) contact {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,35 +7,33 @@ import (
 	"time"
 )
 
-// Normally voters notice only after a heartbeat timeout that their leader is gone. But when a
-// process dies, its kernel closes its connections at once, and refuses new ones. So an agent whose
-// link to the leader breaks asks it whether it still leads. If the connection is refused, or the
-// answer is no, the agent's voter need not wait. A firewall refuses connections too, maybe only
-// those of one host. So a majority of the voters must get the same result.
+// This file speeds up failover when the leader's process dies, by not waiting for the heartbeat
+// timeout. An agent whose link to the leader breaks asks that server whether it still leads. A
+// refused connection, or the answer no, means that the leader is gone. Because a firewall can also
+// refuse one host's connections, a majority of the voters must agree before an election starts.
 //
-// Raft has only one message that starts an election at once: the last one of a leadership transfer.
-// The others then vote although they still know a leader. All other rules for votes are the same as
-// in every election. So if the majority is wrong, the only cost is one needless election.
+// The election is started with TimeoutNow, the last message of a leadership transfer, which makes
+// the others vote although they still know a leader. All other voting rules apply as usual, so a
+// false alarm costs only one needless election.
 //
-// Such an election has no pre-vote, which is the step that moves to an unused term if a deciding
-// voter has not verified its log (newterm.go). So only the votes of servers with a verified log
-// count (RequestVote).
+// Such an election skips the pre-vote, and with it the switch to an unused term that protects
+// against restored disks (newterm.go). RequestVote therefore counts only votes of servers with a
+// verified log.
 
-// If two voters started an election at the same time, the votes could split. So each voter waits
-// ElectionTimeout/turnsPerTimeout for every voter that should go before it.
+// Voters stagger their elections to avoid a split vote. Each waits ElectionTimeout/turnsPerTimeout
+// for every voter ranked ahead of it (see Node.turn).
 //
-// But the order is not certain. The dead leader's last entry may still be on its way to a disk
-// while the voters ask each other how long their logs are, and then two of them think that they
-// come first. So each voter also waits ElectionTimeout/placesPerTimeout for every voter before it
-// in the list of members. That is long enough to store a vote and send it.
+// Two voters may both rank themselves first, if the dead leader's last entry is still being written
+// while they compare logs. To break the tie, each also waits ElectionTimeout/placesPerTimeout for
+// every voter before it in the member list. That is long enough to store a vote and send it.
 const (
 	turnsPerTimeout  = 5
 	placesPerTimeout = 50
 )
 
-// LeaderLost is called when this agent's link to the leader has broken. hasEnded finds out
-// whether the process that led in the given term has certainly ended, or does not lead any
-// more. LeaderLost does not wait.
+// LeaderLost starts an early election, in the background, if the leader is gone. Call it when this
+// agent's link to the leader breaks. hasEnded must report whether the leader of the given term has
+// certainly exited or stepped down.
 func (n *Node) LeaderLost(leader ServerID, hasEnded func(ctx context.Context, term uint64) bool) {
 	n.spawn(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ElectionTimeout)
@@ -51,20 +49,20 @@ func (n *Node) LeaderLost(leader ServerID, hasEnded func(ctx context.Context, te
 	})
 }
 
-// finding records when this server found that the leader of a term was gone. It is valid for one
-// ElectionTimeout, so that short faults of different hosts do not add up to a majority.
+// finding records when this server detected that a term's leader was gone. It expires after one
+// ElectionTimeout, so that brief, unrelated faults on different hosts do not add up to a majority.
 type finding struct {
 	term uint64
 	at   time.Time
 }
 
-// majorityMisses reports whether a majority of the voters, including this one, reports before ctx
-// ends that the leader of the term is gone. The others find out at about the same time, so it asks
-// them again after a short pause.
+// majorityMisses reports whether a majority of the voters, including this one, agrees that the
+// term's leader is gone. It polls the others with backoff until ctx ends, since they may notice a
+// moment later.
 func (n *Node) majorityMisses(ctx context.Context, leader ServerID, term uint64) bool {
 	servers, err := n.Servers()
 	if err != nil {
-		return false // it is stopping
+		return false // the node is closing
 	}
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -101,17 +99,17 @@ func (n *Node) majorityMisses(ctx context.Context, leader ServerID, term uint64)
 	return true
 }
 
-// mayReplace returns this server's term, and whether it may start an election at once if the given
-// server is gone. That requires that the given server is the leader as far as this server knows,
-// that this server has verified its log, and that it has not just given up a leadership.
+// mayReplace returns the current term, and whether this server may start an early election to
+// replace leader. It may if it currently follows leader, has verified its log, and has not just
+// stepped down itself.
 func (n *Node) mayReplace(leader ServerID) (term uint64, ok bool) {
 	term = n.raft.CurrentTerm()
 	_, id := n.raft.LeaderWithID()
 	return term, id == leader && id != "" && id != n.cfg.ServerID && !n.yields.Load() && n.LogVerified()
 }
 
-// replace makes this server a candidate when it is its turn, unless another voter is faster. If
-// silent is true, the only proof is that the leader is silent.
+// replace waits for this server's staggered delay, and then starts an election unless another voter
+// already has. silent means that the leader has only stopped sending, and is not known to be dead.
 func (n *Node) replace(ctx context.Context, leader ServerID, term uint64, silent bool) {
 	wait, starts := n.turn(ctx, leader, term, silent)
 	if !starts || !n.pause(wait) {
@@ -132,13 +130,12 @@ func (n *Node) replace(ctx context.Context, leader ServerID, term uint64, silent
 // follow the leader are skipped: they may be candidates already, and Raft cannot restart a
 // candidate's election.
 //
-// It returns false if this server should not start an election, because it is not a voter, or
-// because too few of the others answer. If silent is true, an answer counts only if that voter has
-// not heard from this term's leader either.
+// starts is false if this server is not a voter, or if no majority answers. If silent is true, only
+// voters that have not heard from the leader either count towards that majority.
 func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bool) (wait time.Duration, starts bool) {
 	servers, err := n.Servers()
 	if err != nil {
-		return 0, false // it is stopping
+		return 0, false // the node is closing
 	}
 	servers = slices.DeleteFunc(servers, func(s Server) bool { return s.ID == leader || !s.Voter })
 	place := slices.IndexFunc(servers, func(s Server) bool { return s.ID == n.cfg.ServerID })
@@ -146,7 +143,7 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 		return 0, false
 	}
 	answers := n.askVoters(ctx, servers, false)
-	proofs := 1 // this server's own
+	proofs := 1 // this server counts too
 	for _, a := range answers {
 		if !silent || a.SilentIn == term {
 			proofs++

@@ -8,9 +8,8 @@
 //
 //   - Every proposal is answered exactly once: with its result, with ErrNotLeading (it
 //     was certainly not applied), or with ErrUnknown.
-//   - An entry that was made in one leadership does nothing in another (design section 4,
-//     I8). The entry carries the term of its leadership, and the state machine compares
-//     that term with the one in the log.
+//   - An entry proposed in one term has no effect if it is appended in another (design section 4,
+//     I8). The entry carries the proposer's term, and the state machine compares it with the log's.
 //   - Confirm succeeds only if a majority of the voters, asked after the call, were still
 //     in this leadership's term (design section 5).
 //   - After the first failed write to a store, nothing more is written (design section
@@ -23,11 +22,10 @@
 //
 // Where to look:
 //
-//   - A proposal waits in its Leadership's queue (leadership.go). lead (lead.go) takes what
-//     is queued and makes a round of it (round.go). The round becomes one entry of the
-//     log (apply.go).
+//   - A proposal waits in its Leadership's queue (leadership.go). lead (lead.go) takes a batch from
+//     the queue and commits it as one log entry (apply.go). This is called a round (round.go).
 //   - Leadership.Confirm asks the voters whether this node still leads (confirm.go).
-//   - A leader that cannot commit gives up (giveup.go).
+//   - A leader that cannot commit steps down (giveup.go).
 //   - If the leader's process dies, another voter starts an election at once (deadleader.go). If
 //     the leader only stops answering, a majority has to agree (silentleader.go).
 //   - A leadership changes the list of members (members.go), and knows which of them answer
@@ -49,9 +47,9 @@
 // a caller waits for one, one for each voter that is being asked, and those that run a blocking
 // call which needs a timeout. All remaining goroutines belong to the library.
 //
-// Only one round of proposals is in flight at a time. Proposals that arrive meanwhile
-// share the next round. It begins at once, unless all of them only join the queue of a
-// lock (patience.go).
+// Only one round is in flight at a time. Proposals that arrive meanwhile share the next round,
+// which starts at once unless all of them are acquires that would have to wait anyway
+// (patience.go).
 //
 // Lock order: machine.mu, then Leadership.mu. The package holds neither of them while it
 // delivers an answer, asks a voter or waits for raft.

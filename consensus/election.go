@@ -9,13 +9,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft counts every vote that a candidate is given. Here a vote counts only if the voter's log can
-// be relied on (see Memory). The candidate asks the voter about that on the goroutine that waits
-// for the vote anyway, so nothing else is delayed.
+// Unlike plain Raft, a candidate ignores the vote of a server whose log may have lost entries (see
+// Memory). It checks on the goroutine that waits for that vote, so nothing else is delayed.
 
-// RequestPreVote asks a voter whether this server could win an election. Here a server also finds
-// out whether its own log is good enough to be a candidate. It sends no question while it leaves
-// the election to the others (see giveup.go): the empty answer counts as a no.
+// RequestPreVote asks a voter whether this server could win an election. The pre-vote is ignored if
+// either server's log may have lost entries (MemoryDoubted). Just after stepping down (giveup.go),
+// this server sends nothing, and the empty response counts as a refusal.
 func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
 	end := LogEnd{q.LastLogTerm, q.LastLogIndex}
 	own := make(chan Memory, 1)
@@ -44,9 +43,9 @@ func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *ra
 	return err
 }
 
-// RequestVote is called after enough pre-votes were granted, or after a leader that
-// transfers its leadership has told this server that it has the whole log, or after the
-// leader has died (deadleader.go).
+// RequestVote asks for a vote, and ignores it if the voter's log may have lost entries. It is
+// called after a successful pre-vote, in a leadership transfer, or in an early election
+// (deadleader.go).
 func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	if !t.node.LogVerified() {
 		t.node.memory.unverifiedTerm.Store(q.Term)
@@ -60,7 +59,7 @@ func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.
 		a.Granted = false
 	case MemoryBestKnown:
 		if q.LeadershipTransfer && q.LastLogTerm <= t.node.leaderDied.Load() {
-			a.Granted = false // no leader transfers: see deadleader.go
+			a.Granted = false // an early election needs verified logs: see deadleader.go
 			return nil
 		}
 		t.node.memory.unverifiedTerm.Store(q.Term) // this must be stored before raft counts the vote
@@ -68,8 +67,8 @@ func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.
 	return nil
 }
 
-// memoryOf asks a voter whether the vote that it just gave counts. If the voter does not
-// answer, its vote does not count; it will soon be asked for its vote again.
+// memoryOf asks whether the voter's log may have lost entries, as after a disk restore. Without an
+// answer it returns MemoryDoubted, and the vote is ignored until the next election.
 func (n *Node) memoryOf(id raft.ServerID, at raft.ServerAddress, end LogEnd) Memory {
 	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ElectionTimeout)
 	defer cancel()
@@ -84,7 +83,7 @@ func (n *Node) memoryOf(id raft.ServerID, at raft.ServerAddress, end LogEnd) Mem
 func (n *Node) majority() int {
 	servers, err := n.Servers()
 	if err != nil {
-		return math.MaxInt // it is stopping
+		return math.MaxInt // the node is closing
 	}
 	voters := 0
 	for _, s := range servers {
@@ -107,9 +106,8 @@ type preVote struct {
 	unverified bool
 }
 
-// winsUnverified records a pre-vote. It returns true if two things hold: the pre-votes that are not
-// older than maxAge, together with this server's own, are a majority, and at least one server among
-// them has not verified its log.
+// winsUnverified records a pre-vote, and reports whether this server now has a majority that
+// includes a server with an unverified log. It counts its own pre-vote, and none older than maxAge.
 func (p *preVotes) winsUnverified(by raft.ServerID, term uint64, unverified bool, majority int, maxAge time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,19 +8,16 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
-// A leader whose disk hangs, or whose log does not reach its followers, can still send
-// heartbeats, because these need no disk and are short. They keep the followers from
-// electing another leader, for ever (hashicorp/raft#503). TestStalledDiskOfTheLibrary
-// shows it.
+// This file makes a leader step down if it cannot commit. A leader whose disk hangs, or whose
+// entries do not reach its followers, can still send heartbeats, and these prevent an election
+// forever (hashicorp/raft#503, TestStalledDiskOfTheLibrary).
 //
-// So a round may take ApplyTimeout at most. After that the leader gives up: it sends
-// nothing any more as the leader of this term. The others then elect a new leader, and
-// its own lease runs out. For a while it also does not become a candidate, if the others
-// can elect without it: its log could make it win every election, and it would again fail
-// to commit.
+// If a commit takes longer than ApplyTimeout, the leader stops sending in this term. Its leader
+// lease expires, and the others elect a new leader. If they have a quorum without it, it also
+// starts no election for a while: with the longest log it could win again, and stall again.
 //
-// This is a fault of the library, but the repair is not in package hraft, because it
-// consists of rules about rounds, leaderships and candidates.
+// This workaround is not in package hraft, because it depends on this package's proposals and
+// elections.
 
 // leadershipEnded reacts to the error that ended a leadership. It returns true if this node must
 // not lead in the term again.
@@ -41,9 +38,9 @@ func (n *Node) leadershipEnded(term uint64, why error) (gaveUp bool) {
 	return true
 }
 
-// Resign gives this leadership up without a transfer: the leader falls silent, and the others elect
-// another one. It does nothing and returns false if the leadership has ended, or if the others cannot elect
-// without it.
+// Resign steps down without a transfer: the leader stops sending, and the others elect a new one.
+// It does nothing and returns false if the leadership has ended, or if the others have no quorum
+// without this server.
 func (l *Leadership) Resign() bool {
 	if !l.node.leads(l.term) || !l.node.othersCanElect() {
 		return false
@@ -60,9 +57,8 @@ func (n *Node) giveUp(term uint64) {
 	}
 }
 
-// othersCanElect reports whether the other voters can elect a leader without this server.
-// They must be a majority by themselves, because this server does not vote for them: it
-// has entries that they lack.
+// othersCanElect reports whether the other reachable voters are a majority on their own. They
+// cannot count on this server's vote, because its log is longer than theirs.
 func (n *Node) othersCanElect() bool {
 	servers, err := n.Servers()
 	voters, inReach := 0, 0
@@ -82,6 +78,6 @@ func (n *Node) isOnlyVoter() bool {
 	return err == nil && !slices.ContainsFunc(servers, func(s Server) bool { return s.Voter && s.ID != n.cfg.ServerID })
 }
 
-// mustBeSilent reports whether this node must send nothing as the leader of the given term. That is
-// so if it gave up the term, or if it must stop, which may take up to closeTimeout.
+// mustBeSilent reports whether to suppress AppendEntries in the given term: this node has stepped
+// down in that term, or is shutting down after a fatal error (which may take up to closeTimeout).
 func (n *Node) mustBeSilent(term uint64) bool { return n.stopping.Load() || term <= n.givenUp.Load() }

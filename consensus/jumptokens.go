@@ -8,15 +8,14 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// tokensAhead limits how far jumps may carry the token counter beyond the clock's value. It leaves
-// room for 2048 jumps, and the clock catches up by one jump every six days. Without this limit, a
-// cluster that restarts every few seconds would use up all tokens within a day.
+// tokensAhead limits how far jumpTokens may advance the fencing token counter beyond its
+// clock-based value. Without it, a cluster that restarts every few seconds would exhaust the tokens
+// within a day. It allows 2048 jumps, and one more every six days.
 const tokensAhead = 1 << 51
 
-// jumpTokens makes the tokens of a new leadership jump if this server, or a server that gave it its
-// vote, had not verified its log during the election. That includes a server that is the only voter
-// and could ask no other. In these cases grants may have been forgotten, and no token may be given
-// out twice. The jump is the first command of a leadership after its Establish.
+// jumpTokens advances the fencing token counter by a large step, so that no token repeats even if a
+// disk restore has lost grants. It runs right after a new leader's Establish, if the leader or a
+// server that voted for it had an unverified log. That includes a restarted single voter.
 func (n *Node) jumpTokens(l *Leadership) error {
 	if n.memory.unverifiedTerm.Load() != l.term && n.LogVerified() {
 		return nil
@@ -25,8 +24,8 @@ func (n *Node) jumpTokens(l *Leadership) error {
 	var token uint64
 	n.machine.inspect(func(s *fsm.State) { token = s.Token() })
 	if token > seconds<<21+tokensAhead {
-		// Tokens have jumped too often. The state machine refuses a jump to this time, but still
-		// restarts the plain leases.
+		// The counter is too far ahead of the clock. With this invalid time, the state machine
+		// leaves the counter alone, but still restarts the leases of sessionless locks.
 		seconds = math.MaxUint64
 	}
 	out, err := n.apply(l, []*command.Command{{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: seconds}}}})

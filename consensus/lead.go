@@ -39,9 +39,8 @@ func (n *Node) lead() {
 	}
 }
 
-// leading returns the term in which this node leads. It reads the term, then the state,
-// then the term again. A term only rises, so if both readings are equal, the node had
-// that term when the state was read.
+// leading returns the current term, and whether this node leads in it. The term is read both before
+// and after the state, to detect a term change in between.
 func (n *Node) leading() (uint64, bool) {
 	term := n.raft.CurrentTerm()
 	return term, n.leads(term)
@@ -89,8 +88,7 @@ func (n *Node) establish() *command.Command {
 	}}}
 }
 
-// rounds runs one round after another until the leadership ends, and returns the reason
-// for the end.
+// rounds commits batches of proposals until the leadership ends, and returns why it ended.
 func (l *Leadership) rounds() error {
 	n := l.node
 	for {

@@ -11,15 +11,12 @@ import (
 // methods are called on one goroutine. None may block, or make a call into Leadership that
 // waits.
 //
-// Lead and Admit are called while the state machine is locked. So they must not call
-// Node's StaleView, Inspect or Read. They must also not lock a mutex that another
-// goroutine holds while it calls one of these.
+// Lead and Admit run with the state machine's mutex held. To avoid deadlock, they must not call
+// Node's StaleView, Inspect or Read, or take any mutex that is held around such calls.
 type Leader interface {
-	// Admit checks a proposal just before its round. s is the state after all earlier
-	// rounds. touched says whether an earlier command of this round concerns the same
-	// session. If Admit returns a result, that is the answer, and the command is not
-	// logged. Such an answer is given at once, without a proof that this node still
-	// leads, so a successor may already have a newer state.
+	// Admit may answer a command without logging it, by returning a result. s is the state after
+	// all earlier batches. touched is true if an earlier command in this batch concerns the same
+	// session. The answer is sent without confirming leadership, so it may be stale.
 	Admit(c *command.Command, s *fsm.State, touched bool) *command.Result
 	// Event reports one effect of an applied command. Events arrive in log order.
 	Event(e fsm.Event)
@@ -28,13 +25,11 @@ type Leader interface {
 	Deposed()
 }
 
-// Asker asks the agent of a voter for its term. The agent implements it on the peer port.
-// If an answer does not name the right server id and cluster id, the method must return
-// an error.
+// Asker queries other voters' agents over the peer port. Its methods must return an error if the
+// answer has the wrong server id or cluster id.
 //
-// The question must be sent after the call begins: an answer that was already on its way
-// before the call proves nothing. AskTerm must return when ctx ends. Until it has
-// returned, the same server is not asked again.
+// AskTerm must send a new request: an answer already in flight does not prove current leadership.
+// It must return when ctx ends. Each server has at most one AskTerm in flight.
 type Asker interface {
 	AskTerm(ctx context.Context, server ServerID, address string) (term uint64, err error)
 	// AskVoter asks a voter where its log ends. If candidate is not nil, it also asks

@@ -12,8 +12,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// vitalFactor times QueueMax is the limit for vital proposals in the queue. They are
-// counted separately.
+// vitalFactor times QueueMax is the separate queue limit for releases, cancels and other proposals
+// with Vital set.
 const vitalFactor = 10
 
 // Leadership is one term in which this node leads. It starts when its Establish command has been
@@ -24,15 +24,14 @@ type Leadership struct {
 	term   uint64
 	leader Leader // used by the proposer only
 
-	// ctx is cancelled when the leadership ends. Questions that are asked on its behalf
-	// end with it.
+	// ctx is cancelled when the leadership ends, which cancels its requests to other voters.
 	ctx    context.Context
 	cancel context.CancelFunc
 
 	confirms confirmer
 
-	// configured is the index of the entry that has the latest list of members; 0: unknown.
-	// See Configuration.
+	// configured is the log index of the latest Raft configuration, or 0 if unknown. See
+	// Configuration.
 	configured atomic.Uint64
 
 	wake chan struct{} // signals that a proposal was queued
@@ -40,10 +39,11 @@ type Leadership struct {
 	mu    sync.Mutex // guards the fields below
 	ended bool
 	queue []queued
-	// deferAbove and deferred belong to DeferNewer. If deferAbove is 0, nothing is deferred.
+	// deferred holds proposals back during a version upgrade (see DeferNewer). deferAbove is 0
+	// otherwise.
 	deferAbove uint32
 	deferred   []queued
-	// ordinary and vital say how much of the queue belongs to each class of proposals.
+	// The queue usage of proposals without and with Proposal.Vital.
 	ordinary load
 	vital    load
 }
@@ -116,9 +116,9 @@ func (l *Leadership) enqueue(q ...queued) {
 	}
 }
 
-// DeferNewer is for a cluster whose version is about to be raised. Until Resume is called, a
-// command that needs a version above this one waits instead of being refused. All proposals
-// after it wait too, so that they keep their order. They count towards the queue's limits.
+// DeferNewer holds back commands that need a cluster version above version until Resume, instead of
+// refusing them. Call it just before raising the cluster version. Later proposals are held back
+// too, to keep the order. All count towards the queue's limits.
 func (l *Leadership) DeferNewer(version uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,12 +138,12 @@ func (l *Leadership) defers(p Proposal) bool {
 	return l.deferAbove != 0 && !p.NeverDeferred && (len(l.deferred) > 0 || command.KindVersion(p.Command) > l.deferAbove)
 }
 
-// fillsEntry reports whether the queue has as much as fits into an entry. The caller holds mu.
+// fillsEntry reports whether the queue holds enough for a full log entry. The caller holds mu.
 func (l *Leadership) fillsEntry() bool {
 	return len(l.queue) >= entryCommandsMax || l.ordinary.bytes+l.vital.bytes >= entryBytesMax
 }
 
-// class returns the load of ordinary or of vital proposals, and how many there may be.
+// class returns the queue usage and the count limit for proposals with or without Vital.
 func (l *Leadership) class(vital bool) (*load, int) {
 	if vital {
 		return &l.vital, vitalFactor * l.node.cfg.QueueMax
@@ -151,12 +151,11 @@ func (l *Leadership) class(vital bool) (*load, int) {
 	return &l.ordinary, l.node.cfg.QueueMax
 }
 
-// commandBytes returns the most bytes that a command can take in an entry: the command
-// itself, and the tag and the length of its field.
+// commandBytes returns an upper limit for a command's encoded size, including its protobuf tag and
+// length.
 func commandBytes(c *command.Command) int { return proto.Size(c) + 6 }
 
-// take removes the proposals of the next round from the queue, in order, and as many as
-// fit into an entry.
+// take dequeues the next batch: as many proposals as fit into one log entry.
 func (l *Leadership) take() []queued {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,8 +176,7 @@ func (l *Leadership) take() []queued {
 	return batch
 }
 
-// end makes Propose refuse all further proposals. It returns those that were queued and
-// never had a round.
+// end makes Propose refuse all further proposals, and returns the ones still queued.
 func (l *Leadership) end() []queued {
 	l.cancel()
 	l.mu.Lock()

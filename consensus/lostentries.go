@@ -8,23 +8,20 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// ErrEntriesLost is passed to Fatal if this server applied some entries and the leader
-// has other entries in their place. The applied entries had been committed, so a majority
-// of the disks had stored them. Since then some of those disks have lost them: a disk was
-// restored from a backup, or two servers ran on copies of one disk. The effects of those
-// entries (for example a lock that was granted) are undone.
+// ErrEntriesLost is passed to Fatal if the leader's log conflicts with entries that this server has
+// already applied. The cluster has then lost committed entries, and their effects, such as lock
+// grants. The cause is a disk restored from a backup, or two servers running on copies of one disk.
 var ErrEntriesLost = errors.New("the cluster has lost entries that were committed: look for a voter's disk that was restored or copied")
 
-// Every noteEvery, this server stores its applied index under the key storedApplied, so that it
-// still knows this after a restart. Older versions of the program ignore the key.
+// The applied index is saved in the stable store every noteEvery, so that it survives a restart.
+// Older versions ignore the key.
 const (
 	storedApplied = "RaftLockApplied"
 	noteEvery     = time.Second
 )
 
-// noteApplied stores the applied index whenever it has changed. It also checks whether this server
-// has verified its log by now (LogVerified). That must happen while there is a leader: when the
-// leader is gone, it is too late to ask.
+// noteApplied periodically stores the applied index. It also polls LogVerified, which needs a live
+// leader: at the next election it would be too late.
 func (n *Node) noteApplied() {
 	noted := n.notedApplied()
 	for n.pause(noteEvery) {
@@ -33,7 +30,7 @@ func (n *Node) noteApplied() {
 		if applied <= noted {
 			continue
 		}
-		err := n.raft.Write("note what was applied", func() error { return n.cfg.Stable.SetUint64([]byte(storedApplied), applied) })
+		err := n.raft.Write("store the applied index", func() error { return n.cfg.Stable.SetUint64([]byte(storedApplied), applied) })
 		if err != nil {
 			return
 		}
@@ -41,7 +38,7 @@ func (n *Node) noteApplied() {
 	}
 }
 
-// notedApplied returns what noteApplied wrote last; 0 if it has written nothing yet.
+// notedApplied returns the applied index saved in the stable store, or 0 if there is none.
 func (n *Node) notedApplied() uint64 {
 	noted, err := n.cfg.Stable.GetUint64([]byte(storedApplied))
 	if err != nil {
@@ -50,11 +47,10 @@ func (n *Node) notedApplied() uint64 {
 	return noted
 }
 
-// refuseCut returns an error if the log must not be cut from the given index on, because this
-// server has applied the entry there. If it obeyed, its state would keep the effect of entries that
-// no other server has. So the server stops, and cuts the log after its next start, when its
-// in-memory state no longer contains their effect. Only a snapshot may still contain that effect.
-// Then an operator has to decide (docs/operate.md).
+// refuseCut returns an error if truncating the log at from would delete applied entries, which
+// would make this replica's state diverge. The server then stops, and truncates after its restart,
+// when the state is rebuilt. If a snapshot already includes those entries, an operator has to
+// decide (docs/operate.md).
 func (n *Node) refuseCut(from uint64) error {
 	if !n.started.Load() {
 		return nil // raft is still starting; only a follower is told to cut its log

@@ -23,11 +23,12 @@ type machine struct {
 	refused error
 }
 
-// Changes follows the changes of locks.
+// Changes is notified of lock changes as entries are applied.
 type Changes interface {
 	// Applied is called with the changes that an entry has made.
 	Applied(index uint64, changes []fsm.Change)
-	// Restored is called when the state was replaced by one that has all entries up to index.
+	// Restored is called when the state is replaced, as from a snapshot. index is its last applied
+	// entry.
 	Restored(index uint64)
 }
 

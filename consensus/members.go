@@ -43,7 +43,7 @@ func suffrage(voter bool) raft.ServerSuffrage {
 func (n *Node) Servers() ([]Server, error) {
 	f := n.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
-		return nil, fmt.Errorf("read configuration: %w", err)
+		return nil, fmt.Errorf("read the Raft configuration: %w", err)
 	}
 	var out []Server
 	for _, s := range f.Configuration().Servers {
@@ -52,9 +52,8 @@ func (n *Node) Servers() ([]Server, error) {
 	return out, nil
 }
 
-// Configuration is Raft's list of members, as one leadership has read it in order to change
-// it. Each change names the list on which it was decided. If the list has changed since, raft
-// refuses the change. A Configuration is good for one change: after that, read the next one.
+// Configuration is a copy of Raft's member list, for making one change by compare-and-swap: raft
+// refuses the change if the list has changed since it was read. Read a new one for each change.
 type Configuration struct {
 	Servers []Server
 
@@ -62,16 +61,15 @@ type Configuration struct {
 	index      uint64 // the index of the log entry that has the list
 }
 
-// Configuration returns the list of members for the next change. If this leadership does
-// not know which entry of the log has that list, it first writes the list again, as it is:
-// the library tells an entry's index only to the caller that wrote it. So a change that was
-// decided in an earlier leadership names an older entry, and is refused.
+// Configuration returns the member list for the next change. If the list's log index is unknown, as
+// in a new leadership, it first rewrites the list unchanged, because the library returns that index
+// only to the writer. This also invalidates changes prepared in an earlier leadership.
 //
-// Configuration and the changes wait until they are done, until ctx ends or until
-// ApplyTimeout has passed. After ErrUnknown the change may still happen.
+// This method and those of Configuration block until they are done, ctx ends or ApplyTimeout
+// passes. After ErrUnknown the change may still happen.
 func (l *Leadership) Configuration(ctx context.Context) (*Configuration, error) {
-	// The index must be read before the list. If the list changes in between, the next
-	// change names an index that is too low, and is refused.
+	// Read the index before the list. If the list changes in between, the index is stale and raft
+	// safely refuses the next change.
 	index := l.configured.Load()
 	servers, err := l.node.Servers()
 	if err != nil {
@@ -122,9 +120,9 @@ func (c *Configuration) Remove(ctx context.Context, id ServerID) error {
 	})
 }
 
-// change makes one configuration change. raft accepts none while an earlier one is uncommitted. The
-// timeout for accepting it is shorter than an election, so the change cannot stay queued until this
-// server's next leadership.
+// change applies one membership change. raft blocks it while an earlier change is uncommitted. The
+// enqueue timeout is shorter than an election, so a blocked change cannot take effect in a later
+// term.
 func (c *Configuration) change(ctx context.Context, what string, id ServerID, do func(r *hraft.Raft, limit time.Duration) raft.IndexFuture) error {
 	l, n := c.leadership, c.leadership.node
 	if !n.leads(l.term) {
@@ -143,15 +141,12 @@ func (c *Configuration) change(ctx context.Context, what string, id ServerID, do
 	return nil
 }
 
-// Transfer hands the leadership to the given voter. If id is empty, it goes to the voter
-// that is most caught up. Proposals that arrive meanwhile are kept. If the transfer
-// works, they are answered with ErrNotLeading or ErrUnknown, as always when a leadership
-// ends.
+// Transfer hands the leadership to the given voter, or to the most up-to-date one if id is empty.
+// Proposals wait during the transfer. If it succeeds, they fail with ErrNotLeading or ErrUnknown.
 //
-// A leadership should try it only once, unless the agent is about to end anyway. Suppose
-// that a first transfer failed, and a second one goes to a server that is still away. raft
-// would then refuse every entry until that server is back (hashicorp/raft#696). That would
-// stop this node with hraft.ErrTransferStuck.
+// Call it at most once per term, unless the agent is about to exit. A second transfer to an
+// unreachable server makes raft refuse all entries until that server is back (hashicorp/raft#696),
+// which stops this node with hraft.ErrTransferStuck.
 func (n *Node) Transfer(ctx context.Context, id ServerID, addr string) error {
 	return n.await(ctx, "transfer leadership", id, func() raft.Future {
 		if id == "" {
@@ -161,9 +156,8 @@ func (n *Node) Transfer(ctx context.Context, id ServerID, addr string) error {
 	})
 }
 
-// await runs a library call that returns a future, and waits for the future's answer.
-// That answer may never come, so await also ends with ctx, after ApplyTimeout, or when the
-// node closes. The error names what was to be done, and to which server.
+// await calls do and waits for its future. A future may never resolve, so await also returns when
+// ctx ends, ApplyTimeout passes or the node closes. what and id prefix the error.
 func (n *Node) await(ctx context.Context, what string, id ServerID, do func() raft.Future) error {
 	err := n.awaitAnswer(ctx, do)
 	switch {

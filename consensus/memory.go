@@ -5,16 +5,15 @@ import (
 	"sync/atomic"
 )
 
-// Raft relies on voters that remember every vote and every entry that they acknowledged.
-// If a disk was restored from a backup, or belongs to a cloned machine, it has forgotten
-// some of them. Nothing in its content shows that.
+// This file protects against restored disks. Raft assumes that voters never lose a vote or an
+// acknowledged entry. A disk restored from a backup, or cloned, has lost some, and its content does
+// not show that.
 //
-// So after each start, a voter has not verified its log until a leader has brought it up to date.
-// Until then, its vote counts only if no server that it can reach has a newer log than the
-// candidate (checkmemory.go). Candidates ask for that with each vote that they get (election.go).
-// If a leadership was won with such a vote, it has a term that was never used before (newterm.go),
-// and begins by making the tokens jump (jumptokens.go), since some tokens may have been given out
-// and forgotten. And a server never deletes entries from its log that it has applied
+// After each start, a voter's log is therefore "unverified" until it has caught up with a leader.
+// Until then, its vote counts only if no reachable voter has a newer log than the candidate
+// (checkmemory.go). Candidates check this for each vote (election.go). A leader elected with such a
+// vote uses a never-used term (newterm.go), and advances the fencing token counter past any lost
+// grants (jumptokens.go). A server also never truncates entries that it has applied
 // (lostentries.go).
 //
 // One risk remains. Two hosts can hold the same lock if committed entries were lost from
@@ -25,39 +24,37 @@ import (
 type Memory int
 
 const (
-	// MemoryWhole means that a leader has brought this server up to date since it
-	// started, or that it never had anything to forget. Its vote counts.
+	// MemoryWhole means that the log is verified: the server has caught up with a leader since it
+	// started, or had no entries to lose. Its vote counts.
 	MemoryWhole Memory = iota
-	// MemoryDoubted means that no leader has brought this server up to date, and another server may
-	// have a newer log than the candidate. Its vote does not count.
+	// MemoryDoubted means that the log may have lost entries in a disk restore, and another server
+	// may have a newer log than the candidate. The vote is ignored.
 	MemoryDoubted
-	// MemoryBestKnown means that no leader has brought this server up to date, but no server that
-	// it can reach has a newer log than the candidate. Its vote counts, although something may have
-	// been forgotten.
+	// MemoryBestKnown means that the log may have lost entries in a disk restore, but no reachable
+	// voter has a newer log than the candidate (or the wait for one timed out). The vote counts.
 	MemoryBestKnown
 )
 
 // LogEnd is the term and index of the last entry in a server's log.
 type LogEnd struct{ Term, Index uint64 }
 
-// Compare compares two logs as Raft does: the log with the higher last term has more. If
-// the terms are equal, the longer log has more.
+// Compare orders two logs as Raft does: by last term, then by last index.
 func (e LogEnd) Compare(other LogEnd) int {
 	return cmp.Or(cmp.Compare(e.Term, other.Term), cmp.Compare(e.Index, other.Index))
 }
 
-// Voter is the answer of a voter's agent.
+// Voter is a voter's answer to Asker.AskVoter.
 type Voter struct {
 	// LogEnd is zero if the voter runs a version that does not report it.
 	LogEnd LogEnd
-	// Memory says whether the voter's vote counts for the candidate in the question. It
-	// is MemoryWhole if the question named no candidate.
+	// Memory says whether the vote counts for the candidate named in the request. It is MemoryWhole
+	// if none was named.
 	Memory Memory
 	// Leader is the leader as far as the voter knows. It is empty if the voter knows none, as while it
 	// is a candidate.
 	Leader ServerID
-	// SilentIn is what the voter's Node.SilentIn returns; 0 if it runs a version that does not
-	// report it.
+	// SilentIn is the term whose leader the voter considers dead or silent (Node.SilentIn). It is 0
+	// if there is none, or if the voter's version does not report it.
 	SilentIn uint64
 }
 
@@ -66,29 +63,28 @@ type memory struct {
 	// verified is true if a leader has brought this server up to date, or if it had no entries that
 	// it could have lost. It stays true until the next start.
 	verified atomic.Bool
-	// goal is the index up to which a leader had applied the log, when this agent first
-	// heard of a leader after its start. It is 0 until then.
+	// goal is the index that this server must apply to verify its log: the first applied index that
+	// a leader reported after this server's start. It is 0 until then.
 	goal atomic.Uint64
-	// unverifiedTerm is the last term in which this server asked for votes before it had verified its
-	// log, or got a vote from a server that had not verified its own.
+	// unverifiedTerm is the last term in which this server's candidacy involved an unverified log:
+	// its own, or that of a server that voted for it.
 	unverifiedTerm atomic.Uint64
 
-	// The two reasons for which this server leaves an election to others: another voter has a newer
-	// log than the candidate, or too few voters answer (see CheckMemory).
+	// Timers for the two reasons to withhold a vote: another voter has a newer log than the
+	// candidate, or too few voters answer (see CheckMemory).
 	longerLog, fewVoters reasonToWait
 	preVotes             preVotes
 }
 
-// LogVerified reports whether this server has verified its log (MemoryWhole): it has applied
-// everything that a leader had applied when this agent first heard from one after Open. A founding
-// member whose stores are still empty has nothing to verify.
+// LogVerified reports whether this server's log is known to have lost no committed entries, as it
+// could in a disk restore. That holds once it has caught up with a leader after Open. A server that
+// bootstraps a cluster with empty stores is verified from the start.
 func (n *Node) LogVerified() bool {
 	if n.memory.verified.Load() {
 		return true
 	}
-	// A leader has told this agent, after its start, how far it had applied the log.
-	// Everything that this server acknowledged before the start lies before that index.
-	// So once this server has applied the log up to there, it has everything again.
+	// The leader's applied index, reported after our start, covers every committed entry that we
+	// could have lost. The log is verified once we have applied up to that index.
 	n.memory.goal.CompareAndSwap(0, n.cfg.LeaderApplied())
 	goal := n.memory.goal.Load()
 	if goal == 0 || !n.started.Load() || n.raft.AppliedIndex() < goal {

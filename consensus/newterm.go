@@ -9,15 +9,13 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
-// unusedTerm returns a term that was never used before. It is for an election that is decided by a
-// server that has not verified its log. The servers may have forgotten an earlier election with the
-// same term, and the leader of that term may still exist out of reach, with entries of its own.
-// Raft compares logs by their terms, so with two leaders of one term the replicas would differ for
-// ever.
+// unusedTerm returns a Raft term that was never used before, for an election that depends on a
+// server with an unverified log. After a disk restore, the next term may already have had a leader,
+// now unreachable. Two leaders in one term would make the replicas diverge forever, because Raft
+// compares entries by term and index only.
 //
-// So such an election uses the clock's milliseconds as its term. No cluster holds
-// elections so often that its terms get that high, so all earlier terms are lower. If the given
-// term is already as high as the clock was a moment ago, or higher, it is returned as it is.
+// The new term is the Unix time in milliseconds, which is far above any term reached by counting
+// elections. A term that is already close to that value, or above it, is returned unchanged.
 func (n *Node) unusedTerm(term uint64) uint64 {
 	now := n.cfg.Wall()
 	since := now.Add(-unverifiedTimeouts * n.cfg.ElectionTimeout)
@@ -27,17 +25,17 @@ func (n *Node) unusedTerm(term uint64) uint64 {
 	return uint64(now.UnixMilli())
 }
 
-// ErrOutgrown means that this server must not start by itself. Its disk says that it is the only
-// voter, but the cluster has others by now. So the disk was restored to a time before the cluster
-// grew. The server would elect itself, and make the others delete all that they have stored since.
-// It may start when a leader says that it is a member (Config.Led). If that leader dies before it
-// has sent the server anything, the server leads alone all the same.
+// ErrOutgrown means that the disk was restored from before the cluster grew: it lists this server
+// as the only voter, but there are others now. The server must not start on its own, because it
+// would elect itself and overwrite their newer entries. It may start once a leader tells it to
+// (Config.Led). A risk remains: if that leader dies before sending anything, the server still
+// elects itself.
 var ErrOutgrown = errors.New("the data directory is out of date: it lists this server as the only voter, but the cluster has other voters now")
 
-// renewTermOfOnlyVoter moves to an unused term if this server is the only voter. Such a server asks
-// no other server before it leads, but its standbys may have entries that it has forgotten. It must
-// be called before raft reads its term. It returns ErrOutgrown if another server votes and has a
-// newer log.
+// renewTermOfOnlyVoter stores a never-used term if this server is the only voter. A single voter
+// elects itself without asking anybody, but after a disk restore its non-voters may have entries
+// that it has lost. Call this before raft reads its term. It returns ErrOutgrown if another voter
+// has a newer log.
 func (n *Node) renewTermOfOnlyVoter() error {
 	term, err := n.cfg.Stable.GetUint64([]byte(hraft.StoredTerm))
 	if err != nil || term == 0 {

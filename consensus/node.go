@@ -38,8 +38,8 @@ type Node struct {
 
 	contacts contacts
 	memory   memory
-	// leaderDied is the last term whose leader had died, or was silent, when this node started an
-	// election.
+	// leaderDied is the last term in which this node started an early election to replace a dead or
+	// silent leader.
 	leaderDied atomic.Uint64
 	foundEnded atomic.Pointer[finding] // the last time that LeaderLost found a leader gone
 
@@ -47,12 +47,12 @@ type Node struct {
 	stopping  atomic.Bool                // Fatal was called, and not for hraft.ErrTransferStuck
 	givenUp   atomic.Uint64              // the last term that this node gave up as the leader
 	yields    atomic.Bool                // this node has just given up leading, so it does not become a candidate
-	current   atomic.Pointer[Leadership] // established and not deposed; nil: this node does not lead
+	current   atomic.Pointer[Leadership] // nil unless this node leads and has applied its Establish
 	traced    atomic.Pointer[roundTrace] // the times of the current round; nil if nobody records them
 
 	notify    chan bool     // raft's notifications; drain reads them
 	changed   chan struct{} // signals that something about leadership changed
-	probes    chan struct{} // the proposer receives from it at each turn of its loop; see Probe
+	probes    chan struct{} // liveness checks of the proposer's loop; see Probe
 	closing   chan struct{}
 	raftEnded chan struct{} // closed when raft has ended
 	leadEnded chan struct{} // closed when lead has ended
@@ -95,7 +95,7 @@ func Open(cfg Config) (*Node, error) {
 		<-drained
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	n.memory.verified.Store(!cfg.Added && !n.HasState()) // a first member has nothing that it could have forgotten
+	n.memory.verified.Store(!cfg.Added && !n.HasState()) // a new cluster's first members have no entries to lose
 	n.started.Store(true)
 	n.spawn(n.noteApplied)
 	n.spawn(n.replaceSilent)
@@ -121,7 +121,7 @@ func (n *Node) start() (err error) {
 		return err
 	}
 	if err := n.renewTermOfOnlyVoter(); err != nil {
-		return fmt.Errorf("prepare the only voter: %w", err)
+		return fmt.Errorf("renew the Raft term of the only voter: %w", err)
 	}
 	n.raft, err = hraft.Start(cfg, n.machine, hraft.Hooks{
 		Log: n.log, Notify: n.notify, Fatal: n.fatal, Go: n.spawn, Closing: n.closing,
@@ -130,9 +130,9 @@ func (n *Node) start() (err error) {
 	return err
 }
 
-// drain reads raft's notifications about leadership, because raft's main loop blocks
-// while they are unread. It ignores their value. lead reads raft's state and term
-// instead: these also show a leadership that was lost and won again in between.
+// drain reads raft's leadership notifications, because raft's main loop blocks while they are
+// unread. It only wakes lead, which reads raft's state and term itself, and so also notices a
+// leadership that was lost and regained.
 func (n *Node) drain() {
 	for {
 		select {
@@ -163,7 +163,8 @@ func (n *Node) close() error {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		// Wait for lead first: it gives the round in flight a moment to be answered.
+		// Wait for lead before shutting raft down, so that the entry in flight has a moment to
+		// commit.
 		<-n.leadEnded
 		_ = n.raft.Shutdown().Error()
 		close(n.raftEnded)

@@ -7,16 +7,16 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// If several processes want one lock, each asks for it again as soon as it has released it. Such a
-// request is patient: it only joins the lock's queue, so a short delay does not matter. It does not
-// start a round, but joins the next round that another command starts, such as the current holder's
-// release. So each hand-off of the lock takes one round instead of two (decision 0011).
+// An acquire of a held lock is called patient: it only joins the lock's queue, so a short delay
+// does not matter. It waits briefly to share a log entry with the next command, typically the
+// holder's release. Each hand-off of a contended lock then takes one commit instead of two
+// (decision 0011).
 
-// patientMax is how long patient commands wait for another command to start a round.
+// patientMax is how long acquires of held locks wait to share a log entry with another command.
 const patientMax = 5 * time.Millisecond
 
-// waitForUrgent waits while all queued commands are patient, but for patientMax at most. It returns
-// false if leadership may have changed or the node closes.
+// waitForUrgent delays the next batch, for at most patientMax, while the queue has only acquires
+// that would wait anyway. It returns false if leadership may have changed or the node closes.
 func (l *Leadership) waitForUrgent() bool {
 	timer := time.After(patientMax)
 	for seen := 0; ; {
@@ -37,16 +37,16 @@ func (l *Leadership) waitForUrgent() bool {
 	}
 }
 
-// peek returns the queue, and whether it fills an entry. Only the proposer calls it, because only the
-// proposer takes commands out of the queue.
+// peek returns the queue without copying it, and whether it fills a log entry. Only the proposer
+// may call it, because nothing else dequeues.
 func (l *Leadership) peek() (queue []queued, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.queue, l.fillsEntry()
 }
 
-// allPatient reports whether all of the commands are patient. The proposer calls it between two rounds, so the
-// state says who has each lock now.
+// allPatient reports whether every command would only join a lock's wait queue. It runs between
+// commits, so the state is current.
 func (l *Leadership) allPatient(queue []queued) (all bool) {
 	l.node.machine.inspect(func(s *fsm.State) {
 		all = !slices.ContainsFunc(queue, func(q queued) bool { return !s.JoinsQueue(q.Command) })

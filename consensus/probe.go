@@ -10,16 +10,13 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
-// Probe returns nil when raft's main loop, the state machine and the proposer have each
-// answered. These parts make progress by themselves as long as the node works at all.
-// Probe needs no quorum and writes nothing, so it also succeeds on a voter that is cut
-// off from the others. If a log store hangs, Probe notices it as soon as raft writes to
-// the store.
+// Probe is a liveness check: it returns nil once raft's main loop, the state machine and the
+// proposer have each answered. It needs no quorum and writes nothing, so it also succeeds on a
+// partitioned voter. It detects a hung log store as soon as raft writes to the store.
 //
-// Probe waits until ctx ends at the latest, and its error then names the part that did
-// not answer. The question to that part goes on waiting until the part answers or the
-// node closes, so callers should run only one Probe at a time. ErrClosed means that the
-// node is closed or that its store has failed.
+// If ctx ends first, the error names the part that did not answer. A goroutine may stay blocked on
+// that part, so run only one Probe at a time. ErrClosed means that the node is closed or that its
+// store has failed.
 func (n *Node) Probe(ctx context.Context) error {
 	for _, part := range []struct {
 		name string
@@ -36,10 +33,9 @@ func (n *Node) Probe(ctx context.Context) error {
 	return nil
 }
 
-// probeLoop asks raft's main loop whether this node leads. The answer does not matter,
-// only that the loop gives one. Followers and candidates say no at once. A leader says
-// yes with the next answers of its followers. A leader that has lost its followers says
-// no when its lease has ended.
+// probeLoop checks that raft's main loop responds, by calling VerifyLeader and ignoring the result.
+// Followers and candidates answer at once. A leader answers after its followers do, or when its
+// lease expires.
 func (n *Node) probeLoop(ctx context.Context) error {
 	return n.runProbe(ctx, func() error {
 		if err := hraft.Wait(n.raft.VerifyLeader(), n.raftEnded); errors.Is(err, raft.ErrRaftShutdown) {
@@ -73,8 +69,8 @@ func (n *Node) runProbe(ctx context.Context, ask func() error) error {
 	}
 }
 
-// probeProposer waits for the next turn of the proposer's loop. That takes at most one
-// round, and a round takes at most ApplyTimeout.
+// probeProposer waits for the next iteration of the proposer's loop, which takes at most
+// ApplyTimeout.
 func (n *Node) probeProposer(ctx context.Context) error {
 	select {
 	case n.probes <- struct{}{}:
@@ -86,8 +82,8 @@ func (n *Node) probeProposer(ctx context.Context) error {
 	}
 }
 
-// answerProbe answers a probe, if one is waiting. The proposer calls it at every turn of
-// its loops. Where a loop waits for other things, it receives from n.probes itself.
+// answerProbe answers a pending Probe without blocking. The proposer calls it in every loop
+// iteration, and also selects on n.probes while idle.
 func (n *Node) answerProbe() {
 	select {
 	case <-n.probes:

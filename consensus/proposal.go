@@ -13,13 +13,13 @@ import (
 var (
 	// ErrNotLeading means that this node does not lead, or has not applied its Establish
 	// yet. Nothing was applied, so it is safe to ask the leader.
-	ErrNotLeading = errors.New("not leading")
+	ErrNotLeading = errors.New("this server is not the leader")
 	// ErrQueueFull means that the proposal queue has reached its limit. Nothing was
 	// proposed.
 	ErrQueueFull = errors.New("proposal queue full")
-	// ErrUnknown means that, after the proposal was made, the leadership ended or the
-	// maximum waiting time passed. The command may have been applied, may still be
-	// applied, or may never be. To find out, ask the next leader with the same sequence.
+	// ErrUnknown means that leadership was lost, or a timeout expired, after the command was
+	// proposed. It may or may not take effect. To find out, retry with the same sequence number at
+	// the next leader.
 	ErrUnknown = errors.New("outcome unknown")
 	// ErrNoQuorum means that too few voters answered in time.
 	ErrNoQuorum = errors.New("no quorum")
@@ -35,11 +35,11 @@ type Proposal struct {
 	// proposer goroutine calls it, in log order, right after it has called Leader.Event
 	// for each event of that command. Done must not block.
 	Done func(*command.Result, error)
-	// Vital proposals (releases, cancels, ends, reconciles) are not refused because of
-	// load from other proposals. They have a limit of their own, which is ten times as
-	// high.
+	// Vital marks releases, cancels, session ends and reconciles. They have a separate queue limit,
+	// ten times as high, so that other load cannot get them refused.
 	Vital bool
-	// NeverDeferred proposals overtake the proposals that wait because of Leadership.DeferNewer.
+	// NeverDeferred exempts the proposal from being held back during a version upgrade
+	// (Leadership.DeferNewer).
 	NeverDeferred bool
 	// Span, if it is not nil, gets a child span for each step of the proposal: queue,
 	// append, replicate, apply. The caller owns Span and ends it in Done.

@@ -16,8 +16,8 @@ const (
 	entryBytesMax = command.EntryBytesMax - 64
 )
 
-// round puts one batch of proposals through the log and answers all of them. If it
-// returns an error, the leadership ends.
+// round commits one batch of proposals as one log entry, and answers each of them. An error ends
+// the leadership.
 func (l *Leadership) round(batch []queued) error {
 	batch = l.admit(batch)
 	if len(batch) == 0 {

@@ -7,18 +7,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// If the leader's whole host is lost, no connection is refused, so nothing proves that the leader is
-// gone. Raft's followers notice it at random times, one to two heartbeat timeouts apart, and nobody
-// can win an election until a majority has noticed it.
+// This file speeds up failover when the leader's whole host is lost, so that no connection is
+// refused. In plain Raft, each follower times out after a random one to two heartbeat timeouts, and
+// no election can succeed until a majority has.
 //
-// So a voter that has heard nothing from the leader for silentAfter asks the other voters. If a
-// majority has heard nothing either, one of them starts an election at once, as when the leader's
-// process has died (deadleader.go).
+// Here, a voter that has heard nothing from the leader for silentAfter asks the other voters. If a
+// majority has heard nothing either, one of them starts an election at once, as in deadleader.go.
 //
-// Nearly all of these elections would happen anyway, however busy the hosts are. A leader steps
-// down if no majority answers within its LeaderLease. If it was paused, it steps down when it
-// continues, unless answers arrive before it checks. LeaderLease is at most one heartbeat timeout.
-// silentAfter adds the heartbeat interval (up to a fifth of that timeout) and some network latency.
+// This adds almost no needless elections, even under load, because such a leader steps down anyway:
+// it has had no quorum for its LeaderLease, which is at most one heartbeat timeout. (A paused
+// leader steps down on resuming, unless answers arrive first.) silentAfter adds a margin for the
+// heartbeat interval (up to a fifth of that timeout) and network latency.
 
 // silentAfter returns how long a voter must hear nothing before it considers the leader silent.
 func (n *Node) silentAfter() time.Duration { return n.cfg.HeartbeatTimeout * 5 / 4 }

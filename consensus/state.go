@@ -8,14 +8,14 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// This file has what a caller can ask a replica about itself and about the state.
+// This file has a replica's read-only methods.
 
 // HasState reports whether this replica has ever belonged to a cluster, that is, whether
 // it has a log, a snapshot or a term.
 func (n *Node) HasState() bool { return n.raft.LastIndex() > 0 || n.raft.CurrentTerm() > 0 }
 
-// Term returns raft's current term. An agent answers with it when a leader asks for the
-// term (design section 5). Raft writes a term to disk before Term returns it.
+// Term returns raft's current term, which is already on disk. Agents report it when a leader
+// confirms its leadership (design section 5).
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
 // LeaderAddr returns the id and address of the leader, as far as this replica knows. Both
@@ -65,11 +65,9 @@ func (n *Node) Inspect(f func(*fsm.State)) { n.machine.inspect(f) }
 // before the call (a linearizable read). Its errors are those of Leadership.Confirm. It
 // is safe to repeat.
 //
-// Read takes the view after the confirm, and the view is complete for these reasons. What
-// an earlier leader acknowledged comes before this leadership's Establish in the log, and
-// this node has applied that Establish. What this leadership acknowledged, this node had
-// applied before. And the confirm proves that no later leadership existed at some time
-// after the call.
+// The view is taken after Confirm, which proves that no newer leader existed at the time of the
+// call. It has all writes of earlier leaders, because they precede this leader's applied Establish
+// in the log. It has this leader's writes, because they are applied before they are acknowledged.
 func (n *Node) Read(ctx context.Context) (*fsm.View, error) {
 	l := n.current.Load()
 	if l == nil {

@@ -13,14 +13,13 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// roundTrace records the times of one round, for tracing. They are taken on raft's own
-// goroutines, which know nothing about rounds. So the round's entry is recognized by the
-// address of its first byte, because raft passes the bytes on without copying them. If
-// nobody traces a round, its *roundTrace is nil and records nothing.
+// roundTrace records when one log entry was stored and applied, for tracing. The times are taken on
+// raft's goroutines, which recognize the entry by the address of its first byte: raft does not copy
+// the data. A nil *roundTrace records nothing.
 type roundTrace struct {
 	begun time.Time
 
-	mu                             sync.Mutex // guards the rest: raft may go on after a round was given up
+	mu                             sync.Mutex // guards the rest: raft may still write after a timeout
 	entry                          *byte
 	storing, stored, applying, end time.Time
 }
@@ -98,9 +97,8 @@ func (s *roundTrace) watch(entry []byte) {
 // isEntry reports whether l is the round's entry. The caller holds mu.
 func (s *roundTrace) isEntry(l *raft.Log) bool { return len(l.Data) > 0 && &l.Data[0] == s.entry }
 
-// applies is called before an entry is applied. If it is the round's entry, applies
-// records the time. The caller must call the returned function after the entry was
-// applied: it records that time.
+// applies records the start time of applying l, if l is the traced entry. Call the returned
+// function afterwards, to record the end time.
 func (s *roundTrace) applies(l *raft.Log) (applied func()) {
 	if s == nil {
 		return func() {}

@@ -8,9 +8,8 @@ type preVoting interface {
 	raft.WithPreVote
 }
 
-// transport applies our rules to what this server sends, before package hraft gets the transport. A
-// leader that gave up sends nothing (giveup.go). A vote counts only if the voter's log can be
-// relied on (election.go).
+// transport wraps the Raft transport with two rules: a leader that has stepped down sends nothing
+// (giveup.go), and a vote is ignored if the voter's log may have lost entries (election.go).
 type transport struct {
 	preVoting
 	node *Node

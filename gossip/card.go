@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// Limits on the contents of a card. Even if every field has its full length, a card
-// fits into the 512 bytes that memberlist allows for the tags of a node.
+// Size limits for an agent's gossip tags. At these sizes, the tags still fit into the 512 bytes
+// that memberlist allows per node.
 const (
 	nameBytesMax    = 128
 	addressBytesMax = 140
@@ -73,10 +73,9 @@ func (c card) tags() map[string]string {
 	return tags
 }
 
-// node returns the name that the agent has in Serf. It contains the incarnation, so
-// that each start of the agent is a new node. With the same name an agent could not
-// return at a new address at once: memberlist refuses that until it is sure that the
-// old node is dead.
+// node returns the agent's Serf node name. It includes the incarnation, so each restart is a new
+// node. Otherwise memberlist would refuse a changed address until it had declared the old node
+// dead.
 //
 // Danger: the name must not contain a slash. Serf dials a failed node as NAME/ADDRESS,
 // and memberlist cuts this text at the first slash. So a node with a slash in its name
@@ -85,8 +84,7 @@ func (c card) node() string {
 	return c.name + "#" + strconv.FormatUint(c.incarnation, 16)
 }
 
-// readCard reads the card of a member and checks it. The member may be anybody, so
-// nothing in the card can be trusted.
+// readCard parses and validates a member's tags, which are untrusted input.
 func readCard(m *serf.Member) (card, error) {
 	c := card{
 		name:      m.Tags[tagName],
@@ -99,20 +97,20 @@ func readCard(m *serf.Member) (card, error) {
 	}
 	var err error
 	if c.incarnation, err = strconv.ParseUint(m.Tags[tagIncarnation], 16, 64); err != nil {
-		return card{}, errors.New("its incarnation tag is not a number")
+		return card{}, errors.New("the member's incarnation tag is not a number")
 	}
 	if c.started, err = strconv.ParseInt(m.Tags[tagStarted], 36, 64); err != nil {
-		return card{}, errors.New("its start time tag is not a number")
+		return card{}, errors.New("the member's start time tag is not a number")
 	}
 	switch {
 	case !isName(c.name):
-		return card{}, errors.New("its name tag is not a valid agent name")
+		return card{}, errors.New("the member's name tag is not a valid agent name")
 	case c.node() != m.Name:
-		return card{}, errors.New("its node name does not match its tags")
+		return card{}, errors.New("the member's Serf node name does not match its tags")
 	case !isAddress(c.address):
-		return card{}, errors.New("its peer address is not host:port")
+		return card{}, errors.New("the member's peer address is not host:port")
 	case !isID(c.serverID), !isID(c.clusterID):
-		return card{}, errors.New("its server id or cluster id is invalid")
+		return card{}, errors.New("the member's server id and cluster id must each be at most 64 visible ASCII characters")
 	}
 	return c, nil
 }
@@ -134,7 +132,7 @@ func isAddress(address string) bool {
 	return err == nil && number > 0
 }
 
-// isID also accepts an empty id, which means that there is none yet.
+// isID validates a server or cluster id. Empty is valid, and means not assigned yet.
 func isID(id string) bool { return isVisibleASCII(id, idBytesMax) }
 
 // isVisibleASCII accepts only ASCII characters that are visible, so no spaces.

@@ -28,9 +28,8 @@ type Config struct {
 	// have the same name, a warning is logged, and the Members of other agents have
 	// only the newer one.
 	Name string
-	// Incarnation is a random number that is drawn at each start of the agent. Danger:
-	// if an agent comes back with its old number, the others cannot distinguish it from
-	// its former start.
+	// Incarnation is a random number that must be new at each start of the agent. Otherwise the
+	// other agents cannot tell the new process from the old one.
 	Incarnation uint64
 
 	// Bind is the IP address or host name to listen on, without a port. A host name
@@ -59,18 +58,18 @@ type Config struct {
 	// this agent. It may use the network. If it is nil, the answer is always no.
 	SameCluster func(ctx context.Context, host netip.Addr) bool
 
-	// Guard decides which other agents belong to this cluster. If it is nil, everybody does,
-	// and all is sent in plaintext.
+	// Guard authenticates other agents and encrypts the traffic. If it is nil, everybody is
+	// accepted, in plaintext.
 	Guard Guard
 	// Plaintext: Guard also accepts agents without a key.
 	Plaintext bool
-	// Stranger is the error of Guard's connections if the other side answered, but does not
-	// belong to this cluster. Errors are compared with errors.Is.
+	// Stranger is the error (matched with errors.Is) that Guard's connections return if the peer
+	// answers, but does not belong to this cluster.
 	Stranger error
 
 	Log *slog.Logger
-	// Reports says whether this agent logs joins, leaves and failures at level info. One agent of a
-	// cluster should; the others log it at level debug. If it is nil, the answer is always yes.
+	// Reports returns whether to log joins, leaves and failures at level info instead of debug.
+	// Only one agent per cluster should. If it is nil, the level is info.
 	Reports func() bool
 
 	// JoinRetryMin is the initial delay between attempts to join a target. It doubles after each
@@ -81,12 +80,11 @@ type Config struct {
 	JoinRetryAlone time.Duration
 	// JoinRetryMax is the maximum delay while it sees others. The default is 30 s.
 	JoinRetryMax time.Duration
-	// JoinCheck is the interval between checks of the targets, with new DNS lookups,
-	// while all of them are in view. The default is 30 s.
+	// JoinCheck is how often the join targets are resolved and checked again while all of them are
+	// live members. The default is 30 s.
 	JoinCheck time.Duration
-	// LeaveTimeout limits the time in which Run tells the others that this agent
-	// leaves. An agent that does not get this message in time notices the end as a
-	// failure. The default is 2 s.
+	// LeaveTimeout limits how long Run broadcasts this agent's leave. Agents that miss the
+	// broadcast see a failure instead. The default is 2 s.
 	LeaveTimeout time.Duration
 }
 
@@ -127,7 +125,7 @@ func (c Config) Validate() error {
 	}
 	bad(c.Log == nil, "Log must not be nil")
 	for _, d := range []time.Duration{c.JoinRetryMin, c.JoinRetryAlone, c.JoinRetryMax, c.JoinCheck, c.LeaveTimeout} {
-		bad(d <= 0, "durations must be above zero")
+		bad(d <= 0, "the join retry delays, JoinCheck and LeaveTimeout must be above zero")
 	}
 	bad(c.JoinRetryMin > c.JoinRetryAlone || c.JoinRetryAlone > c.JoinRetryMax,
 		"join retry delays must be in ascending order, got min %s, alone %s, max %s", c.JoinRetryMin, c.JoinRetryAlone, c.JoinRetryMax)

@@ -15,13 +15,12 @@
 // # What it promises
 //
 //   - Members, All, Changed, Address and Publish do not wait for Serf or the network.
-//   - Members has one entry for each agent name, and always one for this agent. If an
-//     agent was started several times, the entry is for a start that is alive, and for
-//     the newest of those. If different agents use the same name, a warning is logged,
-//     and All has each of them.
-//   - An agent may come back under its name with another address or another server id.
-//     The others see this as soon as the gossip arrives. They need not notice first
-//     that the old start is dead.
+//   - Members has one entry for each agent name, and always one for this agent. After restarts, the
+//     entry is for the newest live incarnation. If different agents use the same name, a warning is
+//     logged, and All has each of them.
+//   - An agent may come back under its name with another address or another server id. The others
+//     see this as soon as the gossip arrives, without waiting for the old incarnation to be
+//     declared dead.
 //   - Agents find each other as long as one join target can be reached. This is true
 //     after a full outage, after a partition, and after all addresses have changed.
 //     Names are resolved again at each attempt. Join adds an agent that is no target.
@@ -42,8 +41,8 @@
 // be reported as alive. No lock may depend on this. Serf's user events and queries are
 // not used; those that arrive are dropped.
 //
-// The newest start of an agent is found by the wall clock of its host. If that clock
-// was set back, the older start is reported until it is seen to have failed.
+// Incarnations are ordered by their host's wall clock. If that clock was set back, the older
+// incarnation is reported until it is declared failed.
 //
 // # Threads
 //
@@ -58,7 +57,7 @@
 //     this agent has found any;
 //   - watchKeys publishes the ids of this agent's keys when they change;
 //   - the transport has one that unseals packets, one that accepts connections, and one for
-//     each connection that has not proved yet who it is.
+//     each connection that has not authenticated yet.
 //
 // Serf and memberlist start about fifteen goroutines of their own. Shutdown tells them
 // to end, but does not wait for all of them. A last probe, or an answer to a connection

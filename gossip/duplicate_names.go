@@ -19,15 +19,13 @@ const (
 
 // duplicateNames warns if several living agents have the same name.
 //
-// A restart looks the same for some time: until the others notice that the old start is
-// dead, both starts seem to be alive. So duplicateNames waits before it warns. It waits
-// only a short time if the two have different server ids and different addresses,
-// because a restart does not look like that.
+// It delays the warning, because after a restart the old and the new incarnation both look alive
+// until the failure is detected. The delay is short if they differ in both server id and address,
+// which a restart does not normally cause.
 type duplicateNames struct {
 	after time.Duration
-	// Times for each name. since: when several living starts were first seen.
-	// surelySince: when two of them were first seen that cannot be a restart. warned:
-	// when the last warning was logged.
+	// Per name: when a duplicate was first seen (since), when a restart was ruled out
+	// (surelySince), and when the last warning was logged (warned).
 	since, surelySince, warned map[string]time.Time
 }
 
@@ -64,8 +62,7 @@ func (t *duplicateNames) due(name string, now time.Time) bool {
 	return now.Sub(t.since[name]) >= t.after || ok && now.Sub(two) >= surelyDuplicateAfter
 }
 
-// findDifferentAgents returns two starts that cannot be a restart of the same agent, or
-// nil if there are none.
+// findDifferentAgents returns two nodes that cannot be incarnations of the same agent, or nil.
 func findDifferentAgents(starts []sighting) []sighting {
 	for i, one := range starts {
 		for _, other := range starts[i+1:] {

@@ -12,17 +12,16 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// exchangePauses are the pauses before each exchange, after an agent has found others.
+// exchangePauses are the delays before each extra state sync, once an agent has found its first
+// peer.
 var exchangePauses = []time.Duration{time.Second, time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second}
 
 // exchanger runs a few extra full state syncs (push/pull) with random agents, after this agent
 // has found its first peer.
 //
-// The reason is that Serf retransmits an update only a few times, and how often depends
-// on the size of the pool at that moment. While many agents start together, the pool is
-// still small and changes quickly, so some updates do not reach every agent. Serf
-// repairs this with such an exchange every 30 seconds, but the first start of a cluster
-// should not have to wait for that.
+// This speeds up a cluster's first start. Serf scales its retransmits with the pool's current size,
+// so while many agents start together, some updates miss some agents. Serf's own sync repairs that
+// only every 30 seconds.
 type exchanger struct {
 	pool *Pool
 	dial func(address string) error

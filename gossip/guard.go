@@ -8,11 +8,10 @@ import (
 // Guard decides which connections and packets come from agents of this cluster. Its
 // methods are called from any goroutine.
 type Guard interface {
-	// Dial connects to the agent at addr, through the given function, and proves to it
-	// who this agent is.
+	// Dial connects to the agent at addr with the given function, and authenticates.
 	Dial(ctx context.Context, addr string, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error)
-	// Accept makes the agent that dialled conn prove who it is. The caller has set a
-	// deadline, and uses the result instead of conn. After an error, conn is closed.
+	// Accept authenticates an incoming connection. The caller has set a deadline, and uses the
+	// result instead of conn. After an error, conn is closed.
 	Accept(conn net.Conn) (net.Conn, error)
 	// Seal encrypts a packet for all agents that have a key in common with this agent,
 	// and Unseal decrypts one. If agents without a key are accepted, Unseal also takes

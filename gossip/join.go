@@ -17,15 +17,14 @@ import (
 const (
 	// unreachableWarningInterval is the interval between warnings that no target can be joined.
 	unreachableWarningInterval = time.Minute
-	// headStart is the time between the first attempts at two targets. One answer usually brings
-	// all other targets into view, and then they need not be dialled.
+	// headStart staggers the first attempts to join each target. One successful join usually
+	// reveals all other targets, which then need not be dialled.
 	headStart = 50 * time.Millisecond
 )
 
-// joiner keeps this agent connected to its join targets, as long as the agent runs.
-// Serf alone would not be enough. If Serf cannot reach a node for a day, it forgets the
-// node. After a restart it remembers no nodes at all. And it dials only addresses that
-// it has seen before.
+// joiner keeps this agent connected to its join targets while the agent runs. Serf alone does not:
+// it forgets a node after a day without contact, forgets all nodes on restart, and dials only
+// addresses that it has seen before.
 //
 // Each target has its own goroutine and backoff. A DNS cache may name dead addresses for half a
 // minute, and dialling those must not hold up a target that works.
@@ -40,7 +39,7 @@ type joiner struct {
 	strangers   strangers
 }
 
-// targetAddresses has the current addresses of a target, and says which are in view.
+// targetAddresses has a join target's resolved addresses, split by whether a live member is there.
 type targetAddresses struct {
 	missing, inView []netip.AddrPort
 }
@@ -51,8 +50,8 @@ func newJoiner(p *Pool, dial func(string) error) *joiner {
 }
 
 func (j *joiner) run(ctx context.Context) {
-	// Order and pauses are random, so that agents that lost each other at the same moment do not
-	// all dial one target at the same moment. The incarnation is a random number.
+	// Randomize order and delays, seeded by the random incarnation, so that agents do not all dial
+	// one target at once after an outage.
 	seeds := rand.New(rand.NewPCG(j.pool.cfg.Incarnation, 0))
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -65,11 +64,11 @@ func (j *joiner) run(ctx context.Context) {
 	}
 }
 
-// follow joins one target whenever it is not in view, until ctx ends.
+// follow joins one target whenever it is not a live member, until ctx ends.
 //
-// A target may answer and still not be in view, because the address belongs to NAT or to a load
-// balancer such as a Kubernetes Service. It is retried with the same backoff as after a failure:
-// the first answers may have come from this agent itself, or from only a part of the cluster.
+// Behind NAT or a load balancer, such as a Kubernetes Service, a target may answer but never appear
+// as a member. It is retried with the same backoff as after a failure: the first answers may have
+// come from this agent itself, or from only a part of the cluster.
 func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 	cfg := j.pool.cfg
 	var pause time.Duration
@@ -93,22 +92,23 @@ func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 			wait = pause
 		}
 		if j.waitForLoss(ctx, jitter(random, wait), l) {
-			// Without this pause, a view that changes all the time would make this agent join all the time.
+			// Rate-limit joins in case members keep flapping.
 			pause = 0
 			sleep(ctx, jitter(random, cfg.JoinRetryMin))
 		}
 	}
 }
 
-// resolveTarget resolves a target again and compares its addresses with the view.
+// resolveTarget resolves a join target, and checks which of its addresses belong to live members.
 func (j *joiner) resolveTarget(ctx context.Context, t target) (l targetAddresses, err error) {
 	found, err := j.pool.resolve(ctx, t.host)
 	v, own := j.pool.view.Load(), j.pool.gossipAddress()
 	for _, ip := range found {
 		at := netip.AddrPortFrom(ip, j.pool.cfg.portOf(t))
 		if usual := netip.AddrPortFrom(ip, defaultPort); t.port == 0 && (v.reachable[usual] || at == own && ip.IsLoopback()) {
-			// Several agents can share a loopback address only if each has its own
-			// port. So a target without a port cannot mean this agent itself.
+			// Use the default port if a member is already there. Also use it if a loopback target
+			// would be this agent itself: the target must mean another local agent, on another
+			// port.
 			at = usual
 		}
 		switch {
@@ -127,7 +127,7 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 	random.Shuffle(len(missing), func(a, b int) { missing[a], missing[b] = missing[b], missing[a] })
 	for _, at := range missing {
 		if ctx.Err() != nil || j.pool.view.Load().reachable[at] {
-			continue // it is known now, from an agent that was just joined
+			continue // cancelled, or an earlier join has revealed this member
 		}
 		failed := j.dial(at.String())
 		isStranger := j.pool.isStranger(failed)
@@ -167,11 +167,9 @@ func (j *joiner) anyOutOfView(addresses []netip.AddrPort) bool {
 	return slices.ContainsFunc(addresses, func(at netip.AddrPort) bool { return !v.reachable[at] })
 }
 
-// mayTryDefaultPort reports whether to try port 7946 on a host that does not answer at
-// another port. It is possible that this agent has another port than the rest of its
-// cluster. But 7946 may also belong to another cluster on the same hosts. Joining that
-// one would make one pool of two clusters, so the agent on that host is first asked for
-// its cluster.
+// mayTryDefaultPort reports whether to fall back to port 7946 on a host that does not answer at
+// another port. It first checks that the host's agent is in our cluster: another cluster may use
+// 7946 on the same hosts, and joining it would merge the two gossip pools.
 func (j *joiner) mayTryDefaultPort(ctx context.Context, at netip.AddrPort) bool {
 	return at.Port() != defaultPort && j.pool.cfg.SameCluster != nil && j.pool.cfg.SameCluster(ctx, at.Addr())
 }
@@ -189,8 +187,8 @@ func (j *joiner) warnUnreachable(err error) {
 	}
 }
 
-// waitForLoss waits for d. It returns true early if an agent is lost: the last other agent in
-// view, or one at an address of the target.
+// waitForLoss waits for d. It returns true early if this agent loses its last live peer, or a
+// member at one of the target's addresses.
 func (j *joiner) waitForLoss(ctx context.Context, d time.Duration, l targetAddresses) bool {
 	wasAlone, timer := j.alone(), time.After(d)
 	for {

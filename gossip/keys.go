@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// Each agent tells the others the ids of its keys, so that an administrator can see which
-// agents have a new key already, and so that agents know who can open a sealed packet.
+// Each agent gossips the ids of its keys. They show an administrator which agents have a new key,
+// and show agents which peers can decrypt their packets.
 const (
 	keyIDBytes = 4
 	keysMax    = 4
 )
 
-// keyIDs has the ids of an agent's keys, each with keyIDBytes bytes. The text form would
-// take more than twice the space, and the tags have little.
+// keyIDs is an agent's key ids, concatenated in binary, keyIDBytes each. Text would take more than
+// twice as much of the limited tag space.
 type keyIDs string
 
 // packKeyIDs takes the ids as text. It skips invalid ones.
@@ -28,7 +28,7 @@ func packKeyIDs(ids []string) keyIDs {
 	return readKeyIDs(packed.String())
 }
 
-// readKeyIDs reads a tag. A later release may have more keys; only the first ones count.
+// readKeyIDs parses the key ids tag. It ignores ids beyond keysMax, which a later release may send.
 func readKeyIDs(tag string) keyIDs {
 	whole := len(tag) - len(tag)%keyIDBytes
 	return keyIDs(tag[:min(whole, keysMax*keyIDBytes)])
@@ -69,9 +69,9 @@ func (p *Pool) watchKeys(ctx context.Context) {
 	}
 }
 
-// getsPlaintext reports whether packets for a node are not sealed. This is so if agents
-// without a key are accepted, and the node says that it has none of this agent's keys.
-// Until the node has said something, its packets are sealed.
+// getsPlaintext reports whether to send a node unencrypted packets: only if plaintext is allowed,
+// and the node's tags show no key in common with this agent. Packets to unknown nodes are
+// encrypted.
 func (p *Pool) getsPlaintext(node string) bool {
 	return p.cfg.Plaintext && p.view.Load().cannotUnseal[node]
 }

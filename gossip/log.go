@@ -13,9 +13,9 @@ import (
 // has sent.
 const lineBytesMax = 1024
 
-// serfLog passes the log lines of Serf and memberlist on to slog, at level debug. Every agent
-// gets some for each change of any other, and every packet from an unknown node can cause one.
-// This package has its own log lines for what an operator has to know.
+// serfLog forwards the log lines of Serf and memberlist to slog at level debug, because they are
+// noisy: any membership change or unknown packet can cause one. This package logs what an operator
+// needs itself.
 type serfLog struct{ log *slog.Logger }
 
 func newSerfLogger(to *slog.Logger) *log.Logger {
@@ -60,7 +60,7 @@ func (p *Pool) logChanges(old, next []Member) {
 	}
 }
 
-// describeChange returns "" if the agent has only published something new.
+// describeChange returns the log message for a member's change, or "" if only its tags changed.
 func describeChange(was, m Member, known bool) string {
 	switch {
 	case !known:

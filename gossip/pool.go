@@ -17,35 +17,33 @@ import (
 )
 
 var (
-	// ErrListen: the gossip port could not be opened. The text has the reason and names
-	// the flags. When the reason is gone, call Run on a new Pool.
+	// ErrListen means that the gossip port could not be opened. The wrapping error has the cause
+	// and the flags to change. To retry, call Run on a new Pool.
 	ErrListen = errors.New("gossip cannot listen")
 	// ErrRan: Run was called before. A Pool can run only once.
 	ErrRan = errors.New("the gossip pool has already run")
 )
 
-// refreshInterval is how often a name that is used twice is checked again. That check measures
-// time, so it must run even when nothing changes.
+// refreshInterval is how often duplicate agent names are rechecked. The warning is delayed, so the
+// check must run even without membership changes.
 const refreshInterval = 5 * time.Second
 
-// Building a view, and reacting to it, takes time in proportion to the number of members. So
-// watchMembers sleeps after each view, pauseShare per member and pauseMax at most. Changes during
-// the sleep are batched into the next view.
+// watchMembers sleeps after each update of the member list, for pauseShare per member and at most
+// pauseMax, because an update's cost grows with the number of members. Changes during the sleep are
+// batched.
 const (
 	pauseShare = 2 * time.Millisecond
 	pauseMax   = time.Second
 )
 
 const (
-	// duplicateAfter: if two starts with the same name are both alive for this long,
-	// they are two agents. Before that, it may be one agent that has restarted. Serf
-	// needs up to this time to notice that the old start is dead, in a pool of a few
-	// hundred members.
+	// duplicateAfter is how long two nodes with the same agent name must both be alive to count as
+	// two agents, and not as a restart. In a pool of a few hundred, Serf can need this long to
+	// detect a failure.
 	duplicateAfter = 60 * time.Second
-	// surelyDuplicateAfter is the same for two starts that have different addresses and
-	// different server ids. There is only one other explanation for them: the host has
-	// moved and lost its disk, and its agent ended without telling the others. With
-	// refreshInterval added, the warning comes in less than ten seconds.
+	// surelyDuplicateAfter replaces duplicateAfter if the two nodes differ in both address and
+	// server id. A restart looks like that only if the agent crashed, moved and lost its disk. Even
+	// with refreshInterval added, the warning comes within ten seconds.
 	surelyDuplicateAfter = 4 * time.Second
 )
 
@@ -79,8 +77,8 @@ type Pool struct {
 	// stopped has the names of the agents that have left, by server id, as long as Serf
 	// keeps them.
 	stopped map[string]string
-	// strangers maps the addresses of join targets that are strangers to the reasons.
-	// targetsTried: every target was tried once.
+	// strangers maps join targets that belong to another cluster to their errors. targetsTried is
+	// true once every target has been tried.
 	strangers    map[netip.AddrPort]string
 	targetsTried bool
 
@@ -132,33 +130,30 @@ func New(cfg Config) (*Pool, error) {
 // slice.
 func (p *Pool) Members() []Member { return slices.Clone(p.view.Load().members) }
 
-// All returns the entries of Members, and also every other living agent that uses the
-// name of an entry. These follow directly after that entry, the newest first. They are
-// different agents because they have another server id and another address. This should
-// never happen in a pool, but if it does, each of them may be a voter.
+// All returns Members plus any live agents that share a member's name but have another server id
+// and address. These follow that member, newest first. Duplicate names are a misconfiguration, but
+// each such agent may be a voter.
 func (p *Pool) All() []Member { return slices.Clone(p.view.Load().all) }
 
-// Changed returns a channel that is closed as soon as the result of All changes after
-// this call, or that of Strangers.
+// Changed returns a channel that is closed at the next change in the result of All or Strangers.
 func (p *Pool) Changed() <-chan struct{} { return p.view.Load().changed }
 
-// Address returns the newest known peer address of a Raft server. If several agents
-// claim its id, the result is the address of a living one, and of the one that was
-// started last. For this agent's own server id it is always this agent's own address.
+// Address returns the newest known peer address of a Raft server. If several agents claim the id,
+// it prefers a live one, and then the last started. This agent's own id always maps to its own
+// address.
 func (p *Pool) Address(serverID string) (string, bool) {
 	address, ok := p.view.Load().servers[serverID]
 	return address, ok
 }
 
-// Claims returns the peer addresses of all other living agents that say they are that
-// Raft server. After a restart of this agent, its former start is among them for some
-// seconds.
+// Claims returns the peer addresses of all other live agents that advertise serverID. For some
+// seconds after a restart, they include this agent's previous incarnation.
 func (p *Pool) Claims(serverID string) []string {
 	return slices.Clone(p.view.Load().claims[serverID])
 }
 
-// NameOfStopped returns the name of the agent that had a Raft server and has left within the last
-// hour, or "". Such an agent is not in Members.
+// NameOfStopped returns the name of the agent with serverID if it left within the last hour, or "".
+// Such an agent is not in Members.
 func (p *Pool) NameOfStopped(serverID string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -168,9 +163,9 @@ func (p *Pool) NameOfStopped(serverID string) string {
 // Ready returns a channel that is closed as soon as others can join this agent.
 func (p *Pool) Ready() <-chan struct{} { return p.ready }
 
-// Join joins the agent at ip:port once, in addition to the join targets. That merges the two pools for
-// good, so the caller must know that the agent is the right one. ctx ends only the wait for Run;
-// the connection has its own timeout.
+// Join joins the agent at ip:port once, in addition to the join targets. This merges the two gossip
+// pools permanently, so the caller must check the agent's cluster first. ctx limits only the wait
+// for Run to start; the connection has its own timeout.
 func (p *Pool) Join(ctx context.Context, address string) error {
 	select {
 	case <-p.ready:
@@ -193,10 +188,9 @@ func (p *Pool) gossipAddress() netip.AddrPort {
 	return p.self.gossip
 }
 
-// Publish tells the other agents which Raft server this agent is, which cluster it
-// says it belongs to, and whether that server is switched off. An empty id means that there is none yet. An id must have at most
-// 64 bytes of printable ASCII without spaces. Otherwise Publish logs an error and
-// publishes nothing.
+// Publish gossips this agent's server id, its cluster id, and whether its Raft server is off. An
+// empty id means none yet. An id must have at most 64 bytes of printable ASCII without spaces.
+// Otherwise Publish logs an error and publishes nothing.
 //
 // Publish may be called before Run and while it runs. The values of the last call are
 // the ones that count.
@@ -270,10 +264,11 @@ func (p *Pool) Run(ctx context.Context) error {
 	work.Go(func() { p.sendCard(ctx, s) })
 	work.Go(func() { p.watchKeys(ctx) })
 	dial := func(address string) error {
-		// Serf's own Join runs one call at a time, and needs seconds for a host that is powered
-		// off. What it adds matters only to nodes that come back under their old name.
+		// Bypass Serf's Join: it serializes calls, and blocks for seconds on a host that is powered
+		// off. Its extra work matters only to nodes that rejoin under their old name, which ours
+		// never do.
 		_, err := s.Memberlist().Join([]string{address})
-		// memberlist's error is only a text. The transport has the error that it came from.
+		// memberlist flattens errors to text, so get the original error from the transport.
 		if stranger := sockets.takeStranger(address); err != nil && stranger != nil {
 			return stranger
 		}
@@ -370,8 +365,7 @@ func (p *Pool) updateView(members []serf.Member, unreadable *unreadableCards) {
 	report()
 }
 
-// sendCard passes the newest card to Serf, which waits until it has been sent to some
-// members.
+// sendCard passes this agent's latest tags to Serf, whose SetTags blocks until they are broadcast.
 func (p *Pool) sendCard(ctx context.Context, s *serf.Serf) {
 	sent := s.LocalMember().Tags
 	for {
@@ -385,8 +379,7 @@ func (p *Pool) sendCard(ctx context.Context, s *serf.Serf) {
 			continue
 		}
 		sent = tags
-		// An error only means that the wait was too long. Serf continues to send the
-		// card.
+		// An error is only a broadcast timeout. Serf keeps gossiping the tags.
 		if err := s.SetTags(tags); err != nil {
 			p.log.Debug("broadcasting the tags timed out", slog.Any(key.Error, err))
 		}

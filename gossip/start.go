@@ -15,16 +15,14 @@ const (
 	// eventsMax is how many events can wait for drain. Serf's own buffer has room for
 	// about a thousand more.
 	eventsMax = 256
-	// keepReplaced is how long Serf keeps the failed start of an agent that has been
-	// started again. Without it, an agent that restarts every second would become a
-	// thousand nodes.
+	// keepReplaced is how long Serf keeps the failed node of an agent that has since restarted.
+	// Without this limit, an agent in a crash loop would leave thousands of nodes.
 	keepReplaced = 2 * time.Minute
 	// keepForwarder is how long Serf keeps a failed agent that never votes. The sidecar of a deleted
 	// pod never returns, and a forwarder that does return joins by itself.
 	keepForwarder = time.Minute
-	// keepLeft is how long Serf keeps a node that has left. Other agents that missed
-	// this can learn it from this agent. Nothing else needs the node, because its name
-	// is never used again.
+	// keepLeft is how long Serf keeps a node that has left, so that agents that missed the leave
+	// can still learn of it. Node names are never reused.
 	keepLeft = time.Hour
 	// resolveTimeout limits the lookup of one name.
 	resolveTimeout = 5 * time.Second
@@ -36,12 +34,12 @@ const (
 func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf, *transport, error) {
 	bind, err := p.resolveOne(ctx, p.cfg.Bind)
 	if err != nil {
-		return nil, nil, fmt.Errorf("gossip address to listen on: %w: change --bind", err)
+		return nil, nil, fmt.Errorf("resolve the gossip address to listen on: %w: change --bind", err)
 	}
 	advertise := bind
 	if p.cfg.Advertise != "" {
 		if advertise, err = p.resolveOne(ctx, p.cfg.Advertise); err != nil {
-			return nil, nil, fmt.Errorf("gossip address to advertise: %w: change --advertise", err)
+			return nil, nil, fmt.Errorf("resolve the gossip address to advertise: %w: change --advertise", err)
 		}
 	}
 	logger := newSerfLogger(p.cfg.Log)
@@ -78,10 +76,8 @@ func (p *Pool) serfConfig(at netip.AddrPort) *serf.Config {
 	c.Init()
 	c.NodeName, c.Tags = self.node(), self.tags()
 	c.LogOutput = nil
-	// With this option, Serf would let the members vote on a name that two nodes use,
-	// and the loser would shut down. It is not needed: node names are unique, because
-	// they contain the incarnation, and this package itself checks the names of the
-	// agents.
+	// Serf's name conflict resolution would shut down the losing node. It is not needed: node names
+	// include the incarnation, and this package checks agent names itself.
 	c.EnableNameConflictResolution = false
 	c.DisableCoordinates = true
 	c.ReconnectTimeoutOverride = nodeRetention{p}
@@ -92,12 +88,13 @@ func (p *Pool) serfConfig(at netip.AddrPort) *serf.Config {
 
 	m := memberlist.DefaultLANConfig()
 	m.LogOutput = nil
-	// The library allocates 64 KiB to compress each packet, even a ping. It reads both kinds of packets.
+	// Compression allocates 64 KiB per packet, even for a ping. Compressed packets are still
+	// accepted.
 	m.EnableCompression = false
 	m.AdvertiseAddr, m.AdvertisePort = at.Addr().String(), int(at.Port())
 	m.BindPort = int(at.Port())
-	// memberlist never sends a message that is larger than a packet. The longest card makes
-	// one of about 750 bytes.
+	// Leave room for the encryption overhead. memberlist never sends a message larger than this
+	// buffer, but even the longest tags need only about 750 bytes.
 	m.UDPBufferSize -= p.guard.Sealed()
 	c.MemberlistConfig = m
 	return c
@@ -141,7 +138,7 @@ func (p *Pool) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 		return nil, fmt.Errorf("look up %s: %w", host, err)
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("look up %s: it has no address", host)
+		return nil, fmt.Errorf("look up %s: the name has no IP address", host)
 	}
 	found = found[:min(len(found), addressesMax)]
 	for i, ip := range found {

@@ -12,11 +12,10 @@ import (
 )
 
 const (
-	// strangerMemory is how long a join target counts as a stranger after it has answered
-	// as one. It is longer than the pauses of joining, so that one lost answer does not
-	// make the target forgotten.
+	// strangerMemory is how long a join target is remembered as belonging to another cluster. It
+	// exceeds the join retry delay, so one lost answer does not clear the record.
 	strangerMemory = 2 * time.Minute
-	// strangerWarningInterval is the interval between warnings about the same stranger.
+	// strangerWarningInterval is the interval between warnings about the same foreign join target.
 	strangerWarningInterval = 10 * time.Minute
 )
 
@@ -28,7 +27,7 @@ type stranger struct {
 	warned   time.Time
 }
 
-// strangers has the join targets that are strangers. Only the joiner uses it.
+// strangers tracks the join targets that belong to another cluster. Only the joiner uses it.
 type strangers struct {
 	log   *slog.Logger
 	known map[netip.AddrPort]stranger
@@ -51,8 +50,8 @@ func (s *strangers) note(at netip.AddrPort, isStranger bool, err error) {
 	s.known[at] = known
 }
 
-// list forgets the targets that have not answered for a long time, and returns the reasons
-// of the others.
+// list drops targets not heard from for strangerMemory, and returns the error text for each
+// remaining one.
 func (s *strangers) list() map[netip.AddrPort]string {
 	maps.DeleteFunc(s.known, func(_ netip.AddrPort, known stranger) bool { return time.Since(known.answered) >= strangerMemory })
 	why := make(map[netip.AddrPort]string, len(s.known))
@@ -74,7 +73,8 @@ func (p *Pool) Strangers() (found []string, complete bool) {
 	return slices.Clone(v.strangers), v.targetsTried
 }
 
-// targetsWereTried notes that every target was tried, and which ones are strangers.
+// targetsWereTried records that every join target was tried, and which ones belong to another
+// cluster.
 func (p *Pool) targetsWereTried(strangers map[netip.AddrPort]string) {
 	p.mu.Lock()
 	p.strangers, p.targetsTried = strangers, true

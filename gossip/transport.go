@@ -29,11 +29,10 @@ const (
 	bindTries = 10
 )
 
-// transport carries what memberlist sends and receives. It uses the sockets of
-// memberlist's own transport, and lets nothing pass that the guard does not accept.
+// transport wraps memberlist's network transport with the Guard's authentication and encryption.
 //
-// The connections that it has dialled are closed when Run must end, so that nothing waits
-// for a peer that hangs.
+// Outgoing connections are closed when Run's context ends, so that a hung peer cannot delay
+// shutdown.
 //
 // Danger: its methods must not call Serf or memberlist, which may hold a lock.
 type transport struct {
@@ -45,8 +44,7 @@ type transport struct {
 	// plaintext reports whether the packets for a node are not sealed.
 	plaintext func(node string) bool
 	log       *slog.Logger
-	// running ends when Run must end. It is a field because the methods of memberlist's
-	// interface have no context.
+	// running is Run's context. It is a field because memberlist's interface passes no context.
 	running context.Context
 
 	packets   chan *memberlist.Packet
@@ -65,8 +63,8 @@ type transport struct {
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// listen opens the UDP and the TCP socket. Port 0 takes any free port. From then on, p watches
-// the lines of logger for failures of UDP.
+// listen opens the UDP and the TCP socket. Port 0 takes any free port. It also hooks logger, to
+// detect blocked UDP from memberlist's log lines.
 func listen(running context.Context, bind string, port int, p *Pool, logger *log.Logger) (*transport, error) {
 	logger.SetOutput(udpFilter{p, logger.Writer()})
 	tries := 1
@@ -108,8 +106,8 @@ func (t *transport) WriteTo(b []byte, address string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: address})
 }
 
-// WriteToAddress implements memberlist.NodeAwareTransport. memberlist always gives the name
-// of the node: that of a member, or the one that a ping brought.
+// WriteToAddress implements memberlist.NodeAwareTransport. memberlist always sets a.Name, from its
+// member list or from the ping that it answers.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if !t.plaintext(a.Name) {
 		b = t.guard.Seal(b)
@@ -159,8 +157,8 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	return &conn{Conn: c, transport: t, to: a, release: context.AfterFunc(t.running, func() { c.Close() })}, nil
 }
 
-// noteStranger remembers an error that shows that a stranger is at an address. Only joins
-// have no node name.
+// noteStranger stores err if it shows that a join target belongs to another cluster. Joins are the
+// only dials without a node name.
 func (t *transport) noteStranger(a memberlist.Address, err error) {
 	if a.Name == "" && t.isStranger(err) {
 		t.strangers.Store(a.Addr, err)
@@ -213,7 +211,8 @@ func (t *transport) Shutdown() (err error) {
 	t.shutdown.Do(func() {
 		close(t.closing)
 		t.undecided.Close()
-		// The sockets wait until somebody has taken what they have received.
+		// sockets.Shutdown blocks until pending packets and connections are read, so stop the
+		// readers only afterwards.
 		err = t.sockets.Shutdown()
 		close(t.closed)
 		t.work.Wait()
@@ -221,7 +220,7 @@ func (t *transport) Shutdown() (err error) {
 	return err
 }
 
-// conn is a connection that this agent has dialled. It is closed when Run must end.
+// conn is an outgoing connection. It is closed when Run's context ends.
 type conn struct {
 	net.Conn
 	transport *transport
@@ -229,7 +228,7 @@ type conn struct {
 	release   func() bool
 }
 
-// Read also notices if the other side answers that it does not belong to this cluster.
+// Read also records an error that shows that the peer belongs to another cluster.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil {

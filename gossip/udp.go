@@ -26,8 +26,8 @@ const (
 // that a packet could not be sent. It reports these in no other way. The submatch is the agent's name.
 var udpFailure = regexp.MustCompile(`^\[\w+\] memberlist: (?:Was able to connect to (.{1,128})#\w+ over TCP but UDP probes failed|.*write udp .*: operation not permitted)`)
 
-// udpWatch finds out from memberlist's log that UDP is blocked, and logs that once in place of a
-// line for each packet. It may be used from any goroutine.
+// udpWatch detects blocked UDP from memberlist's log lines, so that one warning is logged instead
+// of one per packet. It is safe for concurrent use.
 type udpWatch struct {
 	mu       sync.Mutex // guards the rest
 	last     time.Time  // of the last failure
@@ -49,8 +49,8 @@ func (f udpFilter) Write(line []byte) (int, error) {
 	return f.next.Write(line)
 }
 
-// failed counts a failure, and reports whether it is the one that shows that UDP is blocked.
-// agent is empty if the packet did not leave this host.
+// failed counts a UDP failure, and returns true when the count reaches udpFailuresMin. agent is
+// empty if the packet did not leave this host.
 func (w *udpWatch) failed(agent string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// unreadableMax is how many nodes are remembered whose card could not be read. When
-// there are more, all of them are forgotten, and may then be logged once more.
+// unreadableMax limits the set of nodes already logged for invalid tags. When it is full, it is
+// cleared, so a node may be logged again.
 const unreadableMax = 256
 
-// unreadableCards logs each node whose card could not be read, but only once.
+// unreadableCards logs each node with invalid tags once.
 type unreadableCards struct {
 	log  *slog.Logger
 	seen map[string]bool

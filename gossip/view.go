@@ -20,13 +20,13 @@ type Member struct {
 	// ServerID is the id of its data directory. It is empty until the agent has
 	// published one.
 	ServerID string
-	// ClusterID is the cluster that it says it belongs to; empty if there is none.
+	// ClusterID is the cluster id that the agent advertises; empty if there is none.
 	ClusterID string
 	// Forwarder: the agent is configured never to vote.
 	Forwarder bool
 	// NoRaft: the agent could vote, and says that it runs no Raft server now.
 	NoRaft bool
-	// Incarnation is a random number that is drawn at each start.
+	// Incarnation is a random number, new at each start of the agent.
 	Incarnation uint64
 	// Alive is false if Serf thinks that the agent has failed. Such an agent stays in
 	// the view for up to a day, a forwarder for a minute. An agent that has left is not in the view any more.
@@ -39,7 +39,7 @@ type Member struct {
 // nil if the agent has none.
 func (m Member) Keys() []string { return m.keys.texts() }
 
-// A sighting is one node in Serf, which is one start of an agent.
+// A sighting is one Serf node: one incarnation (process start) of an agent.
 type sighting struct {
 	card   card
 	gossip netip.AddrPort
@@ -61,8 +61,8 @@ func (s sighting) member() Member {
 	}
 }
 
-// isBetterThan reports whether the view should show s rather than other: a living start
-// before a failed one, and then the newer one.
+// isBetterThan reports whether to prefer s over other: alive before failed, then the later start
+// time.
 func (s sighting) isBetterThan(other sighting) bool {
 	if s.alive != other.alive {
 		return s.alive
@@ -87,22 +87,21 @@ type view struct {
 	reachable map[netip.AddrPort]bool
 	// others is the number of living nodes without this one.
 	others int
-	// duplicates has the names that several living starts share, with these starts.
+	// duplicates maps each agent name that several live nodes share to those nodes.
 	duplicates map[string][]sighting
 	// cannotUnseal has the names in Serf of the nodes that have no key in common with this
 	// agent.
 	cannotUnseal map[string]bool
-	// strangers and targetsTried are the results of Pool.Strangers.
+	// strangers lists the join targets of another cluster. targetsTried is true once every target
+	// has been tried. See Pool.Strangers.
 	strangers    []string
 	targetsTried bool
-	// changed is closed when this view is replaced by one whose fields all,
-	// strangers or targetsTried are different.
+	// changed is closed when a newer view differs in the field all, strangers or targetsTried.
 	changed chan struct{}
 }
 
-// newView makes a view. It has no side effects. seen has every node except this agent.
-// self is passed separately, because this package knows the agent's own card better
-// than Serf does.
+// newView builds a view, without side effects. seen has every node except this agent. self is
+// passed separately, because Serf's copy of our own tags may lag.
 func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) *view {
 	v := &view{
 		members:   make([]Member, 0, len(seen)+1),
@@ -148,8 +147,8 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 	return v
 }
 
-// addName adds the starts that have one name. For this agent's own name, the view always shows this
-// agent, because it knows that it is alive itself.
+// addName adds the nodes that share one agent name, and picks the one that Members shows. For this
+// agent's own name, that is always self.
 func (v *view) addName(starts []*sighting, self *sighting) {
 	shown := starts[0]
 	for _, s := range starts[1:] {
@@ -176,9 +175,8 @@ func (v *view) addName(starts []*sighting, self *sighting) {
 	}
 }
 
-// distinctAgents returns shown, which is the sighting that Members shows, and then the
-// starts that belong to other agents, the newest first. Each agent is in the result
-// only once.
+// distinctAgents returns one node per distinct agent among nodes with the same name: shown first,
+// then the others, newest first.
 func distinctAgents(shown sighting, starts []sighting) []sighting {
 	starts = slices.Clone(starts)
 	slices.SortFunc(starts, func(a, b sighting) int {
@@ -199,17 +197,15 @@ func distinctAgents(shown sighting, starts []sighting) []sighting {
 	return found
 }
 
-// mayBeSameAgent reports whether two living starts with the same name may be the same
-// agent, which was started again. If one of them has published no server id yet, they
-// may be. If the server ids differ, the data directory may be new; but then the address
-// must be the same, because the new start has taken the place of the old one.
+// mayBeSameAgent reports whether two live nodes with the same name may be one restarted agent. They
+// may if they have the same server id, if either has none yet, or if they have the same address (a
+// restart with a new data directory).
 func (s sighting) mayBeSameAgent(other sighting) bool {
 	a, b := s.card, other.card
 	return a.serverID == "" || b.serverID == "" || a.serverID == b.serverID || a.address == b.address
 }
 
-// replaced reports whether the view shows another start of the card's agent that is
-// alive.
+// replaced reports whether c's agent is alive under a different incarnation.
 func (v *view) replaced(c card) bool {
 	i, ok := slices.BinarySearchFunc(v.members, c.name, func(m Member, name string) int { return strings.Compare(m.Name, name) })
 	return ok && v.members[i].Alive && v.members[i].Incarnation != c.incarnation

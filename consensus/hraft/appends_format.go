@@ -31,11 +31,11 @@ const (
 	messageMax = lengthBytes + 1<<16 - 1
 )
 
-// errMalformed means that a message does not have the format.
-var errMalformed = errors.New("malformed message")
+// errMalformed means that a message is truncated or has trailing bytes.
+var errMalformed = errors.New("malformed AppendEntries message")
 
-// putRequest returns a request as a message, in the memory of buffer if that is large enough.
-// It returns false if the request is too large for a message.
+// putRequest encodes a request, reusing buffer if possible. It returns false if the request exceeds
+// messageMax.
 func putRequest(buffer []byte, q *raft.AppendEntriesRequest) ([]byte, bool) {
 	m := beginMessage(buffer, q.RPCHeader)
 	m = putText(putNumbers(m, q.Term), q.Leader) //lint:ignore SA1019 the library still fills it in
@@ -51,7 +51,7 @@ func putRequest(buffer []byte, q *raft.AppendEntriesRequest) ([]byte, bool) {
 	return endMessage(m), len(m) <= messageMax
 }
 
-// getRequest reads what readMessage has returned. It copies the bytes, so the caller may reuse m.
+// getRequest decodes a request from readMessage. It copies the bytes, so the caller may reuse m.
 func getRequest(m []byte) (*raft.AppendEntriesRequest, error) {
 	f := fields{rest: m}
 	q := &raft.AppendEntriesRequest{
@@ -66,7 +66,7 @@ func getRequest(m []byte) (*raft.AppendEntriesRequest, error) {
 	return q, f.end()
 }
 
-// putAnswer returns raft's answer as a message, in the memory of buffer if that is large enough.
+// putAnswer encodes raft's response, reusing buffer if possible.
 func putAnswer(buffer []byte, answer raft.RPCResponse) []byte {
 	a, ok := answer.Response.(*raft.AppendEntriesResponse)
 	if !ok { // raft has refused the request's protocol version, and gives only an error
@@ -80,8 +80,8 @@ func putAnswer(buffer []byte, answer raft.RPCResponse) []byte {
 	return endMessage(putText(m, failure))
 }
 
-// getAnswer reads what readMessage has returned. If raft gave an error with the answer, getAnswer
-// returns it.
+// getAnswer decodes a response from readMessage into a. It returns the remote server's error, if
+// any.
 func getAnswer(m []byte, a *raft.AppendEntriesResponse) error {
 	f := fields{rest: m}
 	got := raft.AppendEntriesResponse{
@@ -140,7 +140,7 @@ func numberOf(b bool) uint64 {
 // fields reads the fields of a message, one after the other.
 type fields struct {
 	rest    []byte
-	missing bool // the message ended before a field did
+	missing bool // a field was truncated
 }
 
 func (f *fields) number() uint64 {

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// receiver passes the messages of other servers to raft's main loop: appends from their own
-// connections (see appends_send.go), and everything that the library's transport receives.
+// receiver merges incoming RPCs into one channel for raft's main loop: AppendEntries from the
+// dedicated connections (see appends_send.go), and everything from the library's transport.
 type receiver struct {
 	log      *slog.Logger
 	appends  net.Listener
@@ -74,7 +74,7 @@ func (r *receiver) accept(ctx context.Context) {
 	}
 }
 
-// serve answers the appends of one connection until that fails.
+// serve answers AppendEntries requests on one connection until an error occurs.
 func (r *receiver) serve(ctx context.Context, conn net.Conn) error {
 	if _, err := io.WriteString(conn, appendsGreeting); err != nil {
 		return err

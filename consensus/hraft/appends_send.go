@@ -20,12 +20,12 @@ import (
 // The library's transport still carries all other messages. It also carries appends that are too
 // large for the format, and those for agents of older versions.
 
-// askAgainAfter is how long we use the library's transport for a server that has refused a
-// connection for appends, before we try again.
+// askAgainAfter is how long we fall back to the library's transport after a server has refused the
+// dedicated AppendEntries connection.
 const askAgainAfter = 10 * time.Second
 
 // errUseLibrary means that an append was not sent, and that the library's transport has to send it.
-var errUseLibrary = errors.New("this append needs the library's transport")
+var errUseLibrary = errors.New("AppendEntries must fall back to the Raft library's transport")
 
 // appendSender sends appends to other servers. Its methods are safe for concurrent use.
 type appendSender struct {
@@ -42,7 +42,7 @@ type appendPeer struct {
 	refused time.Time     // when the server last refused a connection
 }
 
-// appendConn is a connection for appends. It carries one at a time.
+// appendConn is a dedicated AppendEntries connection. It has one request in flight at a time.
 type appendConn struct {
 	net.Conn
 	answers *bufio.Reader
@@ -57,7 +57,8 @@ func (s *appendSender) send(to raft.ServerAddress, q *raft.AppendEntriesRequest,
 	}
 	err = c.exchange(q, a)
 	if err != nil && !errors.Is(err, errUseLibrary) {
-		// The answer may still come, and the next request would take it for its own.
+		// Close the connection: a late response would be mistaken for the response to the next
+		// request.
 		_ = c.Close()
 		return err
 	}
@@ -83,7 +84,7 @@ func (c *appendConn) exchange(q *raft.AppendEntriesRequest, a *raft.AppendEntrie
 	return getAnswer(m, a)
 }
 
-// take returns a connection that nobody else uses.
+// take returns an idle connection from the pool, or dials a new one.
 func (s *appendSender) take(to raft.ServerAddress) (*appendConn, error) {
 	s.mu.Lock()
 	p := s.peers[to]
@@ -99,9 +100,8 @@ func (s *appendSender) take(to raft.ServerAddress) (*appendConn, error) {
 	return s.dial(to)
 }
 
-// dial makes a new connection. An agent of an older version answers with other bytes than the
-// greeting, or closes the connection. So does an agent whose Raft server does not run. In these
-// cases dial returns errUseLibrary.
+// dial opens a new AppendEntries connection. It returns errUseLibrary if the peer closes it or
+// sends the wrong greeting, as older versions and agents without a running Raft server do.
 func (s *appendSender) dial(to raft.ServerAddress) (*appendConn, error) {
 	conn, err := s.stream.Dial(to, messageTimeout)
 	if err != nil {
@@ -122,7 +122,7 @@ func (s *appendSender) dial(to raft.ServerAddress) (*appendConn, error) {
 	return nil, errUseLibrary
 }
 
-// keep keeps a connection for later appends, or closes it if there are enough.
+// keep returns a connection to the pool, or closes it if the pool is full.
 func (s *appendSender) keep(to raft.ServerAddress, c *appendConn) {
 	s.mu.Lock()
 	p := s.peers[to]
@@ -136,7 +136,7 @@ func (s *appendSender) keep(to raft.ServerAddress, c *appendConn) {
 	}
 }
 
-// close closes the idle connections. The others are closed when their append has ended.
+// close closes the idle connections. Busy ones are closed when their request ends.
 func (s *appendSender) close() {
 	s.mu.Lock()
 	peers := s.peers

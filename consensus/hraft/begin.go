@@ -11,11 +11,10 @@ import (
 // beginTerm is the term of the snapshot with which a cluster begins.
 const beginTerm = 1
 
-// Begin makes the first server of a new cluster. Its stores must be empty. The server is the only
-// voter, and the function state writes its first snapshot. The log continues after the given index,
-// which must be above 1: the log begins with a mark for the snapshot (see markSnapshot), and a mark
-// at 1 would be sent to other servers in place of the snapshot. After an error the stores cannot be
-// used.
+// Begin initializes empty stores for the only voter of a new cluster, from a snapshot that state
+// writes. The log continues after index, which must be above 1: at index 1, the snapshot's
+// placeholder entry (see markSnapshot) would be replicated instead of the snapshot. After an error
+// the stores cannot be used.
 func (s *Stores) Begin(id raft.ServerID, address string, index uint64, state func(io.Writer) error) error {
 	members := raft.Configuration{Servers: []raft.Server{{ID: id, Address: raft.ServerAddress(address)}}}
 	sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, index, beginTerm, members, index, peerEncoder{})
@@ -29,7 +28,7 @@ func (s *Stores) Begin(id raft.ServerID, address string, index uint64, state fun
 		return fmt.Errorf("close the first snapshot: %w", err)
 	}
 	if err := s.Stable.SetUint64([]byte(StoredTerm), beginTerm); err != nil {
-		return fmt.Errorf("set the first term: %w", err)
+		return fmt.Errorf("store the initial Raft term: %w", err)
 	}
 	return nil
 }

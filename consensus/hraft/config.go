@@ -12,9 +12,8 @@ import (
 // Config is the configuration of a server. Start from DefaultConfig and set every field
 // that it leaves empty.
 type Config struct {
-	// ServerID is the id by which the other servers know this one. It is random and is
-	// made together with the server's data directory. So a server whose directory was
-	// emptied is a new server, and is never taken for the old voter.
+	// ServerID identifies this server. It is generated at random with the data directory, so a
+	// server whose directory was wiped gets a new id and is never mistaken for the old voter.
 	ServerID raft.ServerID
 
 	// Transport carries Raft's messages. It must support pre-vote. The server closes it.
@@ -32,9 +31,8 @@ type Config struct {
 	HeartbeatTimeout time.Duration
 	// ElectionTimeout is how long a candidate waits for votes; default 1 s.
 	ElectionTimeout time.Duration
-	// LeaderLease is how long a leader goes on leading when it cannot reach a quorum;
-	// default 500 ms. It only limits how late the leader notices that. It does not prove
-	// that a leader still leads.
+	// LeaderLease is how long a leader without a quorum waits before it steps down; default 500 ms.
+	// It is never used as proof of leadership.
 	LeaderLease time.Duration
 	// CommitTimeout is how often an idle leader tells its followers which entries are
 	// committed; default 250 ms. The leader waits for a random time between one and two
@@ -68,9 +66,9 @@ func DefaultConfig() Config {
 // Check lets the library validate the ServerID and the durations.
 func (c Config) Check() error { return raft.ValidateConfig(c.library(nil)) }
 
-// library returns the library's configuration. BatchApplyCh stays off, for two reasons. Package
-// consensus has only one entry in flight, so there is nothing to batch. And an entry in the
-// library's buffer would still be proposed after the timeout for handing it over had passed.
+// library returns hashicorp/raft's configuration. BatchApplyCh stays off: package consensus has
+// only one entry in flight, and an entry in the library's buffer could still be proposed after its
+// enqueue timeout.
 func (c Config) library(notify chan<- bool) *raft.Config {
 	r := raft.DefaultConfig()
 	r.LocalID = c.ServerID

@@ -13,14 +13,13 @@ import (
 // StoreLogs returns at once, and a goroutine writes the entries. This halves the time of a
 // commit where the disks are slower than the network.
 //
-// The library now counts this server among those that have the entries, although its disk may not
-// have them yet. Two rules make that safe:
+// The library then counts the leader towards the quorum before the leader's disk has the entries.
+// Two rules make that safe:
 //
-//   - The leader learns of a follower's answer only when its own disk has the entries too.
-//     Without an answer there is no majority, so nothing is committed before that.
-//   - A leader that was deposed must not tell its successor that it has the entries, and
-//     must not vote, before its disk has them. It stores the new term before it does
-//     either, so that write waits.
+//   - A follower's acknowledgement is held back until the leader's own write is done, so nothing is
+//     committed earlier.
+//   - Storing a new term waits for the write. A deposed leader stores the new term first, so it
+//     cannot vote, or acknowledge the entries to its successor, before they are on disk.
 //
 // If the leader crashes during the write, it loses only entries that were not committed.
 //
@@ -34,8 +33,8 @@ type unwritten struct {
 	written chan struct{} // closed when the entries are written, or when that has failed
 }
 
-// writeLater writes entries on a goroutine. It returns false, and does nothing, if they must be
-// written before StoreLogs returns. All earlier entries must be on disk already.
+// writeLater starts writing entries in the background. It returns false, and does nothing, if they
+// must be written synchronously. All earlier entries must be on disk already.
 func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bool {
 	if !r.needsOthers(entries) {
 		return false
@@ -48,8 +47,7 @@ func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bo
 	}
 	if !r.hooks.Go(func() {
 		defer end()
-		// Let the goroutines that send the entries run first. The write blocks this thread, and they
-		// would otherwise have to wait for another one.
+		// Yield, so that the replication goroutines run before the write blocks this OS thread.
 		runtime.Gosched()
 		_ = write(entries) // if it fails, failStop ends this goroutine and stops the server
 	}) {
@@ -59,8 +57,8 @@ func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bo
 	return true
 }
 
-// needsOthers reports whether this server leads, and needs another server's acknowledgement to
-// commit the entries. Entries that change the members can make it the only voter.
+// needsOthers reports whether this server leads, and needs a follower's acknowledgement to commit
+// the entries. It is false for configuration changes, which can leave the leader as the only voter.
 func (r *Raft) needsOthers(entries []*raft.Log) bool {
 	now := r.running.Load()
 	if now == nil || now.State() != raft.Leader ||
@@ -105,8 +103,8 @@ func (u *unwritten) get(index uint64, l *raft.Log) bool {
 	return false
 }
 
-// answeredEntries is called when a follower has acknowledged entries. It returns when this server's
-// disk has them too, or with the error of that write.
+// answeredEntries holds back a follower's acknowledgement until the leader's own disk has the
+// entries too. It returns the error if a write has failed.
 func (r *Raft) answeredEntries(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil

@@ -34,7 +34,7 @@ func putEntry(to []byte, l *raft.Log) int {
 	return end + copy(to[end:], l.Extensions)
 }
 
-// beginsWithEntry reports whether getEntry can read a whole entry.
+// beginsWithEntry reports whether from starts with a complete entry.
 func beginsWithEntry(from []byte) bool {
 	return len(from) >= entryHeader &&
 		uint64(len(from)-entryHeader) >= uint64(binary.BigEndian.Uint32(from[24:]))+uint64(binary.BigEndian.Uint32(from[28:]))

@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The fault (no upstream issue): a message fails although the other server runs. If this
-// happens to a candidate, it can lose an election that it should win. For example, a leader
-// stops and hands its leadership over, and then nobody leads for seconds.
+// The fault (no upstream issue): an RPC to a healthy server fails on a stale pooled connection. A
+// candidate can lose an election that way: after a leadership transfer, for example, nobody leads
+// for seconds.
 //
 // When: the library keeps up to three connections to each server, and does not notice when one is
 // closed: by a restart of the other server, by the kernel after a long silence, or by this agent,
@@ -37,16 +37,16 @@ func onOpenConnection(send func() error) error {
 	return err
 }
 
-// onNewConnection marks an address, so that the library makes a new connection for a snapshot. The
-// library looks idle connections up by address, and never keeps the connection of a snapshot. So it
-// has none for a marked address. namedStream.Dial removes the mark.
+// onNewConnection adds a suffix to an address, to force a new connection for a snapshot. The
+// library's pool is keyed by address, and never keeps a snapshot's connection, so the lookup always
+// misses. namedStream.Dial strips the suffix.
 func onNewConnection(to raft.ServerAddress) raft.ServerAddress { return to + snapshotMark }
 
 const snapshotMark = " (snapshot)"
 
 // wasClosed reports whether an error says that the connection was closed.
 func wasClosed(err error) bool {
-	var decoding interface{ Cause() error } // the library's decoder hides the reason in it
+	var decoding interface{ Cause() error } // the library's decoder wraps errors without Unwrap
 	if errors.As(err, &decoding) {
 		err = decoding.Cause()
 	}

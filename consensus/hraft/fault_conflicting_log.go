@@ -26,17 +26,15 @@ import (
 // entries that contradicted it were deleted. The agent must restart, and then recovers by itself.
 var ErrLogConflicts = errors.New("deleted log entries that conflict with the leader's snapshot; restart the agent")
 
-// dropConflicting compares the log's entry at a snapshot's last index with the snapshot.
-// If the entry has another term, then a different entry was committed in its place, and
-// none of the entries after it was ever committed either. dropConflicting then deletes
-// the log from that index to its end, and returns true.
+// dropConflicting truncates the log from a snapshot's last index, and returns true, if the entry
+// there has a different term than the snapshot. That entry and all later ones were never committed.
 func dropConflicting(logs raft.LogStore, index, term uint64) (bool, error) {
 	var at raft.Log
 	switch err := logs.GetLog(index, &at); {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return false, nil
 	case err != nil:
-		return false, fmt.Errorf("read the entry at a snapshot's index %d: %w", index, err)
+		return false, fmt.Errorf("read log entry %d to compare it with the snapshot: %w", index, err)
 	case at.Term == term:
 		return false, nil
 	}
@@ -47,10 +45,9 @@ func dropConflicting(logs raft.LogStore, index, term uint64) (bool, error) {
 	return err == nil, err
 }
 
-// repairLog runs at each start. It does what dropConflicting and markSnapshot would have
-// done if the agent had not stopped or crashed while it installed a snapshot. If the log
-// reaches the last index of a snapshot that was taken here, the log stays as it is:
-// followers that lag are sent entries from before the snapshot.
+// repairLog finishes a snapshot installation that a crash or stop interrupted (dropConflicting,
+// then markSnapshot). It runs at each start. A log that already has the snapshot's last entry stays
+// as it is, because lagging followers need the older entries.
 func repairLog(logs raft.LogStore, snapshots raft.SnapshotStore) error {
 	kept, err := snapshots.List()
 	if err != nil || len(kept) == 0 {

@@ -13,8 +13,8 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// The fault (no upstream issue, and it is bbolt's, the database of Raft's log): a damaged
-// file ends the whole process, and no message names the file.
+// The fault (in bbolt, which stores Raft's log; no upstream issue): a corrupt file crashes the
+// process, and no message names the file.
 //
 // When: the disk lost or changed some of the file's pages. bbolt trusts its file. When it
 // looks for free pages, it does so on a goroutine of its own, where nobody can catch a
@@ -25,9 +25,9 @@ import (
 //
 // Test: TestDamagedStores.
 
-// ErrDamaged means that a file lacks data that this server had promised to keep. The
-// server must not start with the remaining data: it could help to elect a leader that
-// lacks committed entries. The file cannot be repaired. The error names it.
+// ErrDamaged means that a file has lost data that this server had acknowledged. The server must not
+// start with the rest: it could help to elect a leader that lacks committed entries. The file
+// cannot be repaired. The error names it.
 var ErrDamaged = errors.New("stored state is damaged")
 
 // openBolt opens a database that may be damaged.
@@ -62,7 +62,7 @@ func readBolt(path string, size int64) error {
 			var last []byte
 			return b.ForEach(func(k, _ []byte) error {
 				if bytes.Compare(last, k) >= 0 {
-					return errors.New("its keys are out of order")
+					return errors.New("the database's keys are out of order")
 				}
 				last = k
 				return nil

@@ -28,7 +28,7 @@ import (
 //
 // Tests: TestDamagedStores, TestHalfRemovedSnapshot.
 
-// readable hides snapshots that cannot be read from the library and from repairLog.
+// readable is a snapshot store whose List omits unreadable snapshots.
 type readable struct {
 	raft.SnapshotStore
 	unread map[string]bool // by id
@@ -80,9 +80,8 @@ func readSnapshots(dir string, store raft.SnapshotStore, logs raft.LogStore, log
 	return r, nil
 }
 
-// indexOf returns the last index in a snapshot, which is part of its name. If the name
-// has another form, the snapshot may have contained any entry, so the result is the
-// highest number.
+// indexOf parses a snapshot's last index from its name. For a malformed name it returns MaxUint64,
+// because the snapshot could have contained any entry.
 func indexOf(snapshot string) uint64 {
 	var term, index uint64
 	if _, err := fmt.Sscanf(snapshot, "%d-%d-", &term, &index); err != nil {
@@ -91,9 +90,8 @@ func indexOf(snapshot string) uint64 {
 	return index
 }
 
-// readLog reads all entries after a snapshot's last one, and fails if one is missing.
-// lost says that a newer snapshot exists and cannot be read. If the log is empty then,
-// its entries were deleted because the newer snapshot had them, so this is an error too.
+// readLog checks that every entry after the snapshot's index can be read. lost means that a newer
+// snapshot is unreadable. An empty log is then an error too: it was compacted into that snapshot.
 func readLog(logs raft.LogStore, snapshot uint64, lost bool) error {
 	last, err := logs.LastIndex()
 	if err == nil && last == 0 && lost {

@@ -11,8 +11,8 @@ import (
 // raft.ErrLeadershipTransferInProgress, although it still leads and its transfer ended
 // long ago.
 //
-// When: a transfer races with a step-down. Or a second transfer goes to a server whose
-// replication hangs: it waits at a point where nothing can stop it.
+// When: a transfer races with a step-down, or a second transfer blocks, without a timeout, on a
+// server whose replication hangs.
 //
 // The repair: a refused entry is tried again, because normally a transfer soon ends. If
 // it takes longer than transferTimeouts, the caller gets ErrTransferStuck and must stop
@@ -32,10 +32,9 @@ const (
 	transferPause = 20 * time.Millisecond
 )
 
-// DuringTransfers calls apply, and calls it again as long as raft refuses the entry
-// because of a leadership transfer. Before each repetition it calls wait, which must wait
-// for the given time. If wait returns false, DuringTransfers gives up and returns raft's
-// refusal: the entry is certainly not in the log.
+// DuringTransfers calls apply, and retries while raft refuses the entry because of a leadership
+// transfer. wait must sleep between attempts. If it returns false, DuringTransfers returns raft's
+// error, and the entry is not in the log.
 func (r *Raft) DuringTransfers(apply func() (any, error), wait func(time.Duration) bool) (any, error) {
 	for tries := 0; ; tries++ {
 		answer, err := apply()

@@ -6,18 +6,16 @@ import (
 	"sync"
 )
 
-// The fault (no upstream issue): after a failed write to its disk, the library does one
-// of two wrong things, depending on the write. It panics, and ends the whole process. Or
-// it carries on, although its memory may now differ from what is on the disk. And if an
-// fsync failed once, a later fsync that succeeds proves nothing.
+// The fault (no upstream issue): after a failed disk write, the library either panics or carries
+// on, although its in-memory state may now differ from the disk. After one failed fsync, a later
+// successful one proves nothing.
 //
 // When: the disk is full or broken, or the file system became read-only.
 //
-// The repair: after the first write that failed, to whichever store, nothing more is
-// written to any of them, and Fatal is called. If raft already runs, the goroutine of
-// raft that made the write ends at that point. Its deferred calls still run, so anything
-// that waits for the goroutine gets an answer. While raft starts, it panics if it cannot
-// write its term, and Start returns that as an error.
+// The repair: the first failed write to any store calls Fatal and blocks all further writes. If
+// raft is running, the writing goroutine exits with runtime.Goexit, whose deferred calls release
+// any waiters. During startup, raft panics if it cannot write its term, and Start returns that as
+// an error.
 //
 // Tests: TestFailStopWrites, TestFailStopSink, and TestFailedDiskStopsTheNode and
 // TestOpenOnAFailedDisk in package consensus.
@@ -31,7 +29,7 @@ type failStop struct {
 	running bool
 }
 
-// run is called when raft has started: from now on, raft's goroutines make the writes.
+// run records that raft has started. From then on, a failed write ends the calling goroutine.
 func (f *failStop) run() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

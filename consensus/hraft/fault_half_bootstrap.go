@@ -8,9 +8,8 @@ import "github.com/hashicorp/raft"
 // When: the agent crashed during an earlier bootstrap. The library writes the first term,
 // and then the first entry, which lists the members. This server has only the term.
 //
-// The repair: the term is reset to 0 at the next start. That is safe: only a bootstrap writes term
-// 1, and the first election already uses term 2. So no server can have term 1 and no entry for
-// another reason.
+// The repair: at the next start, term 1 with an empty log is reset to 0. That is safe, because only
+// a bootstrap writes term 1: the first election already uses term 2.
 //
 // Test: TestBootstrapThatWasCutShort in package consensus.
 

@@ -12,13 +12,12 @@ import (
 // stop (ErrSnapshotForCandidate). If the winner dies meanwhile, it refuses its pre-vote to all
 // others for ever.
 //
-// When: the election began with TimeoutNow, in a leadership transfer or with StartElection, and another
-// server wins the same term. The library marks such a candidate, so that a heartbeat of the old
-// leader cannot stop it before it has raised its term. But it keeps the mark after that.
+// When: the election began with TimeoutNow (a leadership transfer or StartElection), and another
+// server wins the same term. The library sets a flag that makes such a candidate ignore the old
+// leader's heartbeats, but leaves the flag set after the candidate has raised its term.
 //
-// The repair: the mark is cleared when the candidate asks for votes. By then the term is raised, and
-// the requests are made. Nothing that the library exports clears the mark, so this uses reflection.
-// The mark is an atomic.Bool, which any goroutine may set.
+// The repair: clear the flag when the candidate sends its vote requests, which are built by then.
+// The flag is an unexported atomic.Bool, so this needs reflection, but is safe on any goroutine.
 //
 // Test: TestLoserOfAFastElectionFollows in package consensus. It fails if the field is renamed.
 

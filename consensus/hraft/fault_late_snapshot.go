@@ -12,26 +12,24 @@ import (
 // vote and be counted.
 //
 // When: the network delays a snapshot, and meanwhile the leader sends it, or a newer one, again.
-// This can happen even though the leader closed the connection, because closing does not take back
-// what was written to it. The library installs every snapshot of its own term.
+// Data already written can arrive even after the leader has closed the connection. The library
+// installs every snapshot sent in the current term.
 //
-// The repair: a snapshot is refused if this server already has all that it covers, and
-// more.
+// The repair: refuse a snapshot if this server's log is already past it.
 //
 // Test: TestLateSnapshot, and TestStoryLateSnapshot in package sim.
 
-// errOvertaken is the answer to a snapshot that brings nothing new.
+// errOvertaken is returned for a snapshot that is older than this server's log.
 var errOvertaken = errors.New("refused an outdated snapshot: this server's log is newer")
 
-// isOvertaken reports whether a leader's snapshot that ends with the given entry came too
-// late. It must be called on raft's main loop. While that loop is busy with the call,
-// nothing is appended to the log or handed to the state machine.
+// isOvertaken reports whether this server's log is already past a snapshot that ends at the given
+// entry. Call it on raft's main loop, so that nothing is appended or applied meanwhile.
 func (r *Raft) isOvertaken(index, term uint64) bool {
 	now := r.running.Load()
 	switch {
 	case now == nil: // raft is still starting; the leader will send the snapshot again
 		return true
-	case index >= now.LastIndex(): // nothing here is newer; the leader may have missed the answer, and needs one
+	case index >= now.LastIndex(): // accept even a duplicate: the leader may have missed our first response
 		return false
 	case index <= now.AppliedIndex():
 		return true

@@ -7,12 +7,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The fault (no upstream issue): a server that is back after a while gets no entries for
-// up to 10 s, although it answers the leader's heartbeats. If a majority needs the
-// server, nothing is committed for as long.
+// The fault (no upstream issue): a server that returns from an outage gets no entries for up to 10
+// s, although it answers heartbeats. If the quorum needs that server, commits stall meanwhile.
 //
-// When: the leader failed to send the log to the server several times. After each failure
-// raft waits longer until it tries again.
+// When: replication to the server has failed several times, so raft's exponential backoff has
+// grown.
 //
 // The repair: the transport sends the message again by itself, every resendPause, until the server
 // answers or the message is obsolete. raft does not learn of the failures in between.
@@ -34,8 +33,7 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raf
 	return t.of.answeredEntries(q.Entries)
 }
 
-// isHeartbeat distinguishes heartbeats from messages that carry the log. Those have entries, or
-// name the previous entry.
+// isHeartbeat reports whether q is a heartbeat: it has no entries and no previous index.
 func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && len(q.Entries) == 0
 }
@@ -49,9 +47,8 @@ func (t transport) sendUntilAnswered(id raft.ServerID, to raft.ServerAddress, q 
 	}
 }
 
-// mustResend waits for resendPause. It then reports whether the log must be sent again to a server
-// that did not answer: that is so if this server still leads in the term, and the other server is
-// still a member with that address.
+// mustResend sleeps for resendPause, and reports whether to retry: this server must still lead in
+// the term, and the target must still be a member at that address.
 func (r *Raft) mustResend(id raft.ServerID, at raft.ServerAddress, term uint64) bool {
 	now := r.running.Load()
 	if now == nil {

@@ -19,8 +19,8 @@ import (
 //
 //   - The leader sends a heartbeat before each snapshot, which makes a candidate a
 //     follower (with the repair in fault_lasting_candidate.go).
-//   - So a snapshot that still finds a candidate is a late one: the network held it back. Nothing
-//     can then make the server forget that leader, so it must restart (ErrSnapshotForCandidate).
+//   - A candidate that still receives a snapshot, delayed by the network, must restart
+//     (ErrSnapshotForCandidate). Nothing else clears its record of that leader.
 //
 // Tests: TestSnapshotForACandidate, TestLateSnapshotForACandidate.
 

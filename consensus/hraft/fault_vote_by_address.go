@@ -5,13 +5,12 @@ import "bytes"
 // The fault (no upstream issue): a server votes for two candidates in one term. Then two
 // leaders of that term can exist, and replicas keep different entries without noticing.
 //
-// When: the library keeps the address of the candidate for which it voted, and not its id.
-// If the same address asks again in that term, it gets the vote again, whatever its log is.
-// But hosts can get each other's addresses when they restart, as pods do. So the second
-// candidate may be another server.
+// When: the library stores its vote by the candidate's address, not its id, and grants a repeated
+// request from that address without checking the log. After restarts, as with pods, that address
+// may belong to a different server.
 //
-// The repair: when the library reads its last vote, it gets an address that no candidate has. So it
-// gives no vote twice. Nothing is lost by that: a candidate asks each server only once in a term.
+// The repair: Get appends a suffix to the stored address, so that it matches no candidate and no
+// vote is granted twice. This costs nothing: a candidate asks each server only once per term.
 //
 // Test: TestVoteForAnotherServerAtTheAddress.
 

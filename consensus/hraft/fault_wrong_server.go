@@ -10,9 +10,8 @@ import (
 
 // The fault (no upstream issue): a minority can commit entries.
 //
-// When: a server now has the address that another one had. The library calls addresses,
-// and does not check who answers. So it counts this server's answers twice: for itself,
-// and for the server that the configuration still expects at the address.
+// When: a server takes over another server's address. The library dials by address and does not
+// check who answers, so it counts this server's acknowledgements for both.
 //
 // The repair: each connection names the server that it is meant for (Stream.Dial), and
 // any other server refuses it.
@@ -20,7 +19,8 @@ import (
 // Tests: TestMuxRefusesAnotherServers in package link, TestStoryAddressReusedCommits in
 // package sim.
 
-// Stream is one kind of Raft's connections on the peer port. Its Accept fails only when it is closed.
+// Stream accepts and dials one type of Raft connection on the peer port. Accept fails only after
+// Close.
 type Stream interface {
 	net.Listener
 	// Dial connects to the given server at addr. If another server answers there, it must
@@ -28,10 +28,9 @@ type Stream interface {
 	Dial(server raft.ServerID, addr string, timeout time.Duration) (net.Conn, error)
 }
 
-// namedStream adapts a Stream to the library, which knows only addresses. The address
-// that the library gets has both the server's id and the real address (see serverAt). So
-// the library's pool of connections, which looks them up by address, never uses a
-// connection to one server for another.
+// namedStream adapts a Stream to the library, which dials by address only. Addresses have the form
+// id@address (see serverAt), so the library's pool never reuses one server's connection for
+// another.
 type namedStream struct{ Stream }
 
 const idEnd = "@"

@@ -11,14 +11,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// journalHalf is the size size of each half, in bytes of an agent's journal, in bytes.
+// journalHalf is the size of each half of the journal file, in bytes.
 const journalHalf = 2 << 20
 
-// journalKey is the key under which raft.db keeps what the journal needs at its next
-// start. If raft.db has it, the journal's file must exist.
+// journalKey is the key in raft.db of the journal's replay position (see stateSize). If the key
+// exists, the journal file must exist too.
 const journalKey = "Journal"
 
-// ErrNoJournal is the error of a JournalDisk that has no journal.
+// ErrNoJournal means that the journal file is missing or truncated.
 var ErrNoJournal = errors.New("the journal is missing")
 
 // JournalDisk creates and opens the journal's file.
@@ -38,13 +38,12 @@ type JournalFile interface {
 	io.Closer
 }
 
-// journal stores new entries of the log with one write and one flush of the disk. A
-// transaction of raft.db costs two flushes, six writes and three times the CPU time. So
-// the journal is in front of raft.db: entries are first appended to its file, and moved
-// into raft.db later, hundreds at a time.
+// journal is a write-ahead log in front of raft.db. It stores new entries with one write and one
+// flush, while a raft.db transaction costs two flushes, six writes and three times the CPU time.
+// Entries are moved into raft.db later, hundreds at a time.
 //
-// The file has two halves. When one is full, its entries are moved while the other one
-// takes new entries. If the other one is full before that is done, StoreLogs waits.
+// The file is double-buffered: when one half is full, its entries are moved while the other half
+// takes new entries. If both are full, StoreLogs waits.
 //
 // raft.db has everything else: the entries that were moved, the term and the vote. To
 // delete entries, the journal first moves everything. At the next start, the journal's
@@ -58,9 +57,8 @@ type journal struct {
 	moving sync.WaitGroup // counts the goroutine that moves entries
 	moved  uint64         // the last record that was moved into raft.db; only the moving goroutine uses it
 
-	// turn is a lock that every change of the log holds. It guards the next five fields. It is a
-	// channel because its holder waits for the disk. (While a goroutine waits for a mutex, the
-	// clock of synctest stands still.)
+	// turn serializes changes of the log, and guards the next five fields. It is a channel because
+	// it is held during disk I/O, and waiting for a mutex would stop synctest's clock.
 	turn     chan struct{}
 	file     JournalFile // nil: the journal is not in use
 	closed   bool
@@ -69,7 +67,7 @@ type journal struct {
 	appended *half  // the half that takes new entries
 
 	mu     sync.RWMutex // guards the rest
-	halves [2]half      // to change the half that takes new entries, hold turn too
+	halves [2]half      // changing the active half also requires the turn lock
 	failed error        // the first write error; after it, all writes are refused
 }
 
@@ -79,7 +77,7 @@ type logsAndStable struct {
 	raft.StableStore
 }
 
-// half is one half of the journal. Its entries are not in raft.db yet.
+// half is one half of the journal file, with entries that are not in raft.db yet.
 type half struct {
 	at      int64          // its offset in the file
 	content []byte         // a copy of that part of the file
@@ -93,12 +91,12 @@ func newJournal(db logsAndStable, disk JournalDisk, half int) *journal {
 	return &journal{db: db, disk: disk, size: half, turn: make(chan struct{}, 1)}
 }
 
-// open moves the entries of an existing journal into raft.db, and uses the journal again.
-// If raft.db says that there is none, open does nothing.
+// open replays an existing journal into raft.db, and resumes using it. It does nothing if raft.db
+// has no record of a journal.
 func (j *journal) open() error {
 	state, err := j.db.Get([]byte(journalKey))
 	switch {
-	case err != nil && err.Error() == "not found": // raft compares the text too
+	case err != nil && err.Error() == "not found": // the store has no shared sentinel; raft also matches this text
 		return nil
 	case err != nil:
 		return fmt.Errorf("read the state of the journal: %w", err)
@@ -128,11 +126,11 @@ func (j *journal) open() error {
 	return nil
 }
 
-// start makes a journal and uses it from now on. If there is one already, start does
-// nothing. If the file cannot be made, everything goes on without a journal.
+// start creates the journal file and begins to use it, unless one is in use already. If the file
+// cannot be created, entries keep going straight to raft.db.
 func (j *journal) start() error {
 	if j.started() {
-		return nil // without locking turn, because a disk that hangs must not stop the caller
+		return nil // checked before taking the lock, so that a hung disk cannot block the caller
 	}
 	j.turn <- struct{}{}
 	defer func() { <-j.turn }()
@@ -156,8 +154,8 @@ func (j *journal) started() bool {
 	return j.halves[0].content != nil
 }
 
-// begin starts using a file whose entries are all in raft.db. It picks a new random run, which
-// invalidates all records in the file.
+// begin starts using a file whose entries are all in raft.db. It picks a new random run id, which
+// invalidates the file's old records.
 func (j *journal) begin(file JournalFile, content []byte) error {
 	var run [8]byte
 	_, _ = rand.Read(run[:]) // it never returns an error
@@ -175,11 +173,11 @@ func (j *journal) begin(file JournalFile, content []byte) error {
 	return nil
 }
 
-// stateSize is the length of what raft.db has under journalKey: the run, and the number of
-// the last record whose entries are all in raft.db.
+// stateSize is the size of the value under journalKey: the run id, and the number of the last
+// record moved into raft.db.
 const stateSize = 16
 
-// saveMoved writes to raft.db that it has the entries of all records up to a number.
+// saveMoved records in raft.db that all journal records up to number have been moved there.
 func (j *journal) saveMoved(number uint64) error {
 	state := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, j.run), number)
 	if err := j.db.Set([]byte(journalKey), state); err != nil {
@@ -202,7 +200,7 @@ func (j *journal) StoreLogs(entries []*raft.Log) error {
 		return j.db.StoreLogs(entries)
 	}
 	size := recordSize(entries)
-	if size > len(j.appended.content) { // a server that was away gets many entries at once
+	if size > len(j.appended.content) { // too large for the journal, as when a follower catches up
 		if err := j.moveAll(); err != nil {
 			return err
 		}
@@ -233,8 +231,8 @@ func (j *journal) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// swap makes new entries go into the other half, and moves those of this half into raft.db
-// meanwhile. If the other half is still being moved, swap waits.
+// swap switches writes to the other half of the journal, and moves the current half into raft.db in
+// the background. It first waits for any earlier move.
 func (j *journal) swap() error {
 	j.moving.Wait()
 	if err := j.failure(); err != nil {
@@ -284,8 +282,8 @@ func (j *journal) moveAll() error {
 	return j.failure()
 }
 
-// DeleteRange first moves all entries into raft.db. So no entry that is deleted there can
-// come back from the journal at the next start.
+// DeleteRange first moves all entries into raft.db, so that replaying the journal at the next start
+// cannot bring deleted entries back.
 func (j *journal) DeleteRange(low, high uint64) error {
 	j.turn <- struct{}{}
 	defer func() { <-j.turn }()

@@ -16,8 +16,8 @@ type journalDir string
 
 func (d journalDir) path() string { return filepath.Join(string(d), "journal") }
 
-// Create writes the whole file, although it has only zeros. Later writes then change no metadata.
-// Otherwise each of them would also have to store a new file size or allocate blocks.
+// Create preallocates the file by writing all of it, so that later writes need not sync a new file
+// size or allocate blocks.
 func (d journalDir) Create(content []byte) (JournalFile, error) {
 	f, err := os.OpenFile(d.path(), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -34,16 +34,15 @@ func (d journalDir) Create(content []byte) (JournalFile, error) {
 	return d.Open(content)
 }
 
-// Open opens the file so that a write returns when the disk has it. If the file system allows it,
-// writes also bypass the page cache (O_DIRECT), which saves CPU time and, on many disks, the
-// separate flush.
+// Open opens the file with O_DSYNC, so that each write is durable on return. Where the file system
+// allows, it adds O_DIRECT, which saves CPU time and, on many disks, a separate flush.
 func (d journalDir) Open(content []byte) (JournalFile, error) {
 	f, err := d.open(content, unix.O_DSYNC|unix.O_DIRECT)
 	if errors.Is(err, unix.EINVAL) {
 		f, err = d.open(content, unix.O_DSYNC)
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%w or cut off: %s", ErrNoJournal, d.path())
+		return nil, fmt.Errorf("%w or truncated: %s", ErrNoJournal, d.path())
 	}
 	if err != nil {
 		return nil, err

@@ -12,19 +12,18 @@ import (
 
 // A record of the journal has the entries of one StoreLogs:
 //
-//	run     8 bytes  a random number that the journal draws at each start
+//	run     8 bytes  a random id, new at each start
 //	number  8 bytes  1, 2, 3 and so on in each run
 //	length  4 bytes  of the entries
 //	sum     4 bytes  CRC-32C of everything else
 //	entries          see putEntry
 //
-// Records of other runs, and those with a number that was moved already, are left over from an
-// earlier use of the file. The run is random, so a client cannot craft lock metadata that looks
-// like a record.
+// Records with another run id, or already moved into raft.db, are stale and ignored. The run id is
+// random, so a client cannot craft lock metadata that looks like a record.
 const recordHeader = 24
 
-// recordBlock is the size that a file system writes as a whole. Each record begins at a multiple of
-// it, so a write never touches what was confirmed before. O_DIRECT needs this alignment too.
+// recordBlock is the file system's block size. Records are aligned to it, so that a torn write
+// cannot damage earlier records. O_DIRECT needs this alignment too.
 const recordBlock = 4096
 
 var sums = crc32.MakeTable(crc32.Castagnoli)
@@ -64,8 +63,8 @@ type record struct {
 	entries []byte
 }
 
-// findRecord returns the record at the beginning of from, if there is a whole one of the
-// given run, and how many bytes it takes.
+// findRecord parses the record at the start of from, and returns its padded size. ok is false if
+// the run id, length or checksum is wrong.
 func findRecord(from []byte, run uint64) (r record, size int, ok bool) {
 	if binary.BigEndian.Uint64(from) != run {
 		return r, 0, false
@@ -78,12 +77,11 @@ func findRecord(from []byte, run uint64) (r record, size int, ok bool) {
 	return r, (end + recordBlock - 1) / recordBlock * recordBlock, true
 }
 
-// readRecords returns the entries of a run's records after the one with the number moved, in
-// the order in which they were stored.
+// readRecords returns, in order, the entries of all records with the given run id and a number
+// above moved.
 //
-// If a write was cut off, its record is not whole. It was the last one, and StoreLogs had not
-// returned. So a record that is missing before another one means that the disk has lost
-// entries that were confirmed: ErrDamaged.
+// A torn last record is ignored, because its write was never acknowledged. A gap before a valid
+// record means that the disk has lost acknowledged entries: ErrDamaged.
 func readRecords(content []byte, run, moved uint64) (entries []*raft.Log, err error) {
 	var found []record
 	for at := 0; at < len(content); {

@@ -162,9 +162,9 @@ func keyOf(k string) string {
 	return strings.ReplaceAll(k, "-", "_")
 }
 
-// rendered returns the attributes in the form in which slog gets them. Keys get our
-// names. Values that have a String method become text, and so do hclog's deferred
-// formats. A server becomes its id, because a JSON handler would print all its fields.
+// rendered converts raft's log attributes for slog. It renames keys, formats Stringers and
+// hclog.Format values as text, and reduces a server to its id, because a JSON handler would print
+// all its fields.
 func rendered(args []any) []any {
 	out := make([]any, len(args))
 	for i, a := range args {
@@ -180,8 +180,8 @@ func rendered(args []any) []any {
 	return out
 }
 
-// keyFor returns the key for a value. Raft uses one word for different things
-// ("from" is a server, an address or an index), so the type of the value decides.
+// keyFor picks the log attribute's key from the type of its value, because raft uses "from" for a
+// server, an address or an index.
 func keyFor(theirs, ours, value any) any {
 	switch value.(type) {
 	case *raft.Raft:

@@ -13,11 +13,9 @@ const (
 	repeatsMax = 256
 )
 
-// repeating lists the messages that raft logs again and again while a peer cannot be reached, or
-// while a removed peer runs that does not know of its removal. (0.1.0 never notices that; later
-// versions do.) The problem ends by itself when the peer is back or upgraded. Messages about
-// changes of this server's own state (terms, votes, elections) are not in the list: they are always
-// logged.
+// repeating lists the messages to rate-limit. raft repeats them while a peer is unreachable, or
+// while a removed peer keeps running (0.1.0 does not notice its own removal). Messages about this
+// server's terms, votes and elections are always logged.
 var repeating = map[string]bool{
 	"failed to appendEntries to":     true,
 	"failed to heartbeat to":         true,
@@ -73,7 +71,7 @@ func (r *repeats) take(k repeat) (suppressed int, ok bool) {
 	return suppressed, true
 }
 
-// forget drops the entries whose line may be logged again, with their counts.
+// forget drops entries older than repeatsEvery, and their suppressed counts.
 func (r *repeats) forget(now time.Time) {
 	for k, t := range r.logged {
 		if now.Sub(t.last) >= repeatsEvery {

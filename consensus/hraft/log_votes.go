@@ -18,10 +18,9 @@ const (
 	storedCandidate = "LastVoteCand"
 )
 
-// votesLog logs the terms, votes and members that raft writes to its stores. This is the
-// only place where none of them can be missed, because raft acts on them only after it
-// has written them. The library's own log lines report only some votes, and not which
-// candidate was chosen.
+// votesLog logs terms, votes and membership changes as raft writes them to its stores. None can be
+// missed there, because raft persists each before acting on it. The library's own log lines report
+// only some votes, and not which candidate was chosen.
 type votesLog struct {
 	log       *slog.Logger
 	of        *Raft
@@ -101,9 +100,8 @@ func (w *votesLog) memberAt(address []byte) raft.ServerID {
 	return ""
 }
 
-// storedEntries is called with the entries that raft has written to its log. A configuration is
-// valid as soon as it is written, whether it is committed or not. If it is rolled back, another
-// configuration entry follows.
+// storedEntries logs membership changes among newly written entries. In Raft they take effect when
+// written, even before they commit. If one is rolled back, another configuration entry follows.
 func (w *votesLog) storedEntries(logs []*raft.Log) {
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {

@@ -27,8 +27,8 @@ type Hooks struct {
 	// Closing is closed when the server is about to be shut down. After that, no message
 	// is sent again.
 	Closing <-chan struct{}
-	// RefuseCut returns an error if a follower must not obey a leader that tells it to
-	// delete its log from an index on. The server then stops.
+	// RefuseCut is called before a follower truncates its log at from. An error prevents the
+	// truncation and stops the server.
 	RefuseCut func(from uint64) error
 	// Stored is called after raft has written new entries to its log.
 	Stored func(entries []*raft.Log, begin, end time.Time)
@@ -52,7 +52,7 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 	r = newRaft(cfg, hooks)
 	defer func() {
 		if p := recover(); p != nil { // see failStop
-			r, err = nil, fmt.Errorf("%v", p)
+			r, err = nil, fmt.Errorf("the Raft library panicked at start: %v", p)
 		}
 	}()
 	started, err := raft.NewRaft(cfg.library(hooks.Notify), ownSnapshots{machine},
@@ -76,7 +76,7 @@ func newRaft(cfg Config, hooks Hooks) *Raft {
 // RepairStores undoes what a crash may have left half done in the stores.
 func RepairStores(cfg Config) error {
 	if err := repairLog(cfg.Logs, cfg.Snapshots); err != nil {
-		return fmt.Errorf("compare log and snapshot: %w", err)
+		return fmt.Errorf("check the Raft log against the newest snapshot: %w", err)
 	}
 	if err := undoHalfBootstrap(cfg.Logs, cfg.Stable, cfg.Snapshots); err != nil {
 		return fmt.Errorf("undo an interrupted bootstrap: %w", err)
@@ -84,13 +84,12 @@ func RepairStores(cfg Config) error {
 	return nil
 }
 
-// Write runs one of the caller's own writes under the rules of failStop. what names the write in
-// errors.
+// Write runs a store write for the caller. As with raft's own writes, a failure is fatal (see
+// failStop). what names the write in errors.
 func (r *Raft) Write(what string, do func() error) error { return r.writes.write(what, do) }
 
-// Failed returns the failure after which nothing is written any more, or nil. When a
-// store fails, raft's main loop ends without changing its state, so a failed server may
-// still say that it leads.
+// Failed returns the error that stopped all writes, or nil. Check it along with State: after a
+// store failure, raft's main loop exits but State may still say Leader.
 func (r *Raft) Failed() error { return r.writes.failed() }
 
 // Elections returns the number of elections in which this server was a candidate since it started.
@@ -106,9 +105,8 @@ func (r *Raft) LastEntry() (term, index uint64) {
 	return term, last
 }
 
-// TermOf returns the term of an entry that this server has in its log, or that is the last
-// one in its newest snapshot. It returns 0 for any other entry, and if the entry cannot be
-// read.
+// TermOf returns the term of the entry at index, from the log or the end of the newest snapshot. It
+// returns 0 if neither has it, or on a read error.
 func (r *Raft) TermOf(index uint64) uint64 {
 	var l raft.Log
 	if err := (logStore{r.cfg.Logs, r}).GetLog(index, &l); err == nil {
@@ -140,7 +138,7 @@ func StoredMembers(cfg Config) (c raft.Configuration, err error) {
 	for i := last; i > after; i-- {
 		var l raft.Log
 		if err := cfg.Logs.GetLog(i, &l); err != nil {
-			return c, fmt.Errorf("read entry %d: %w", i, err)
+			return c, fmt.Errorf("read Raft log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogConfiguration {
 			return raft.DecodeConfiguration(l.Data), nil

@@ -36,9 +36,8 @@ type Stores struct {
 	bolt    *raftboltdb.BoltStore // nil if the stores are in memory
 }
 
-// WithJournal returns stores that can have a journal on the given disk, with the given number of
-// bytes in each half. If they had one before, its entries are moved into logs, and it is used
-// again.
+// WithJournal returns stores that support a journal of 2*half bytes on disk. An existing journal is
+// replayed into the log store, and stays in use.
 func (s Stores) WithJournal(disk JournalDisk, half int) (*Stores, error) {
 	s.journal = newJournal(logsAndStable{s.Logs, s.Stable}, disk, half)
 	if err := s.journal.open(); err != nil {
@@ -50,9 +49,8 @@ func (s Stores) WithJournal(disk JournalDisk, half int) (*Stores, error) {
 	return &s, err
 }
 
-// UseJournal makes new entries go into a journal first, from now on and after each start:
-// see journal. Programs that do not know the journal must not open the stores any more. If
-// the stores use a journal already, or cannot have one, UseJournal does nothing. If it
+// UseJournal permanently enables the write-ahead journal. Versions without journal support must not
+// open the stores afterwards. It does nothing if the journal is already on or unsupported. If it
 // fails, the stores work as before.
 func (s *Stores) UseJournal() error {
 	if s.journal == nil {
@@ -69,7 +67,7 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 	snapshots := filepath.Join(dir, "snapshots")
 	for _, d := range []string{dir, snapshots} {
 		if err := private(d); err != nil {
-			return nil, fmt.Errorf("data directory: %w", err)
+			return nil, fmt.Errorf("create or chmod the data directory: %w", err)
 		}
 	}
 	bolt, err := openBolt(filepath.Join(dir, "raft.db"), bbolt.Options{
@@ -110,8 +108,8 @@ func private(dir string) error {
 	return os.Chmod(dir, 0o700)
 }
 
-// synced makes the names of the files in a directory durable. Otherwise a power cut could
-// remove a whole file, and with it a vote that was already cast.
+// synced fsyncs a directory. Otherwise a power cut could lose a newly created file, and with it a
+// vote that was already cast.
 func synced(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

@@ -32,19 +32,17 @@ type Transport struct {
 	address  func(raft.ServerID) (string, bool)
 
 	mu sync.Mutex // guards wrong
-	// wrong lists the servers whose last call failed at the address that the function address
-	// returned.
+	// wrong has the servers whose last call failed at the address from the address callback. Their
+	// next call uses the address in Raft's configuration.
 	wrong map[raft.ServerID]bool
 }
 
 // NewTransport makes the network transport. The transport's goroutines end with
 // Close, which raft calls when it is shut down.
 //
-// address returns where a server is now, so that the transport follows changed addresses.
-// If it returns false, the transport uses the address in Raft's configuration. If the
-// address that it returns fails, the transport tries the one in the configuration next
-// time, and so on in turn. address is called for every message and must not block. It may
-// be nil.
+// address returns a server's current address, or false to use the one in Raft's configuration.
+// After failures, the transport alternates between the two. address is called for every message and
+// must not block. It may be nil.
 func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok bool), log *slog.Logger) *Transport {
 	log = log.With(key.Component, "raft")
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -71,7 +69,8 @@ func (t *Transport) Close() error {
 	return t.NetworkTransport.Close()
 }
 
-// AppendEntries sends an append on a connection for appends, if that is possible.
+// AppendEntries uses the dedicated connections (appends_send.go), and falls back to the library's
+// transport.
 func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	return t.exchange(id, at, func(to raft.ServerAddress) error {
 		if err := t.appends.send(to, q, a); !errors.Is(err, errUseLibrary) {
@@ -81,9 +80,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *ra
 	})
 }
 
-// reach calls a server at the newest address that is known. If that fails, the next call
-// uses the address in Raft's configuration, and so on in turn, because the newer address
-// may be wrong or out of date.
+// reach calls a server at its newest known address. Because that may be wrong, each failure
+// switches between it and the address in Raft's configuration.
 func (t *Transport) reach(id raft.ServerID, configured raft.ServerAddress, call func(raft.ServerAddress) error) error {
 	addr, hasNewer := string(configured), false
 	if t.address != nil {
@@ -101,7 +99,7 @@ func (t *Transport) reach(id raft.ServerID, configured raft.ServerAddress, call 
 	return err
 }
 
-// exchange does the same as reach, for a message that can be sent again. See onOpenConnection.
+// exchange is reach for idempotent messages: it retries if a pooled connection was closed.
 func (t *Transport) exchange(id raft.ServerID, configured raft.ServerAddress, call func(raft.ServerAddress) error) error {
 	return t.reach(id, configured, func(to raft.ServerAddress) error {
 		return onOpenConnection(func() error { return call(to) })
@@ -114,8 +112,8 @@ func (t *Transport) isWrong(id raft.ServerID) bool {
 	return t.wrong[id]
 }
 
-// setWrong records whether it was the newer address that failed, or the configured one.
-// There is at most one entry for each server that the cluster has had.
+// setWrong records which address of a server failed: the newer one, or the one in Raft's
+// configuration. The map has at most one entry per server.
 func (t *Transport) setWrong(id raft.ServerID, newer bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// logStore is the log store that raft gets. Its writes follow the rules of failStop.
+// logStore wraps raft's log store, so that a failed write stops the server (failStop).
 type logStore struct {
 	raft.LogStore
 	of *Raft
@@ -50,8 +50,8 @@ func (s logStore) DeleteRange(low, high uint64) error {
 	return s.of.writes.write("delete logs", func() error { return s.LogStore.DeleteRange(low, high) })
 }
 
-// refuseCut checks a deletion at the end of the log: a leader demands those. A deletion at the
-// beginning of the log is compaction, and is always allowed.
+// refuseCut asks Hooks.RefuseCut before the log's tail is truncated for a leader. Compaction, which
+// deletes from the head, is always allowed.
 func (s logStore) refuseCut(low, high uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil || low <= first {
@@ -63,8 +63,8 @@ func (s logStore) refuseCut(low, high uint64) error {
 	return s.of.hooks.RefuseCut(low)
 }
 
-// stableStore is the stable store that raft gets. It has the term and the vote. Its
-// writes follow the rules of failStop, and those of early_append.go.
+// stableStore wraps raft's store for the term and the vote. A failed write stops the server
+// (failStop), and a new term waits for pending log writes (early_append.go).
 type stableStore struct {
 	raft.StableStore
 	of *Raft
@@ -87,8 +87,8 @@ func (s stableStore) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// snapshotStore is the snapshot store that raft gets. Its writes follow the rules of failStop,
-// except for Cancel: nothing depends on a cancelled snapshot.
+// snapshotStore wraps raft's snapshot store, so that a failed write stops the server (failStop). A
+// failed Cancel does not, because nothing depends on a cancelled snapshot.
 type snapshotStore struct {
 	raft.SnapshotStore
 	of *Raft
@@ -108,8 +108,7 @@ func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return &snapshotSink{SnapshotSink: sink, of: s.of, index: index, term: term}, nil
 }
 
-// snapshotSink takes one snapshot: one that a leader sent, or one that this server took
-// itself.
+// snapshotSink stores one snapshot, either received from a leader or taken locally.
 type snapshotSink struct {
 	raft.SnapshotSink
 	of          *Raft
@@ -140,9 +139,8 @@ func (s *snapshotSink) Cancel() error {
 	return err
 }
 
-// Close refuses a snapshot that came too late. Otherwise it stores the snapshot, and then
-// makes the log fit it. The order matters: the snapshot must have everything that the log
-// loses.
+// Close refuses an outdated snapshot. Otherwise it stores the snapshot, and only then deletes
+// conflicting or superseded log entries, so that a crash in between loses nothing.
 func (s *snapshotSink) Close() error {
 	if !s.own && (s.of.misledBySnapshot() || s.of.isOvertaken(s.index, s.term)) {
 		_ = s.Cancel()
@@ -153,7 +151,7 @@ func (s *snapshotSink) Close() error {
 		return err
 	}
 	var dropped bool
-	err = s.of.writes.write("cut log", func() (err error) {
+	err = s.of.writes.write("truncate the log", func() (err error) {
 		dropped, err = dropConflicting(s.of.cfg.Logs, s.index, s.term)
 		return err
 	})
@@ -163,11 +161,10 @@ func (s *snapshotSink) Close() error {
 	if err != nil || s.own {
 		return err
 	}
-	return s.of.writes.write("mark log", func() error { return markSnapshot(s.of.cfg.Logs, s.index, s.term) })
+	return s.of.writes.write("reset the log after a snapshot", func() error { return markSnapshot(s.of.cfg.Logs, s.index, s.term) })
 }
 
-// ownSnapshots is the state machine that raft gets. It tells a snapshotSink that this
-// server takes the snapshot itself.
+// ownSnapshots wraps the state machine, to flag snapshots as taken locally (snapshotSink.own).
 type ownSnapshots struct{ raft.FSM }
 
 func (m ownSnapshots) Snapshot() (raft.FSMSnapshot, error) {

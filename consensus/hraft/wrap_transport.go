@@ -8,8 +8,8 @@ type preVoting interface {
 	raft.WithPreVote
 }
 
-// transport is the transport that raft gets. It sends everything through the inner one.
-// Each method that it adds is a repair, and is in that fault's file.
+// transport wraps the real transport with workarounds for library bugs. Each is a method in a
+// fault_*.go file.
 type transport struct {
 	preVoting
 	of *Raft

@@ -23,7 +23,7 @@ type Disk struct {
 
 func NewDisk() *Disk { return &Disk{InmemStore: raft.NewInmemStore()} }
 
-// Change runs a function that changes the fields while no write looks at them.
+// Change runs change with the mutex held, so that it can set the fields safely.
 func (d *Disk) Change(change func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -56,8 +56,7 @@ func (d *Disk) SetUint64(k []byte, v uint64) error {
 	return d.InmemStore.SetUint64(k, v)
 }
 
-// Get returns a copy, because the library's store returns the memory that it keeps for
-// the key.
+// Get returns a copy, because raft.InmemStore returns its internal slice.
 func (d *Disk) Get(k []byte) ([]byte, error) {
 	v, err := d.InmemStore.Get(k)
 	return slices.Clone(v), err

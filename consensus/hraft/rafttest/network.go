@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrLost is the error of a message that did not arrive, or whose answer did not.
-var ErrLost = errors.New("cut off")
+// ErrLost means that a request or its response was dropped.
+var ErrLost = errors.New("message lost in the simulated network")
 
 // Network connects Transports.
 type Network struct {
@@ -41,7 +41,7 @@ func NewNetwork() *Network {
 	}
 }
 
-// Change runs a function that changes the fields while no message looks at them.
+// Change runs change with the mutex held, so that it can set the fields safely.
 func (w *Network) Change(change func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,7 +86,7 @@ type Transport struct {
 	closed chan struct{}
 }
 
-// Listen returns the end at an address, in place of an earlier one there.
+// Listen returns a new Transport at addr, replacing any earlier one.
 func (w *Network) Listen(addr raft.ServerAddress) *Transport {
 	t := &Transport{net: w, addr: addr, rpcs: make(chan raft.RPC, 16), closed: make(chan struct{})}
 	w.mu.Lock()
