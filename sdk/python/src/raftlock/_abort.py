@@ -16,7 +16,7 @@ R = TypeVar("R")
 
 
 class Abort:
-    """Once it is set, calls without a session close their connection and raise CancelledError."""
+    """A cancellation flag. Once set, sessionless calls disconnect and raise CancelledError."""
 
     current: ContextVar[Abort | None] = ContextVar("raftlock abort", default=None)
 

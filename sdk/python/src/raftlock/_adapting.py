@@ -1,4 +1,4 @@
-"""What the adapters for the locks of other libraries share."""
+"""Helpers shared by the redis-py and tooz adapters and by Guard."""
 
 from __future__ import annotations
 
@@ -44,17 +44,17 @@ H = TypeVar("H", bound=_Hold)
 
 
 class Holds(Generic[H]):
-    """The holds that threads and tasks have taken through one lock object, and have not released.
+    """The unreleased grants (holds) of one lock object, for each thread or task.
 
-    There can be several: a caller whose lock has expired may still be at work when the next one gets
-    the lock. It must neither release the lock of that one, nor read its fencing token.
+    There can be several, because a caller may still be running after its lock expired and went to another
+    caller. The old holder must not release the new holder's lock, or read its fencing token.
     """
 
     def __init__(self) -> None:
         self._mutex = new_mutex()
         self._taken: list[tuple[Caller, H]] = []  # oldest first
-        self._blocks: list[Caller] = []  # who is in a with block, oldest first
-        self._takers: weakref.WeakSet[Caller] = weakref.WeakSet()  # who has ever tried to take a hold
+        self._blocks: list[Caller] = []  # callers inside a with block, oldest first
+        self._takers: weakref.WeakSet[Caller] = weakref.WeakSet()  # callers that ever tried to acquire
 
     def __iter__(self) -> Iterator[H]:
         return (hold for _, hold in self._taken)
@@ -69,7 +69,7 @@ class Holds(Generic[H]):
             self._taken = [*(taken for taken in self._taken if matters(*taken)), (caller, hold)]
 
     def trying(self, caller: Caller) -> None:
-        """Note that the caller wants a hold of its own, even if it will get none."""
+        """Record that the caller tried to acquire the lock, whether or not it succeeds."""
         with non_reentrant(self._mutex):
             self._takers.add(caller)
 
@@ -80,8 +80,8 @@ class Holds(Generic[H]):
     def of(self, caller: Caller) -> H | None:
         """Return the hold that this caller's release, extend or token refers to.
 
-        That is the last one that it took itself. A caller without one acts for another caller: the
-        one in the oldest open `with` block, or else the one that took the lock last.
+        Normally that is the caller's own latest hold. A caller without a hold acts on behalf of the owner of
+        the oldest open `with` block, or else of the latest acquirer.
 
         Exception: a task that has ever taken the lock never acts for a caller that is still running.
         Threads are exempt from that rule, because pools reuse them.

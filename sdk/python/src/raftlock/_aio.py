@@ -83,7 +83,7 @@ class AsyncClient:
         hold_at_most: float | timedelta | None = None,
         reentrant: bool = False,
     ) -> Acquiring[AsyncLock]:
-        """Take the lock if it is free, else raise HeldError. Use the result as that of lock."""
+        """Take the lock if it is free, else raise HeldError. Await it or use `async with`."""
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
         return Acquiring(self._acquire(name, True, ttl, timeout, priority, metadata, terms, reentrant))
 
@@ -100,7 +100,7 @@ class AsyncClient:
         hold_at_least: float | timedelta = 0.0,
         hold_at_most: float | timedelta | None = None,
     ) -> Acquiring[AsyncLocks]:
-        """Take several locks, all or none, as Client.lock_all does. Use the result as that of lock."""
+        """Take several locks, all or none, as Client.lock_all does. Await it or use `async with`."""
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
         return Acquiring(self._acquire_all(names, ttl, timeout, priority, metadata, terms))
 
@@ -120,8 +120,8 @@ class AsyncClient:
     ) -> PlainLock:
         """Take a lock without a session, as Client.acquire does.
 
-        It waits in a thread of its own. If the task is cancelled, it leaves the queue. But the grant
-        may have come first, so the owner may still hold the lock.
+        It waits in a thread of its own. Cancelling the task removes the request from the queue, but can race
+        with the grant, so the owner may still hold the lock.
         """
 
         def call(abort: Abort) -> PlainLock:
@@ -214,7 +214,7 @@ class AsyncClient:
             async for change in client.watch(prefix="jobs/"):
                 print(change.what, change.lock)
 
-        Waiting takes no thread.
+        The watch waits on the event loop, and uses no thread.
         """
         steps = self._client._follow(prefix, pattern, after, timeout)
         with contextlib.closing(steps):

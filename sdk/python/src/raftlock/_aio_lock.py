@@ -1,4 +1,4 @@
-"""The handles for asyncio, and how their tasks wait."""
+"""Lock handles and wait helpers for asyncio."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Acquiring(Coroutine[Any, Any, H]):
 
     def __init__(self, acquire: Coroutine[Any, Any, H]) -> None:
         self._acquire: Coroutine[Any, Any, H] = acquire
-        self._user: object = None  # the task or the await that runs it
+        self._user: object = None  # the task or await expression that drives this coroutine
         self._held: H | None = None
 
     def _claim(self, user: object) -> None:
@@ -137,7 +137,7 @@ class AsyncLock(BaseHandle):
                 self._released(span, limit)
         except BaseException:
             if is_timeout(timeout):
-                self._start_release()  # in case the error came first, as in Lock.release
+                self._start_release()  # the exception may have come before the release was started
             raise
 
     async def __aenter__(self) -> AsyncLock:
@@ -155,7 +155,7 @@ class AsyncLock(BaseHandle):
         if self._forked():
             return
         if self._block is not None and self._block.leave(kind):
-            kind = None  # only the loss cancelled the block, so LostError replaces the cancellation
+            kind = None  # the lock's loss caused the cancellation, so raise LostError instead
         try:
             await self.release(timeout=self._grace())
         except RaftLockError as err:
@@ -181,7 +181,7 @@ class AsyncLocks(tuple[AsyncLock, ...]):
                     stack.push_async_callback(lock.release, timeout=timeout)
         except BaseException:
             if is_timeout(timeout):
-                start_releases(self)  # in case the error came first (Ctrl-C)
+                start_releases(self)  # Ctrl-C may have come before the releases were started
             raise
 
     async def __aenter__(self) -> AsyncLocks:
@@ -204,7 +204,7 @@ class AsyncLocks(tuple[AsyncLock, ...]):
                 stack.push_async_exit(lock)
             await stack.__aexit__(kind, exc, trace)
         except BaseException:
-            start_releases(self)  # in case the error came first (Ctrl-C)
+            start_releases(self)  # Ctrl-C may have come before the releases were started
             raise
 
 
@@ -227,7 +227,7 @@ class _Block:
             self._task.cancel()
 
     def leave(self, kind: type[BaseException] | None) -> bool:
-        """Note that the block has ended. Return whether only the loss of the lock cancelled it."""
+        """End the block. Return True if it was cancelled, and solely because the lock was lost."""
         self._left = True
         self._lost.forget(self._callback)
         only_loss = self._cancelled and self._task.uncancel() <= self._cancelling
@@ -257,7 +257,7 @@ class AsyncEvent:
 
 
 def _for_any_thread(call: Callable[[], object]) -> Callable[[], None]:
-    """Return a function that any thread can use to run call in the loop that is running now."""
+    """Return a thread-safe callback that schedules `call` on the current event loop."""
     loop = asyncio.get_running_loop()
 
     def callback() -> None:
@@ -276,7 +276,7 @@ async def _wait(event: Event, timeout: float | None) -> bool:
 
 
 async def take_steps(steps: Steps) -> None:
-    """Run the steps of a call, and wait without blocking the thread."""
+    """Drive a Steps generator, awaiting each event that it yields."""
     with contextlib.suppress(StopIteration):
         event, seconds = next(steps)
         while True:

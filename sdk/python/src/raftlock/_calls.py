@@ -87,7 +87,7 @@ class Calls:
         left, request_id = time_left(wait, self._clock), os.urandom(16).hex() if wait else ""
 
         def request() -> Any:
-            """A repeated request waits only for the rest of the time. Its id keeps its place in the queue."""
+            """Build one attempt. A retry waits the remaining time, and keeps its queue position by id."""
             acquire = plain_pb2.AcquireRequest(
                 lock=name,
                 owner=owner,
@@ -127,9 +127,9 @@ class Calls:
     ) -> PlainLock:
         """Release a lock that was taken by acquire. Its PlainLock is invalid from the moment of the call.
 
-        Give the token if you have it. Without it, a lock that was lost and then granted to another
-        process with the same owner is taken from that process. Then the request is also sent only
-        once: if the connection breaks, the call raises WaitTimeout, and `applied` is "unknown".
+        Give the token if you have it. Without a token, the call releases the owner's current grant, which may
+        by now belong to another process with the same owner name. Such a request is never retried: if the
+        connection breaks, the call raises WaitTimeout, and `applied` is "unknown".
         Other errors are those of renew.
         """
         check_plain(name, owner, None)
@@ -266,7 +266,7 @@ class Calls:
 
         A resource that cannot remember the highest token that it has seen can ask before each
         write. Remembering it is safer (see Guard), because a write can be delayed long
-        after it was checked. The timeout is that of get.
+        after it was checked. timeout works as in get.
         """
         check_name(name)
         request = read_pb2.CheckTokenRequest(lock=name, token=check_token(token))
@@ -324,7 +324,7 @@ class Calls:
         ).held
 
     def status(self, *, timeout: float | timedelta | None = 10.0) -> Status:
-        """Read what the agent knows about itself and its cluster. The timeout is that of get."""
+        """Read what the agent knows about itself and its cluster. timeout works as in get."""
         request = read_pb2.StatusRequest()
         return status(self._read("status", "Status", request, read_pb2.StatusResponse, end_time(timeout)))
 
@@ -343,7 +343,7 @@ class Calls:
         )
 
     def _read(self, doing: str, method: str, request: Any, answer: type[R], end: float) -> R:
-        """Send a read until it is answered. It changes nothing, so repeating it is safe."""
+        """Send a read, retrying on connection errors. Reads are idempotent."""
         return self._call(doing, method, lambda: request, answer, end, changes=False, repeat=True)
 
     def _plain(
@@ -357,7 +357,7 @@ class Calls:
             asked = self._clock()
             return request()
 
-        # All answers have the lock in the same field.
+        # AcquireResponse can decode all these responses: each has the lock in the same field.
         answer = plain_pb2.AcquireResponse
         found = self._call(f"{verb} {name!r}", method, ask, answer, end, changes=True, repeat=repeat)
         return note_grant(socket_path(self._socket), plain_lock(found.lock, asked, self._clock()))
@@ -373,10 +373,10 @@ class Calls:
         changes: bool,
         repeat: bool,
     ) -> R:
-        """Send a request until it is answered.
+        """Send a request, retrying with backoff on connection errors until the time `end`.
 
-        request makes the request, each time that it is sent.
-        changes: it changes something, so a timeout must say whether that may have happened.
+        request: builds the message for each attempt.
+        changes: the request is a write, so an error must say whether it may have been applied.
         repeat: if the connection breaks after the request was sent, send it again.
         """
         if self._closed:

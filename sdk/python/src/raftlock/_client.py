@@ -36,9 +36,9 @@ from raftlock._timeouts import ONE_TRY, end_time, time_left
 from raftlock._trace import ACQUIRE, Span, current_metadata, request_span
 
 DEFAULT_TTL = 10.0
-# The most sessions that a client can have. It has one for each TTL.
+# The maximum number of sessions per client. Each distinct TTL needs its own session.
 SESSIONS_MAX = 16
-# How many seconds a call that has timed out waits until the cluster has taken it out of the queue.
+# How long, in seconds, a timed-out acquire waits for the cluster to confirm its cancellation.
 CANCEL_WAIT = 0.5
 
 
@@ -63,7 +63,7 @@ def _abandon(sessions: _Sessions) -> None:
 
 
 def _own_holder(session: Session, wanted: Lock) -> str:
-    """Say which thread or task holds, in this session, the lock that a call of the same client wanted."""
+    """Describe, for a timeout error, which thread or task of this same client holds the lock."""
     caller = wanted._hold.owner and wanted._hold.owner()
     kind = "thread" if isinstance(caller, threading.Thread) else "task"
     with session.mutex:
@@ -113,7 +113,7 @@ class Client(Calls):
         process = this_process()
         sessions = self._by_process.get(process)
         if sessions is None:
-            sessions = self._by_process.setdefault(process, _Sessions())  # another thread may be first
+            sessions = self._by_process.setdefault(process, _Sessions())  # another thread may win the race
             weakref.finalize(self, _abandon, sessions).atexit = False
         return sessions
 
@@ -159,8 +159,8 @@ class Client(Calls):
         metadata: text about the holder for people to read, 4 KiB at most.
 
         shared: take the lock together with all others who take it as shared, when nobody holds
-        it exclusively. All who share it at one time have the same token. Whoever waits for the
-        lock exclusively is not overtaken by later callers who want to share it.
+        it exclusively. All who share it at one time have the same token. Later shared requests do not
+        overtake an exclusive waiter.
 
         permits: how many can hold the lock at once, 4096 at most. All callers must give the same
         number. Each holder has a permit with a number of its own, from 0: `held.permit`. So a
@@ -191,7 +191,7 @@ class Client(Calls):
         RuntimeError, because waiting for the interrupted call would never end.
 
         Raises WaitTimeout, NoLeaderError or NoQuorumError if the time is up (all three are
-        TimeoutErrors, and say what stood in the way), LostError if the grant arrived too
+        TimeoutErrors, and name the cause), LostError if the grant arrived too
         late to be used, and also InvalidError, DeniedError, LimitError, QueueFullError,
         RateLimitedError, SessionEndedError, ForkedError, ClockError, ClosedError. With
         shared, permits or hold_at_least, it raises UnsupportedError as long as the agent, or a
@@ -308,9 +308,8 @@ class Client(Calls):
                 lock._obtained(span)
             return lock
         except BaseException as err:
-            # This catches everything, also Ctrl-C and errors of a broken span processor.
-            # The caller gets no handle, so nobody could release the lock, and its session
-            # would be renewed for as long as the client lives.
+            # Undo the acquire on any exception, including Ctrl-C. The caller gets no handle, so the lock
+            # would otherwise stay held for as long as the client lives.
             lock._undo()
             if isinstance(err, WaitTimeout) and err.queued:
                 self._name_holder(err, lock)
@@ -329,7 +328,7 @@ class Client(Calls):
     def _name_holder(self, err: WaitTimeout, lock: Lock) -> None:
         """Ask the agent who holds the lock that a call timed out on, and add that to the error.
 
-        First wait briefly for the call's cancel, so that the caller has left the queue on return.
+        First wait briefly for the cancellation, so that the request has left the queue on return.
         """
         with lock._session.mutex:
             cancel = lock._session.core.requests.give_backs.get(lock._hold.seq)
@@ -357,7 +356,7 @@ class Client(Calls):
     def _handle(self, name: str, options: Options, owner: object) -> Lock:
         """Make a handle. The lock is requested later, by _request.
 
-        owner: the thread or task that takes the lock. It may take it again while it holds it.
+        owner: the thread or task that takes the lock. Only the owner may re-enter the lock.
         """
         lock = Lock(self._session_for(options.ttl or self._ttl), name, self)
         lock._hold.owner = weakref.ref(owner)
@@ -400,7 +399,7 @@ class Client(Calls):
                     )
                 break
             except SessionEndedError:
-                # The session ended after _handle had found it, so nothing was requested.
+                # Race: the session ended after _handle chose it, so nothing was sent.
                 # Try again with a new session.
                 if not session.is_over():
                     raise

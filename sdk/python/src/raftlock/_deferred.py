@@ -1,4 +1,4 @@
-"""Deferred work: a call of a coroutine function or a generator function returns before its body runs.
+"""Detects coroutine and generator functions, whose calls return before the body runs.
 
 A decorator that protects only the call would leave that body unprotected.
 """
@@ -33,7 +33,7 @@ def is_deferred(result: object) -> bool:
 
 
 def _layers(function: Any, *, unwrap: bool) -> Iterator[object]:
-    """Yield the function, and then each one that it passes its calls on to."""
+    """Yield the function, then each callable that it wraps (partial, __wrapped__, __call__)."""
     for _ in range(100):  # __wrapped__ can form a cycle
         yield function
         if isinstance(function, functools.partial):

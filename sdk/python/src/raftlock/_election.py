@@ -1,4 +1,4 @@
-"""Elections: one of several processes leads, and all of them can know which one."""
+"""Leader election on top of a lock."""
 
 from __future__ import annotations
 
@@ -39,23 +39,22 @@ _ENDED = (LostError, ReleasedError, SessionEndedError)
 class Leader:
     """Who leads."""
 
-    value: str  # what the leader has proclaimed, for example its address
+    value: str  # the value that the leader published, such as its address
     token: int  # the fencing token of its term; it rises with each term
-    owner: str  # as in Holder
+    owner: str  # the leader's identity; see Holder.owner
     agent: str
 
 
 class Election:
-    """One process's part in an election. The name of the election is that of a lock.
+    """A candidate or observer in a leader election. `name` is the lock that the leader holds.
 
         election = raftlock.Election(client, "scheduler")
         with election.campaign("10.0.0.7:8080") as term:  # waits until this process leads
             while term.valid():
                 work(token=term.token)
 
-    To lead means to hold the lock. So a leader that was paused learns of the end of its term when
-    it runs again, and only the token protects what a former leader still writes to. All methods
-    can be called from any thread, but only one campaign at a time.
+    A paused leader learns that it has lost the lock only when it runs again, so fence its writes with the
+    token. All methods can be called from any thread, but only one campaign at a time.
     """
 
     def __init__(self, client: Client, name: str, *, ttl: float | timedelta | None = None) -> None:
@@ -75,8 +74,8 @@ class Election:
     def campaign(self, value: str = "", *, timeout: float | timedelta | None = None) -> Lock:
         """Wait until this process leads, and return the lock of its term. Releasing it ends the term.
 
-        value is what the others see. If this process leads already, this only proclaims the
-        value, and returns the same handle, which serves one with block. The timeout and the errors
+        value is published to observers. If this process already leads, the call only updates the value,
+        and returns the existing handle, which only one with block can use. The timeout and the errors
         are those of Client.lock.
         """
         left, metadata, term = time_left(timeout, boottime), _metadata(value), self._term
@@ -91,7 +90,7 @@ class Election:
         return term
 
     def proclaim(self, value: str, *, timeout: float | timedelta | None = GRACE) -> None:
-        """Change the value of the leader. Raises NotHeldError before the first term, and as Lock.describe."""
+        """Publish a new value, as Lock.describe does. Raises NotHeldError before the first term."""
         _require_term(self._term, self._name).describe(_metadata(value), timeout=timeout)
 
     def resign(self, *, timeout: float | timedelta | None = GRACE) -> None:
@@ -119,7 +118,7 @@ class Election:
                     yield now
 
     def _find_leader(self, left: Callable[[], float | None]) -> Leader | None:
-        """Do what leader does, but ask again while the cluster itself has no leader or no quorum."""
+        """Call self.leader(), retrying while the Raft cluster has no leader or no quorum."""
         while left() != 0:
             with contextlib.suppress(NoLeaderError, NoQuorumError):
                 return self.leader(timeout=left())
@@ -151,7 +150,7 @@ class AsyncElection:
         return self._term
 
     def campaign(self, value: str = "", *, timeout: float | timedelta | None = None) -> Acquiring[AsyncLock]:
-        """Wait until this process leads, as Election.campaign does. Use the result as that of lock."""
+        """Wait until this process leads, as Election.campaign does. Await it or use `async with`."""
         return Acquiring(self._campaign(value, timeout))
 
     async def _campaign(self, value: str, timeout: float | timedelta | None) -> AsyncLock:
@@ -193,7 +192,7 @@ class AsyncElection:
                     yield now
 
     async def _find_leader(self, left: Callable[[], float | None]) -> Leader | None:
-        """Do what leader does, but ask again while the cluster itself has no leader or no quorum."""
+        """Call self.leader(), retrying while the Raft cluster has no leader or no quorum."""
         while left() != 0:
             with contextlib.suppress(NoLeaderError, NoQuorumError):
                 return await self.leader(timeout=left())

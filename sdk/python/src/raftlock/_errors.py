@@ -26,7 +26,7 @@ class RaftLockError(Exception):
     reason: str = ""
     text: str = "failed"
     queued = False  # the acquire waited in the queue, because somebody else held the lock
-    undone = False  # the client undoes the acquire if it was applied, so the caller need not
+    undone = False  # the SDK rolls the acquire back itself; the caller need not clean up
 
     def __init__(self, detail: str = "", *, applied: str = "no", reason: str | None = None) -> None:
         self.detail = detail
@@ -152,7 +152,7 @@ class CancelledError(RaftLockError):
 class WaitTimeout(CancelledError, TimeoutError):
     """The call's timeout passed before the answer came.
 
-    An acquire is being undone. A release, or a change of the TTL, continues.
+    In the background, a timed-out acquire is cancelled, while a release or a TTL change continues.
     """
 
     text = "timed out"
@@ -227,7 +227,7 @@ class UnnamedError(RaftLockError):
     text = "reason unknown to this version"
 
 
-# The detail of an UnsupportedError, if the agent's release is too old to refuse the request itself.
+# The UnsupportedError detail for an agent that is too old to recognize the request.
 OLD_AGENT = "this host's agent runs an older release"
 
 BY_REASON = {cls.reason: cls for cls in RaftLockError.__subclasses__() if cls.reason}
@@ -285,7 +285,7 @@ def with_lock_name(name: str, err: BaseException) -> BaseException:
     """Copy an error, as copy_of does, and add the lock's name to the copy."""
     new = copy_of(err)
     if isinstance(new, RaftLockError) and repr(name) not in new.detail:
-        # The agent's detail may repeat the text, as in "lock is held by ...".
+        # Drop a leading copy of the error's own text from the agent's detail, as in "lock is held by ...".
         rest = new.detail.removeprefix(new.text).lstrip(": ")
         new._set_detail(f"{name!r}, {rest}" if rest else repr(name))
     return new

@@ -7,10 +7,10 @@ from collections.abc import Callable
 
 
 class Event(threading.Event):
-    """A threading.Event that also calls the functions registered by tell.
+    """A threading.Event that also runs callbacks, registered with tell().
 
-    The functions run in the thread that sets the event, which may hold a session's mutex,
-    and a function may be called twice. So they must not block.
+    Callbacks must not block: they run in the thread that sets the event, which may hold a session's mutex.
+    A callback may run twice.
     """
 
     def __init__(self) -> None:

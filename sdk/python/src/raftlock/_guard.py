@@ -34,15 +34,15 @@ _UPSERT = (
 
 @dataclass(eq=False)
 class _Write:
-    """A writing block that is under way."""
+    """An active `with guard.writing(...)` block."""
 
     guard: Guard
     thread: int
     caller: Caller
 
 
-# The writing blocks that enclose the running code. The thread is not enough: a pool can run other work
-# on a thread that has begun a block, as FastAPI does with dependencies.
+# The Guard.writing blocks around the running code. A thread-local would be wrong: a pool can reuse a thread
+# while its block is still open, as FastAPI does with dependencies.
 _enclosing: contextvars.ContextVar[tuple[weakref.ref[_Write], ...]]
 _enclosing = contextvars.ContextVar("raftlock writes", default=())
 
@@ -57,7 +57,7 @@ class _State:
         self.mu: threading.RLock = twin.mu if twin else new_mutex()
         self.turns: threading.Condition = twin.turns if twin else threading.Condition(self.mu)
         self.writing: dict[str, _Write] = twin.writing if twin else {}  # by resource
-        self.db = db  # None: it is opened at its first use
+        self.db = db  # None after a fork; reopened on first use
 
 
 class Guard:
@@ -70,8 +70,8 @@ class Guard:
     The same token is accepted again, because a holder can write more than once. Use one
     resource name for one lock: tokens of different locks cannot be compared.
 
-    check() alone leaves a gap. After it has accepted token 7, the holder of token 8 can
-    write first, and then the write with token 7 overwrites the newer one. To close the gap:
+    check() alone has a race. After it has accepted token 7, the holder of token 8 can
+    write first, and then the write with token 7 overwrites the newer one. To avoid the race:
 
     - If you write to an SQLite database, use check_within, which checks in the transaction
       that writes.
@@ -97,7 +97,7 @@ class Guard:
             twins = (guard._state for guard in _guards if guard._path == self._path != ":memory:")
             self._state: _State = _State(_open(self._path), next(twins, None))
             _guards.add(self)
-        if self._path == ":memory:":  # it needs no close, but Python 3.13 warns of an open connection
+        if self._path == ":memory:":  # close it only to avoid Python 3.13's ResourceWarning
             weakref.finalize(self, _close_unless_forked, self._state.db, os.getpid()).atexit = False
 
     def check(self, resource: str, token: int) -> None:
@@ -132,7 +132,7 @@ class Guard:
             nested = any(ref() is other for ref in enclosing)
             other_task = isinstance(other.caller, asyncio.Task) and other.caller is not write.caller
             if nested and not other_task and other.guard is not self:
-                return True  # in a block of another guard with the same file
+                return True  # nested in a block of another Guard with the same file
             if nested or isinstance(write.caller, asyncio.Task):
                 raise RuntimeError(
                     f"cannot wait to write to {resource!r}: this thread is writing to it already"
@@ -147,7 +147,7 @@ class Guard:
         try:
             yield
         finally:
-            # The state is another one in a child that was forked inside the block.
+            # Skip the cleanup in a child forked inside the block: the child has a new state.
             if is_outer and state is self._state:
                 with non_reentrant(state.mu):
                     del state.writing[resource]
@@ -216,7 +216,7 @@ class _Writing:
         self._blocks.pop().__exit__(*error)
 
     def __call__(self, function: F) -> F:
-        """Decorate a function that writes. It must be done when it returns, or the call raises TypeError."""
+        """Guard each call of a function. A call that returns a coroutine or generator raises TypeError."""
 
         @functools.wraps(function)
         def call(*args: Any, **kwargs: Any) -> Any:
@@ -234,8 +234,8 @@ class _Writing:
 def _open(path: str) -> sqlite3.Connection:
     db = sqlite3.connect(path, check_same_thread=False, isolation_level=None, timeout=10)
     if path != ":memory:":
-        # With FULL, a power failure just after a commit can bring the journal's file back. SQLite would
-        # then undo the commit, and the guard would accept an old token.
+        # EXTRA also fsyncs the directory. With FULL, a power failure could restore the deleted journal and
+        # roll back a commit, and the guard would accept a stale token.
         db.execute("PRAGMA synchronous = EXTRA")
     db.execute(_TABLE)
     return db
@@ -259,13 +259,13 @@ def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
             raise StaleTokenError(f"token {token} of {resource!r}: a higher one was seen")
 
 
-# Forks. A forked child must neither use nor close an SQLite connection of its parent. It
-# also inherits what SQLite remembers of the process's file locks. So a fork waits until no
-# check is under way, and the child opens connections of its own.
+# Forks. A forked child must neither use nor close an SQLite connection of its parent. The child also
+# inherits SQLite's in-memory record of file locks. So a fork waits until no check is under way, and the
+# child opens connections of its own.
 
 _guards_mu = new_mutex()  # taken before the mutex of any guard, and while a guard is made
 _guards: weakref.WeakSet[Guard] = weakref.WeakSet()
-_locked_for_fork: list[_State] = []  # the states whose mutex a fork has taken; guarded by _guards_mu
+_locked_for_fork: list[_State] = []  # the states locked by _before_fork; guarded by _guards_mu
 
 
 def _before_fork() -> None:
@@ -289,8 +289,7 @@ def _in_child() -> None:
     for guard in list(_guards):
         inherited = guard._state.db
         if inherited is not None:
-            # One more reference, which is never dropped, keeps Python from closing the
-            # connection.
+            # Leak a reference, so that Python never closes the parent's connection in the child.
             ctypes.pythonapi.Py_IncRef(ctypes.py_object(inherited))
         guard._state = twins[guard._path] = _State(None, twins.get(guard._path))
     _guards_mu = new_mutex()

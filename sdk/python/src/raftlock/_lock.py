@@ -35,7 +35,8 @@ GRACE = 5.0
 
 _ONE_BLOCK = "take the lock anew for each block, as in `with client.lock(name):`"
 
-# A call that waits, as a generator: it yields (event, timeout), and receives whether the event was set.
+# Steps is a blocking operation written as a generator: it yields (event, timeout), and receives
+# whether the event was set.
 # Lock and AsyncLock run the same steps, and differ only in how they wait.
 Steps = Generator[tuple[Event, float | None], bool, None]
 
@@ -49,7 +50,7 @@ class Wanted:
 
 
 class BaseHandle:
-    """What Lock and AsyncLock share: everything that does not wait."""
+    """The non-blocking methods shared by Lock and AsyncLock."""
 
     def __init__(self, session: Session, hold: Hold, entry: object = None) -> None:
         self._session = session
@@ -88,7 +89,7 @@ class BaseHandle:
 
     @property
     def wanted(self) -> Wanted | None:
-        """Who asked for the lock last, or took it away, and why. None if nobody did."""
+        """Who last requested the lock's release or revoked it, and why. None if nobody did."""
         wanted = self._hold.wanted
         return None if wanted is None else Wanted(*wanted)
 
@@ -154,7 +155,7 @@ class BaseHandle:
     # Steps and helpers for Lock, AsyncLock and the clients.
 
     def _granting(self, limit: float | None) -> Steps:
-        """Wait until the acquire is decided, or for limit seconds. Call _obtained afterwards."""
+        """Wait up to `limit` seconds for a grant or a failure. Call _obtained afterwards."""
         if not (yield self._hold.decided, limit) and limit is not None and limit < ONE_TRY:
             yield self._hold.tried, ONE_TRY - limit
 
@@ -188,7 +189,7 @@ class BaseHandle:
     ) -> Steps:
         """Request a change. If another one is under way, first wait until it is finished.
 
-        request returns the change that is under way, and whether it is ours.
+        request() returns the pending change, and whether this call started it.
         """
         self._refuse_if_forked()
         session = self._session
@@ -226,8 +227,8 @@ class BaseHandle:
         if limit is not None:
             yield request.done, limit
             return
-        # The session can be renewed meanwhile. The lock is then held until the release is applied.
-        # Each step is short, because timers stop while the host is suspended.
+        # Without a timeout, wait until the release is answered or the lease ends; renewals can extend it.
+        # Wait in short steps, because timers stop while the host is suspended.
         step = self._session.core.ttls.low() / HEARTBEATS_PER_TTL / SECOND
         while (left := self._lease_left()) and not (yield request.done, min(left, step)):
             pass
@@ -258,8 +259,8 @@ class BaseHandle:
     def _raise_or_log(self, kind: type[BaseException] | None, err: RaftLockError) -> None:
         """Raise or log err, the error of the release at the end of a with block.
 
-        kind is the exception with which the block ended. A loss is raised only if there was
-        none, so that it does not hide the block's own exception.
+        kind is the type of the block's own exception, or None. A lost lock is raised only if kind is None, so
+        that it never hides the block's exception.
         """
         if not isinstance(err, (LostError, SessionEndedError)):
             log.warning("release of lock %r continues in the background: %s", self.name, err)
@@ -325,13 +326,13 @@ class Lock(BaseHandle):
     def renew(
         self, *, ttl: float | timedelta | None = None, timeout: float | timedelta | None = GRACE
     ) -> None:
-        """Change the TTL, in seconds, and return when the new one is in force.
+        """Set the session's TTL, in seconds, and wait until the cluster has applied it.
 
         You need not call this to keep a lock: the client renews its locks by itself.
 
         The TTL belongs to the session, so it changes for every lock that this client took
-        with the same TTL. Without a ttl, the same TTL is requested again; if that succeeds,
-        the cluster still answers for this session. A smaller TTL shortens the deadline at
+        with the same TTL. Without a ttl, the call requests the current TTL again, which verifies
+        that the session is still alive in the cluster. A smaller TTL shortens the deadline at
         once, whatever the answer.
 
         Raises LostError or a similar error if the lock is not held, InvalidError, or
@@ -353,9 +354,8 @@ class Lock(BaseHandle):
     def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Make a shared lock exclusive, if nobody else shares it.
 
-        If somebody does, this raises HeldError at once. It never waits for the others: two
-        holders that did would wait for each other. The lock gets a new token, so read `token`
-        again. Other errors are those of downgrade.
+        If somebody does, this raises HeldError at once. It never waits, because two upgrading holders would
+        deadlock. The lock gets a new token, so read `token` again. Other errors are those of downgrade.
         """
         self._take_steps(self._converting(False, timeout))
 
@@ -390,7 +390,7 @@ class Lock(BaseHandle):
                 self._released(span, limit)
         except BaseException:
             if is_timeout(timeout):
-                self._start_release()  # in case the error came first (Ctrl-C, or a broken span processor)
+                self._start_release()  # Ctrl-C or a tracing error may have come before the release began
             raise
 
     def __enter__(self) -> Lock:
@@ -417,7 +417,7 @@ class Lock(BaseHandle):
         except RaftLockError as err:
             self._raise_or_log(kind, err)
 
-    if not TYPE_CHECKING:  # so that type checkers still report the call
+    if not TYPE_CHECKING:  # hidden, so that type checkers still flag these misuses
 
         def __call__(self, function):
             refuse_decorating([self])
@@ -425,14 +425,14 @@ class Lock(BaseHandle):
         async def __aenter__(self):
             refuse_async_with([self])
 
-        __aexit__ = None  # async with looks it up first; with None, this is no AbstractAsyncContextManager
+        __aexit__ = None  # `async with` needs the attribute; None keeps Lock from passing as async
 
     def _take_steps(self, steps: Steps) -> None:
         take_steps(steps, self._session.wait)
 
 
 def take_steps(steps: Steps, wait: Callable[[Event, float | None], bool]) -> None:
-    """Run the steps of a call, and block the thread while they wait."""
+    """Drive a Steps generator, blocking on each event that it yields."""
     with contextlib.suppress(StopIteration):
         event, seconds = next(steps)
         while True:
@@ -440,10 +440,10 @@ def take_steps(steps: Steps, wait: Callable[[Event, float | None], bool]) -> Non
 
 
 def enter(locks: Sequence[BaseHandle]) -> None:
-    """Begin a with block on these handles, or raise why it would run without one of their locks.
+    """Begin a with block on these handles. Raise if any of them is not held, or is already in use.
 
-    A handle serves one block, because the end of any block releases it. If another block is using one
-    of the handles, nothing changes. After other errors no __exit__ follows, so this releases them.
+    Only one block can use a handle, because leaving the block releases the lock. A handle in use raises
+    InvalidError and changes nothing. Any other error releases the handles, since __exit__ will not run.
     """
     block = object()
     try:

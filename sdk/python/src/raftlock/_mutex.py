@@ -1,8 +1,7 @@
 """A mutex that raises an error if the thread that holds it tries to take it again.
 
-This is for signal handlers. Python runs them in the main thread, between two steps of
-whatever that thread was doing. If the main thread holds the mutex and the handler waited for
-it, both would wait forever, and so would every other thread that needs the mutex.
+This is for signal handlers. Python runs them on the main thread, between any two bytecodes. A handler that
+waited for a mutex held by the interrupted code would deadlock.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ def new_mutex() -> threading.RLock:
 def non_reentrant(mutex: threading.RLock) -> threading.RLock:
     """Return the mutex for a with statement: with non_reentrant(mutex).
 
-    Raises RuntimeError if this thread already holds the mutex. This function does not take it: only
+    Raises RuntimeError if this thread already holds the mutex. This function does not acquire the mutex: only
     a with statement guarantees that no signal handler runs between the acquire and the block.
     """
     if mutex._is_owned():  # type: ignore[attr-defined]

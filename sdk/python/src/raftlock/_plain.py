@@ -16,7 +16,7 @@ from raftlock._proto import session_pb2 as pb
 
 @dataclass
 class Grant:
-    """What all PlainLocks of one grant share: the one from acquire, and those from renewals."""
+    """State shared by the PlainLocks that acquire and renew return for the same grant."""
 
     token: int
     released: bool = False  # this process has called release for it
@@ -48,14 +48,14 @@ class PlainLock:
     def valid(self) -> bool:
         """Whether the deadline is still ahead, and this process has not called release for the lock.
 
-        This knows neither a later renewal nor a release by another process with the same owner.
+        The check is local: it misses later renewals, and releases by other processes with the same owner.
         """
         grant: Grant | None = vars(self).get("_grant")
         return not (grant and grant.released) and boottime() < self.deadline * SECOND
 
 
 def note_grant(socket: str, lock: PlainLock) -> PlainLock:
-    """Let the lock's valid() learn of a later release, and return the lock."""
+    """Attach the shared Grant to the lock, so that valid() sees a later release."""
     key = socket, lock.name, lock.owner
     grant = _grants.setdefault(key, Grant(lock.token))
     if grant.token != lock.token:

@@ -1,4 +1,4 @@
-"""Which process this is: a forked child must not use what belongs to its parent."""
+"""Process identity, so that a forked child never uses its parent's sessions or locks."""
 
 from __future__ import annotations
 
@@ -18,20 +18,19 @@ os.register_at_fork(after_in_child=_count_fork)
 
 
 def this_process() -> tuple[int, int]:
-    """Return a value that none of this process's ancestors has.
+    """Return (pid, fork count), which differs from that of every ancestor process.
 
-    The pid is not enough. Pids are reused, so a worker of a daemon can get the pid of the
-    process that started the daemon. The number of forks is not enough either: servers such as uWSGI
-    fork in C, and then Python's hooks do not run.
+    The pid alone is not enough: after PID reuse, a descendant can have a dead ancestor's pid. The number of
+    forks is not enough either: servers such as uWSGI fork in C, and then Python's hooks do not run.
     """
     pid, (counted, forks) = os.getpid(), _counted
-    return pid, forks if pid == counted else forks + 1  # a hook of the program can run before ours
+    return pid, forks if pid == counted else forks + 1  # our fork hook may not have run yet
 
 
 def process_key() -> bytes:
     """Return a key that identifies this process to the agent, for kernels that cannot identify it.
 
-    A forked child has another key. Under gevent it inherits the threads of its parent's sessions, and
-    they must not resume these sessions.
+    A forked child gets a different key, so that it cannot resume its parent's sessions. Under gevent, the
+    session threads survive a fork and would try.
     """
     return b"%b %d %d" % (_RANDOM, *this_process())

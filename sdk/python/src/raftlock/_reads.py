@@ -24,23 +24,23 @@ class Holder:
     permit: int | None = None  # the number of the permit; None if the lock has no permits
     # The following fields are set only if people=True was given to get or locks.
     waits_for: str = ""  # another lock that this holder is waiting for, or ""
-    waits_for_owner: str = ""  # who holds that lock
+    waits_for_owner: str = ""  # the owner of the lock named in waits_for
     # The state of the holder's process: "running", "silent" if it does not answer its agent,
     # "unreachable" if the cluster does not hear from that agent, or "gone" if nobody holds the lock
     # any more, and it stays taken for the rest of its minimum time. "" if that is not known.
     process: str = ""
-    lease_left: float | None = None  # as in LockInfo, for this holder
+    lease_left: float | None = None  # seconds left of this holder's lease; see LockInfo.lease_left
 
 
 @dataclass(frozen=True)
 class Waiter:
-    """Somebody who waits for a lock. The first three fields are those of Holder."""
+    """Somebody who waits for a lock. session, owner and agent are as in Holder."""
 
     session: str
     owner: str
     agent: str
     priority: int
-    shared: bool  # it wants to share the lock
+    shared: bool  # the waiter requested shared mode
     # Estimated seconds until this waiter gets the lock, from recent hold times. None if unknown.
     expected_wait: float | None = None
 
@@ -64,11 +64,11 @@ class LockInfo:
     # because only the leader knows.
     lease_left: float | None
     shared: bool = False  # others can share the lock
-    holders: int = 0  # how many hold the lock; `holder` is one of them
-    # If the holder is gone: the most seconds for which the lock stays taken (hold_at_least).
+    holders: int = 0  # the number of holders, including `holder`
+    # The maximum seconds that hold_at_least still keeps the lock taken after its holder has gone.
     kept: float = 0.0
-    # All holders, and the waiters in queue order. There are 1000 of each at
-    # most from get, and 10 from locks. They are empty unless people=True was given.
+    # All holders, and the waiters in queue order. Client.get returns up to 1000 of each, and Client.locks up
+    # to 10. Both are empty unless people=True was given.
     held_by: tuple[Holder, ...] = ()
     queue: tuple[Waiter, ...] = ()
 
@@ -85,7 +85,7 @@ class Node:
     # Gossip reports the agent as alive. A voter must also be in contact with the leader.
     alive: bool
     zone: str = ""  # the host's failure domain (--zone); empty if the leader does not know it
-    version: str = ""  # of the agent's software; empty if the leader does not know it
+    version: str = ""  # the agent's RaftLock version; empty if the leader does not know it
 
 
 @dataclass(frozen=True)
@@ -93,7 +93,7 @@ class Key:
     """One of the cluster keys with which agents authenticate each other."""
 
     id: str  # the first 8 hex digits of a hash of the key
-    missing: tuple[str, ...]  # names of the agents that do not have it
+    missing: tuple[str, ...]  # names of the agents that lack this key
 
 
 @dataclass(frozen=True)
@@ -104,15 +104,15 @@ class Status:
     version: str
     server_id: str
     cluster_id: str  # empty while the agent looks for a cluster
-    # What the agent is waiting for while it looks for a cluster. Later, a problem that
-    # needs a person, if there is one.
+    # What the agent is waiting for while it looks for a cluster. After joining, any
+    # problem that needs an operator.
     doing: str
     reach: str  # whether requests can be answered: "OK", "NO_LEADER" or "NO_QUORUM"
     leader_id: str
     leader_name: str
     term: int
     quorum_size: int  # how many voters make a majority; 0 if not known
-    has_quorum: bool  # a leader has just proved that a majority follows it
+    has_quorum: bool  # the leader recently confirmed contact with a majority of voters
     sessions: int  # sessions attached to this agent
     holds: int  # locks that these sessions hold
     waits: int  # locks that these sessions wait for
@@ -122,8 +122,8 @@ class Status:
     draining: bool = False
     # The membership changes that the leader plans, and what blocks them, as sentences for display.
     outlook: tuple[str, ...] = ()
-    cluster_version: int = 0  # which commands the cluster uses; 0 if not known
-    # The newest version that all voters know. If it is higher, an upgrade is not finished.
+    cluster_version: int = 0  # the cluster's active feature level; 0 if not known
+    # The highest cluster version that all voters support. Above cluster_version during an upgrade.
     cluster_version_possible: int = 0
     voters_wanted: int = 0  # the target number of voters; 0 if not known
     # This agent's keys come first, in the order of its key file.
@@ -177,7 +177,7 @@ def lock_info(m: read_pb2.LockInfo) -> LockInfo:
         ttl=m.ttl_nanos / SECOND,
         lease_left=left,
         shared=m.mode == pb.MODE_SHARED,
-        holders=max(m.holders, int(m.held)),  # an older agent does not tell how many
+        holders=max(m.holders, int(m.held)),  # older agents do not send the count
         kept=m.kept_nanos / SECOND,
         held_by=tuple(holder(h, m.mode) for h in m.held_by),
         queue=tuple(_waiter(w) for w in m.queue),

@@ -1,4 +1,4 @@
-"""What the two locks with the interface of redis-py share: everything but how they wait."""
+"""The logic shared by the blocking and asyncio versions of the redis-py compatible lock."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ C = TypeVar("C", Client, AsyncClient)
 
 # The longest wait of a request without a session, in seconds.
 _WAIT_MAX = 24 * 3600.0
-# If such a request may wait, the agent raises its TTL to at least this.
+# The agent raises the TTL of a waiting sessionless request to at least this many seconds.
 _WAIT_TTL_MIN = 1.0
 # The timeout for reaching an agent and a leader. It does not cover the wait for the lock.
 _AGENT_TIMEOUT = 10.0
@@ -75,7 +75,7 @@ _NOT_OWNED = (
 
 
 class Hold(bytes):
-    """One grant of the lock. Its bytes are what redis-py calls the token; two grants can have the same."""
+    """One grant of the lock. Its bytes are redis-py's token, which need not be unique."""
 
     grant: PlainLock | Handle
     fencing_token: int
@@ -90,7 +90,7 @@ class Hold(bytes):
 
 
 class Attempt:
-    """One call of acquire. With a timeout, the lock is not renewed, so it needs no session."""
+    """One call of acquire. A lock with a timeout is not renewed, so it needs no session."""
 
     def __init__(
         self,
@@ -112,7 +112,7 @@ class Attempt:
 
     @property
     def endless(self) -> bool:
-        """Whether the acquire blocks without a limit, for a lock without a timeout."""
+        """Whether the acquire could block forever: it has no wait limit, and the lock never expires."""
         return bool(self._blocking) and self._limit is None and not self.ttl
 
     @contextlib.contextmanager
@@ -132,7 +132,7 @@ class Attempt:
 
     def take_plain(self, client: Client, abort: Abort | None = None) -> PlainLock:
         for request in self._requests():
-            # The agent undoes only a request that waits. For the others, we need the answer.
+            # Abort only a waiting request: the agent cancels no other kind on disconnect.
             aborting = abort.applying() if abort and "wait" in request else contextlib.nullcontext()
             try:
                 with contextlib.suppress(HeldError), aborting:
@@ -144,7 +144,7 @@ class Attempt:
         raise HeldError
 
     def _requests(self) -> Iterator[dict[str, Any]]:
-        """Yield the arguments of one request after another, until the caller's time is up."""
+        """Yield the arguments for each acquire attempt, until blocking_timeout is used up."""
         request = {"name": self._name, "owner": self._owner, "ttl": self.ttl, "metadata": self._metadata}
         request["timeout"] = _AGENT_TIMEOUT
         limit = self._limit if self._blocking else 0.0
@@ -155,7 +155,7 @@ class Attempt:
             limit = None if limit is None else limit - _WAIT_MAX
 
     def undo(self, client: Client) -> None:
-        """Release the lock in case it was granted: only this call knows the owner's name."""
+        """Release the lock in case it was granted. No one else knows this attempt's random owner."""
         with contextlib.suppress(RaftLockError):
             client.release(self._name, self._owner, timeout=_UNDO_TIMEOUT)
 
@@ -227,7 +227,7 @@ class BaseLock(Generic[C]):
     def _took(self, caller: Caller, attempt: Attempt, grant: PlainLock | Handle) -> bool:
         hold = Hold(attempt.token)
         hold.grant, hold.fencing_token = grant, 0
-        with contextlib.suppress(*_NOT_OWNED):  # then the hold is not valid
+        with contextlib.suppress(*_NOT_OWNED):  # already lost: the hold's valid() will return False
             hold.fencing_token = grant.token
         for other in self._holds:
             other.ended |= other.fencing_token < hold.fencing_token
@@ -251,7 +251,7 @@ class BaseLock(Generic[C]):
 
     @contextlib.contextmanager
     def _leaving(self, caller: Caller) -> Iterator[None]:
-        """Surround the release at the end of a with block."""
+        """Wrap the release that ends a with block, and apply raise_on_release_error."""
         try:
             yield
         except LockError as err:
@@ -266,7 +266,7 @@ class BaseLock(Generic[C]):
         """Yield the token to release. Then forget the hold, unless the release can be tried again."""
         token: Any = self._holds.of(caller)
         if token is None:
-            token = getattr(self.local, "token", None)  # the program may have assigned one
+            token = getattr(self.local, "token", None)  # the application may have set local.token
             if token is None or isinstance(token, Hold):
                 raise LockError("Cannot release a lock that is not held", self.name)
         try:
@@ -297,7 +297,7 @@ class BaseLock(Generic[C]):
 
     def _release(self, hold: Hold) -> None:
         grant, hold.ended = hold.grant, True
-        if hold.released:  # by a call that was cancelled
+        if hold.released:  # an earlier, cancelled call already released the lock
             return
         with self._errors_of_redis("release", hold):
             if isinstance(grant, Handle):
@@ -305,7 +305,7 @@ class BaseLock(Generic[C]):
             try:
                 self._client.release(grant.name, grant.owner, token=grant.token)
             except _NOT_OWNED as err:
-                # If a connection broke, the request was sent again. Then the first one has released the lock.
+                # "Not held" on a retry, before the deadline, means that the first attempt released the lock.
                 if err.applied != "unknown" or not _left(grant):
                     raise
             hold.released = True
@@ -313,7 +313,7 @@ class BaseLock(Generic[C]):
     def _extend(self, hold: Hold, additional_time: Time, replace_ttl: bool) -> Literal[True]:
         more = _seconds("additional_time", additional_time)
         if isinstance(hold.grant, Handle):
-            # redis-py has these two errors for a timeout of None and of 0.
+            # Like redis-py: LockError for timeout=None, LockNotOwnedError for timeout=0.
             error = LockError if self.timeout is None else LockNotOwnedError
             raise error("Cannot extend a lock that has no timeout", self.name)
         left = 0.0 if replace_ttl else _left(hold.grant)

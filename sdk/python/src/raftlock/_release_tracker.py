@@ -23,7 +23,7 @@ class ReleaseTracker:
         self.why = f"{why} (within {self.seconds:g} s)".strip()  # what the holders are told
         self._end = time.monotonic() + self.seconds
         self._lock = lock
-        # Counted, because one session can share the lock several times.
+        # A Counter, because one session can hold a shared lock several times.
         self._holders: Counter[tuple[object, ...]] = Counter()
         self._asked: set[tuple[object, ...]] | None = None
         self._complete = False  # the watch has listed all current holders
@@ -36,7 +36,7 @@ class ReleaseTracker:
         elif change.what == "current":
             self._complete = True
         elif change.lock == self._lock and change.holder is not None:
-            # Not the token: a conversion changes it.
+            # Do not identify a holder by its token, which an upgrade or downgrade changes.
             by = (change.holder.owner, change.holder.session, change.holder.permit)
             if change.what == "taken":
                 self._holders[by] += 1

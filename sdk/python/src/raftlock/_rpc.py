@@ -42,7 +42,7 @@ _PREFIX = struct.Struct(">BI")  # before each message: 1 if it is compressed, th
 
 
 class RpcError(Exception):
-    """The end of a call, also of a successful one.
+    """Raised when a gRPC call ends, even with status OK.
 
     status is the gRPC status code, and details is the trailer grpc-status-details-bin.
     unsent: there was no connection, so the agent did not get the request.
@@ -54,7 +54,7 @@ class RpcError(Exception):
 
 
 class Rpc:
-    """One call; see the module. Use it from one thread only. Only the method wait blocks."""
+    """One gRPC call on its own connection. Not thread-safe. Only wait() blocks."""
 
     def __init__(self, path: str, method: str, metadata: Iterable[tuple[str, str]] = ()) -> None:
         """Connect and begin the call.
@@ -141,7 +141,7 @@ class Rpc:
         return answers
 
     def wait(self, seconds: float | None) -> None:
-        """Wait until the agent sends something, or accepts more. Return at once if the call is over."""
+        """Wait for the socket to be ready, then read and write. Return at once if the call is over."""
         if self._end is None:
             events = selectors.EVENT_READ | (selectors.EVENT_WRITE if self._unsent else 0)
             self._selector.modify(self._socket, events)
@@ -161,9 +161,8 @@ class Rpc:
             self._http.send_data(_STREAM, part, end_stream=self._last and not self._requests)
         self._unsent += self._http.data_to_send()
         if self._unsent:
-            # An error means that the socket accepts no more now, or that it is broken. If
-            # it is broken, _receive reports that, after it has read what the agent sent
-            # before.
+            # Ignore send errors. A full socket is retried later, and _receive reports a broken socket after
+            # it has read the remaining data.
             with contextlib.suppress(OSError):
                 self._unsent = self._unsent[self._socket.send(self._unsent) :]
 
@@ -185,9 +184,8 @@ class Rpc:
                 if len(self._received) < size <= _FRAME_BYTES_MAX:
                     break
                 frame, self._received = self._received[:size], self._received[size:]
-                # Skip the frame GOAWAY. An agent that is stopping sends it to refuse new
-                # calls, and this connection makes none. The agent still answers this
-                # call, but after a GOAWAY h2 would not read the answer.
+                # Drop GOAWAY frames: a stopping agent still answers this call, but h2 would reject the answer
+                # after a GOAWAY. This connection starts no other calls.
                 if frame[3] != _GOAWAY:
                     for event in self._http.receive_data(frame):
                         self._handle(event)

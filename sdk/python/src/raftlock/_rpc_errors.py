@@ -27,7 +27,7 @@ _DOMAIN = "raftlock"
 
 
 def _error_info(err: RpcError) -> Any:
-    """Return the agent's ErrorInfo, or None if the error is one of the connection."""
+    """Return the agent's ErrorInfo, or None if there is none, as for a connection error."""
     status = status_pb2.Status()
     try:
         status.ParseFromString(base64.b64decode(err.details + "=" * (-len(err.details) % 4)))

@@ -149,8 +149,8 @@ class _Run:
         self._client = client
         self._held = held
         self._release_on_error = release_on_error
-        # A coroutine or generator that is dropped before its first step runs no clean-up. The client is
-        # closed in a new thread, because a garbage collection can start while its mutex is taken.
+        # Close the client on garbage collection: a coroutine or generator dropped before it starts runs no
+        # cleanup. Use a new thread, because the collector may run while this thread holds the client's mutex.
         self._finalizer = weakref.finalize(self, lambda: threading.Thread(target=client.close).start())
         self._finalizer.atexit = False
 
@@ -196,15 +196,16 @@ class _Run:
                 result = await self._step(lambda: work)
             finally:
                 if inspect.iscoroutine(work):
-                    work.close()  # it has not begun if the lock was lost before
-            # Values such as database clients can be awaitable too. They are results, and not work.
+                    work.close()  # the coroutine never started if the lock was already lost
+            # Keep the lock only for coroutines, generators and futures, not for other awaitable results
+            # such as database clients.
             if isinstance(result, _WORK):
                 return self.follow(result)
         await asyncio.to_thread(self.end)
         return result
 
     def _future_done(self, future: asyncio.Future[Any] | concurrent.futures.Future[Any]) -> None:
-        # Reading the exception keeps asyncio from logging it, so read it only if it matters.
+        # Read the exception only for release_on_error: reading it stops asyncio from logging it.
         error = future.exception() if self._release_on_error and not future.cancelled() else None
         try:
             self.end(error)

@@ -60,9 +60,8 @@ class Session:
         )
         self._dial = dial
         self._where = where
-        # True if the client was garbage-collected, so that nobody can use the session any
-        # more. A finaliser sets it. It must not take a mutex, so it cannot end the
-        # session itself.
+        # Set by the client's finalizer on garbage collection. The watch thread then closes the session,
+        # because a finalizer must not take the mutex.
         self.abandoned = False
         self._threads = [
             threading.Thread(target=work, name=f"raftlock-{name}", daemon=True)
@@ -99,15 +98,14 @@ class Session:
     def close(self, timeout: float | None) -> None:
         """End the session and stop its threads.
 
-        If the agent never answered the session's Open, the session holds nothing, as far as
-        this process knows. Then this does not wait for the agent.
+        If Open was never answered, no locks were granted, so this does not wait for the agent.
         """
         self.start_close()
         self.wait(self.core.ended, timeout if self.core.opened.is_set() else 0)
         self.stop(SessionEndedError("closed"))
 
     def stop(self, cause: BaseException) -> None:
-        """End the session in this process, then its stream and, a moment later, its threads."""
+        """End the session locally, and wait for its threads to close the stream and exit."""
         with self.mutex:
             self.core.finish(cause)
             self.core.holds.newly_lost.clear()  # these locks are lost on purpose, so do not log them
@@ -117,7 +115,7 @@ class Session:
 
     def _run(self) -> None:
         pause = 0
-        warned = False  # that there is no agent yet
+        warned = False  # whether the "no connection" warning was logged
         try:
             while True:
                 with self.mutex:
@@ -169,13 +167,13 @@ class Session:
         except DecodeError:
             why = "the agent sent a response that cannot be decoded"
         except Exception as err:
-            # No error on a stream may end this thread, not even a bug. If nothing works
-            # any more, the holder deadline still ends the locks in time.
+            # This thread must survive any error, even a bug. If errors persist, the locks still expire safely
+            # at their holder deadline.
             why = repr(err)
             log.warning("unexpected error on the session's stream; reconnecting", exc_info=True)
         finally:
-            # Do this before the stream is closed. If the session is bound to its stream,
-            # other clients may be granted its locks from then on.
+            # End a stream-bound session before closing its stream: after the close, other
+            # clients can get its locks.
             with self.mutex:
                 self.core.stream_closing(why)
             if stream is not None:
@@ -183,7 +181,7 @@ class Session:
         return why
 
     def _send_or_wait(self, stream: Rpc) -> bool:
-        """Send the next request. If there is none, wait until there is one, or an answer.
+        """Send the next request. If none is pending, wait for a request, an answer or a timeout.
 
         Returns False if the session is over.
         """
@@ -192,7 +190,7 @@ class Session:
             self._sender.clear()
             if self._has_ended():
                 return False
-            if stream.idle():  # so the next message, with its reading of the clock, is sent at once
+            if stream.idle():  # never queue a heartbeat behind unsent data: its timestamp would age
                 message, nanos = self.core.next_message()
                 pause = nanos / SECOND
         if message is None:

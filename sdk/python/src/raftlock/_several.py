@@ -16,8 +16,8 @@ from raftlock._lock import GRACE, BaseHandle, Lock, Steps, enter, refuse_async_w
 from raftlock._timeouts import is_timeout, time_limit
 from raftlock._trace import ACQUIRE, Span, finishing, start_span
 
-# lock_all sends tries together until the session has this many unanswered requests. Above that, it sends
-# one at a time. The value is far below UNANSWERED_MAX, so that many callers do not reach that limit.
+# lock_all pipelines its try-acquires until the session has this many unanswered requests, then sends them one
+# at a time. The value is far below UNANSWERED_MAX, to leave room for concurrent callers.
 TRIES_MAX = 64
 
 # The initial limit, in seconds, on how long lock_all keeps its locks while it waits for another.
@@ -27,12 +27,13 @@ KEEP_TIME = 0.5
 class MultiAcquire:
     """One call of lock_all. The Go SDK uses the same algorithm.
 
-    The call queues for one lock and then tries the others, many at a time. If one of those is held, it
-    keeps the locks that come before it in sorted order, and queues for it. So it gets its turn at each
-    lock, and callers of lock_all do not wait for each other in a cycle.
+    The call waits for one lock, then try-acquires the rest in batches. If a lock is busy, the call keeps only
+    the locks that sort before it, and waits in that lock's queue. Queueing prevents starvation, and the
+    sorted order prevents deadlock between lock_all callers.
 
-    Others may nest the locks in another order. So the call keeps its locks only for a limited time, which
-    doubles each time it expires. On expiry the call gives its locks back, but stays in the queue.
+    Other code may take the locks in another order. To break such deadlocks, the call keeps its locks only for
+    a limited time while it waits, and doubles that time after each expiry. On expiry the call gives its locks
+    back, but stays in the queue.
 
     After any exception, also Ctrl-C, the caller must call give_back.
     """
@@ -66,7 +67,7 @@ class MultiAcquire:
                 self._give_back(list(self._held))
                 expired += 1
                 if expired > 1:
-                    # Others seem to take this lock first, and would win every round in the old order.
+                    # Take this lock first from now on: competitors seem to, and would otherwise always win.
                     self._order.remove(name)
                     self._order.insert(0, name)
             yield from self._receive(name)
@@ -85,7 +86,7 @@ class MultiAcquire:
         return None
 
     def _try_together(self, names: list[str]) -> None:
-        """Send the first try, and more while the session has room, so that they can share a commit."""
+        """Pipeline try-acquires (at least one, up to TRIES_MAX), so that they can share a Raft commit."""
         for name in names:
             self._send(name, try_=True)
             requests = self.last._session.core.requests
@@ -183,7 +184,7 @@ class Locks(tuple[Lock, ...]):
                     stack.callback(lock.release, timeout=timeout)
         except BaseException:
             if is_timeout(timeout):
-                start_releases(self)  # in case the error came first (Ctrl-C)
+                start_releases(self)  # Ctrl-C may have come before the releases were started
             raise
 
     def __enter__(self) -> Locks:
@@ -214,5 +215,5 @@ class Locks(tuple[Lock, ...]):
                 stack.push(lock)
             stack.__exit__(kind, exc, trace)
         except BaseException:
-            start_releases(self)  # in case the error came first (Ctrl-C)
+            start_releases(self)  # Ctrl-C may have come before the releases were started
             raise

@@ -1,7 +1,7 @@
 """The agent's Unix socket: its path, and connections to it.
 
-A connection belongs to the process that made it: the agent asks the kernel which process that
-is. A forked child inherits the file descriptors, and closes its copies.
+The agent identifies a client by its connection's peer credentials. A forked child inherits the file
+descriptors, and closes its copies.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def plain_path(address: str) -> str:
 
 
 def checked_path(given: str | os.PathLike[str] | None) -> str | None:
-    """Return a caller's path as a string. Raises an error if the kernel would refuse the path to use."""
+    """Return a caller's path as a string. Raises if the effective socket path is invalid."""
     try:
         text = None if given is None else os.fsdecode(given)
     except TypeError:

@@ -19,7 +19,7 @@ HOLD_AT_LEAST_MAX = 24 * 3600  # seconds
 
 @dataclass(frozen=True)
 class Terms:
-    """The terms of one acquire."""
+    """The lock mode and hold times of one acquire."""
 
     message: pb.Terms | None = None  # for the cluster; None for an ordinary exclusive lock
     at_most: int = 0  # hold_at_most in nanoseconds, which only the client enforces; 0: none

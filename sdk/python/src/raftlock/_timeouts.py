@@ -10,8 +10,8 @@ from datetime import timedelta
 from raftlock._clock import SECOND, Clock, to_seconds
 from raftlock._errors import InvalidError
 
-# Every call tries at least once, even with timeout=0: if an agent is there, the call waits
-# at least this long for its first answer. So a call with timeout=0 takes a free lock.
+# The minimum time, in seconds, that a call waits for a connected agent's first answer. It lets a call with
+# timeout=0 still take a free lock.
 ONE_TRY = 1.0
 
 

@@ -53,7 +53,7 @@ class Span:
         self._span.set_status(_otel.Status(_otel.StatusCode.ERROR, str(err)))
 
     def abandon(self) -> None:
-        """End the span of a request whose answer nobody waits for, unless it has ended."""
+        """End the span as "cancelled", if it is still open."""
         if self._span is not None and self._span.is_recording():
             self.set(outcome="cancelled")
             self._span.end()
@@ -81,7 +81,7 @@ def start_span(name: str) -> Span:
     if _otel is None:
         return Span(None, None)
     recorded = _otel.get_tracer("raftlock").start_span(name, kind=_otel.SpanKind.CLIENT)
-    carrier = _carrier(_otel.set_span_in_context(recorded))  # it is sent even if the span is not sampled
+    carrier = _carrier(_otel.set_span_in_context(recorded))  # propagated even for unsampled spans
     if "traceparent" not in carrier:
         return Span(recorded, None)
     trace = pb.Trace(traceparent=carrier["traceparent"], tracestate=carrier.get("tracestate", ""))

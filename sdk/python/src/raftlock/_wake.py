@@ -10,11 +10,10 @@ import threading
 class Wake(threading.Condition):
     """A condition that can also wake a thread that waits for a socket.
 
-    That thread waits for the file descriptor fd too, which is readable after notify_all.
+    That thread also polls the eventfd `fd`, which notify_all makes readable.
 
-    Call all methods with the condition's mutex held. Otherwise one thread could close fd
-    while another is about to write to it, and the write would go to a different file that
-    has got the same number since.
+    Call all methods with the condition's mutex held. Otherwise a write could race with close, and hit another
+    file that reuses the descriptor's number.
     """
 
     fd = -1
@@ -37,7 +36,7 @@ class Wake(threading.Condition):
             os.eventfd_write(self.fd, 1)
 
     def clear(self) -> None:
-        """Make fd unreadable again. Call this first, then look for work, and then wait.
+        """Make fd unreadable again. Call clear, then check for work, then wait.
 
         In this order no wake-up is missed: a notify_all that comes after the check for
         work makes fd readable again.

@@ -36,7 +36,7 @@ CLOSE_POLL = 1.0
 
 @dataclass(frozen=True)
 class Change:
-    """Something that happened to a lock, and to one of its holders.
+    """A watch event about a lock and one of its holders.
 
     `what` is one of these words:
 
@@ -66,7 +66,7 @@ class Change:
 
 
 class Wait(NamedTuple):
-    """What a watch waits for: the next message on a connection or, without one, only the time."""
+    """Tells the caller of follow to wait for data on rpc, or to sleep if rpc is None."""
 
     rpc: Rpc | None
     seconds: float  # the longest wait
@@ -81,7 +81,7 @@ def follow(
     after: str,
     timeout: float | None,
 ) -> Generator[Change | Wait, None, None]:
-    """Yield the changes, and each Wait where the caller has to wait.
+    """Yield each Change, and a Wait whenever the caller must block.
 
     path_now returns the path of the agent's socket. If the connection breaks, the watch
     resumes on a new one.

@@ -116,8 +116,8 @@ class Lock(BaseLock[Client]):
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Literal[True]:
         """Add this many seconds to the lock's time or, with replace_ttl, count them from now.
 
-        If that leaves no time, nothing changes. Raises LockError if the lock has no timeout, or as
-        release does.
+        If the resulting time is not positive, nothing changes. Raises LockError if the lock has no
+        timeout, or as release does.
         """
         return self._extend(self._hold("extend"), additional_time, replace_ttl)
 

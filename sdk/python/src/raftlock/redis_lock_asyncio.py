@@ -73,7 +73,7 @@ class Lock(BaseLock[AsyncClient]):
     async def do_release(self, expected_token: bytes) -> None:
         """The part of release that talks to the agent. Subclasses can override it, as in redis-py."""
         hold = self._hold_with(expected_token)
-        hold.ended = True  # now, because the thread may begin only after a cancellation
+        hold.ended = True  # set here: the task may be cancelled before the thread starts
         await asyncio.shield(asyncio.to_thread(self._release, hold))
 
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Coroutine[Any, Any, Literal[True]]:

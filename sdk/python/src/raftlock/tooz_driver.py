@@ -149,7 +149,7 @@ class Lock(locking.Lock):
                 return False
             own = self._holds.of(current_caller())
             if own is not None and own.valid():
-                self.release()  # the caller itself is told at once
+                self.release()  # we are the holder, so release now instead of waiting for the TTL
             while client.get(self._text, timeout=_AGENT_TIMEOUT).revoked:
                 time.sleep(_POLL)
         return True

@@ -93,7 +93,7 @@ class WSGIGuard:
             answer = self._app(environ, start_response)
             if hasattr(answer, "close"):
                 turn.callback(answer.close)
-            return list(answer)  # an application may write while it makes its answer
+            return list(answer)  # consume inside the guard: the app may write while it streams
 
 
 class ASGIGuard:

@@ -1,4 +1,4 @@
-"""The lease logic: the state machine of one session. It decides, and does no I/O.
+"""The lease logic: the state machine of one session. It does no I/O.
 
 Nothing outside this package moves a deadline, or decides that a lock is held or lost. A lock is held
 until its holder deadline, a time on this host's CLOCK_BOOTTIME. The leader grants the lock to nobody
@@ -20,13 +20,13 @@ The modules:
     requests.py    unanswered requests, and locks that must be given back
     stream.py      the state of the connection
     records.py     Hold, Request, Conversion, GiveBack
-    acks.py        which answers the agent may forget
+    acks.py        acknowledgements of the agent's answers
 
 Nothing here opens a socket, starts a thread, waits, or reads a clock other than the one passed in. So
 tests can step a session message by message, on virtual time. raftlock._session.Session does the I/O,
 and callers must hold its mutex.
 
-Ctrl-C can interrupt the main thread at any function call. So after an interrupted method, calling it
-again (or Locking.undo) must complete the work. It must not set the same event again: an interrupted
+Ctrl-C can interrupt the main thread at any function call. Retrying an interrupted method (or calling
+Locking.undo) must complete its work. The retry must not set an event twice: an interrupted
 threading.Event.set can leave the event's own lock held, and the second call would block forever.
 """

@@ -1,10 +1,10 @@
-"""The sequence numbers whose answers the client no longer needs. Every request carries them."""
+"""Acknowledgements, sent with every request, that let the agent discard its stored answers."""
 
 from __future__ import annotations
 
 import bisect
 
-# The maximum number of sequence numbers above the mark in one request. Later requests carry the rest.
+# The maximum number of out-of-order acknowledgements in one request. Later requests carry the rest.
 ABOVE_MAX = 1024
 
 
@@ -19,7 +19,7 @@ class Acks:
         self.above: list[int] = []
 
     def add(self, seq: int) -> None:
-        """Acknowledge seq. Adding the same one twice does no harm."""
+        """Acknowledge seq. This is idempotent."""
         if seq <= self.mark:
             return
         at = bisect.bisect_left(self.above, seq)
@@ -33,5 +33,5 @@ class Acks:
         del self.above[:n]
 
     def for_message(self) -> tuple[int, list[int]]:
-        """Return the acknowledgements that one message carries: the mark, and sequences above it."""
+        """Return the cumulative acknowledgement, and up to ABOVE_MAX out-of-order ones."""
         return self.mark, self.above[:ABOVE_MAX]

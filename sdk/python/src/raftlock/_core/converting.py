@@ -21,7 +21,7 @@ class Converting:
         self._locking = locking
 
     def convert(self, hold: Hold, entry: object, shared: bool) -> tuple[Conversion, bool]:
-        """Request to hold the lock as shared, or as exclusive. Return the Conversion and True.
+        """Request a switch to shared or exclusive mode. Return (the new Conversion, True).
 
         If an earlier change of this lock is not answered yet, request nothing, and return the
         earlier Conversion and False.
@@ -36,7 +36,7 @@ class Converting:
         return self._change(hold, pb.SessionRequest(convert=convert))
 
     def describe(self, hold: Hold, entry: object, metadata: dict[str, str]) -> tuple[Conversion, bool]:
-        """Request to replace the lock's metadata. Return as convert does."""
+        """Request to replace the lock's metadata. The result has the same meaning as in convert."""
         token = self._locking.token(hold, entry)
         describe = pb.Describe(hold=hold.seq, token=token, metadata=metadata)
         return self._change(hold, pb.SessionRequest(describe=describe))
@@ -57,11 +57,10 @@ class Converting:
     def answered(self, converted: pb.Converted, now: int) -> None:
         """Handle the answer to a change.
 
-        If the stream broke, the agent may answer the same change twice. The second answer may come when
-        nobody waits for it, or when the next change of the lock is under way. An agent of an older release
-        does not say which change it answers.
+        After a reconnect the agent may answer a change twice. The duplicate can arrive when no change is
+        pending, or during the lock's next change. Older agents do not include the change's number.
 
-        The answer's Standing is the lock's current state, so it is applied even if the change was refused.
+        The lock state in the answer is current, so it is applied even if the change was refused.
         """
         hold, standing = self._requests.holds.get(converted.hold), converted.standing
         if hold is None or hold.state is not State.HELD:
@@ -81,4 +80,4 @@ class Converting:
             self._requests.end_conversion(hold.seq, err)
         elif conversion.message.HasField("describe") or standing.mode == conversion.message.convert.mode:
             self._requests.end_conversion(hold.seq, None)
-        # Otherwise this is a second answer to an earlier change, and the present one is not answered yet.
+        # Otherwise this is a duplicate answer to an earlier change; the current change stays pending.

@@ -28,7 +28,7 @@ HEARTBEATS_PER_TTL = 9
 REDIAL_MIN = SECOND // 100
 REDIAL_MAX = SECOND // 4  # about as long as an agent takes to restart
 
-# Reasons for which an Open or Resume is tried again on a new stream.
+# Transient errors: an Open or Resume that fails with one of these is retried on a new stream.
 _TRY_AGAIN = (
     pb.REASON_NO_LEADER, pb.REASON_NO_QUORUM, pb.REASON_QUEUE_FULL, pb.REASON_RATE_LIMITED,
     pb.REASON_UNSPECIFIED,
@@ -38,7 +38,7 @@ _OPENED_BEFORE = (pb.REASON_EXISTS, pb.REASON_SUPERSEDED, pb.REASON_USED_UP)
 
 
 class StreamOver(Exception):
-    """The stream cannot be used any more. The text says why."""
+    """The stream cannot be used any more. The message gives the cause."""
 
 
 class Core:
@@ -64,7 +64,7 @@ class Core:
         self.id = id
         self.clock = clock
         self.wanted_ttl = ttl  # the TTL that was requested last, and not refused
-        self._former_ttl = ttl  # the one before, in case the last one is refused
+        self._former_ttl = ttl  # the previous wanted_ttl, restored if the change is refused
         self.ttls = TTLs(ttl)
         self.stream = Stream(where)
         self.requests = Requests(self.stream, wake_sender)
@@ -72,8 +72,8 @@ class Core:
         self.locking = Locking(clock, self.stream, self.requests, self.holds)
         self.converting = Converting(self.stream, self.requests, self.holds, self.locking)
 
-        self.opened = Event()  # set when the session has been attached for the first time
-        self.ended = Event()  # set when the session has ended; err is set before
+        self.opened = Event()  # set when the agent first accepts an Open or Resume
+        self.ended = Event()  # set when the session has ended, after err is assigned
         self.err: BaseException | None = None  # why the session has ended
         self.attach_seq = 0  # the sequence of the last Open or Resume
         self.last_heartbeat = 0  # when the last heartbeat was sent
@@ -87,8 +87,8 @@ class Core:
         self._attempts = 0  # how many streams have failed since the last Attached
         self._resume = False  # Open was answered, so the next stream begins with Resume
         self._stream_bound = False  # the session ends when its stream ends
-        self._named: set[int] = set()  # the sequences that the last Reconcile named
-        self._mentioned: set[int] = set()  # those that its answer has mentioned so far
+        self._named: set[int] = set()  # the sequence numbers listed in the last Reconcile
+        self._mentioned: set[int] = set()  # the sequence numbers in the Reconcile's answer so far
 
     # Sending.
 
@@ -96,8 +96,8 @@ class Core:
         """Make the first request of a new stream: Open or Resume.
 
         Open keeps its sequence number until it is answered. Resume gets a new one on each
-        stream. An old Resume may still be answered, but that answer is about a stream that is
-        gone. So the old sequence number is acknowledged without its answer.
+        stream. The previous Resume is acknowledged without waiting for its answer, which would
+        only concern a closed stream.
         """
         self.stream.start()
         now = self._attach_time = self.last_heartbeat = self.clock()
@@ -133,8 +133,8 @@ class Core:
         """Return the next message to send, or None and the nanoseconds until the next heartbeat.
 
         A heartbeat that is due comes first.
-        The clock is read here, and the heartbeat must be sent at once. If it waited in a queue,
-        the process could be stopped meanwhile, and the heartbeat would still claim that it is running.
+        Send a heartbeat at once, without queueing: it carries the current time as proof
+        that this process is running.
         """
         now = self.clock()
         due = self.last_heartbeat + self._heartbeat_interval() - now
@@ -175,8 +175,8 @@ class Core:
     def stream_closed(self, why: str, jitter: float) -> int:
         """Note why the stream ended, and return the nanoseconds to wait before the next one.
 
-        When the agent is back, little of the lease may be left. So the wait is never longer
-        than the heartbeat interval. jitter is a random number from [0, 1).
+        The exponential backoff is capped at the heartbeat interval, so that the session resumes before its
+        lease expires. jitter is a random number from [0, 1).
         """
         self.stream.enter(Phase.DOWN)
         self.stream.why_down = why
@@ -221,7 +221,7 @@ class Core:
             self._wake_sender()
 
     def _ready(self) -> None:
-        """Let the stream carry requests or, if the session is closed, End."""
+        """Start sending requests on the stream, or send End if the session is closing."""
         if self.requests.refusal is None:
             if self.stream.old_agent:
                 self.locking.fail_unsupported()
@@ -231,7 +231,7 @@ class Core:
             self.stream.enter(Phase.ENDING, *self.requests.cancels(), pb.SessionRequest(end=pb.End()))
 
     def _refuse_requests(self, why: BaseException) -> None:
-        """Accept no more requests, and give up all locks. They are lost on purpose, so nothing is logged."""
+        """Reject further requests and drop all locks, without logging these intentional losses."""
         if self.requests.refusal is None:
             self.requests.refusal = why
         self.holds.cancel_unused()
@@ -289,7 +289,7 @@ class Core:
         elif kind == "update":
             self.holds.update(response.update.standing, now)
         elif kind == "lease":
-            # A reading in the future means that the agent uses another clock, so ignore its deadline.
+            # Ignore a renewal with a timestamp in the future: the agent must be using another clock.
             if response.lease.clock_nanos <= now:
                 self.holds.renew(self.ttls.safe_deadline(response.lease.deadline_nanos))
         elif kind == "reconciled":
@@ -311,8 +311,8 @@ class Core:
     def _attached(self, attached: pb.Attached, now: int) -> None:
         """Handle the answer to Open or Resume.
 
-        Its deadline is that of the session. The deadlines of the held locks do not change
-        yet: a lock may have been revoked meanwhile, which only Reconciled tells.
+        The answer extends only the session's deadline. Held locks keep their deadlines until the reconcile,
+        because they may have been revoked meanwhile.
         """
         if self.stream.phase is not Phase.ATTACHING or attached.seq != self.attach_seq:
             return
@@ -322,7 +322,7 @@ class Core:
         self._attempts, self.stream.why_down = 0, ""
         opening = not self._resume
         self._resume, self._stream_bound = True, attached.stream_bound
-        # Only 0.1.0 lacks long lists, and it supports only exclusive locks.
+        # An agent without the long_lists feature is 0.1.0, which supports only exclusive locks.
         self.stream.old_agent = not attached.long_lists
         self.ttls.confirm(attached.ttl_nanos)
         if not self._attach_time <= attached.clock_nanos <= now:
@@ -333,7 +333,7 @@ class Core:
             if self.opened.is_set():
                 self.finish(err)
                 raise StreamOver(str(err))
-            # The cluster has opened the session anyway, so it must be ended. It holds nothing yet.
+            # The cluster has already opened the session, so send End. No locks are held yet.
             self._refuse_requests(err)
         deadline = self.ttls.safe_deadline(attached.deadline_nanos)
         self.holds.session_deadline = max(self.holds.session_deadline, deadline)
@@ -347,16 +347,16 @@ class Core:
         self.stream.enter(Phase.RECONCILING, *messages)
 
     def _not_attached(self, attached: pb.Attached) -> None:
-        """Handle a refused Open or Resume: try again on a new stream if that can help, else end."""
+        """Handle a refused Open or Resume: retry on a new stream if possible, else end the session."""
         err = error_for(attached.reason, attached.detail)
         if attached.reason in _OPENED_BEFORE and not self._resume:
-            self._resume = True  # this session exists, from a stream or an agent that is gone
+            self._resume = True  # our earlier Open succeeded, but its answer was lost
         elif attached.reason not in _TRY_AGAIN:
             self.finish(err)
         raise StreamOver(str(err))
 
     def _answered(self, answer: pb.Answer, now: int) -> None:
-        """Handle the answer to one request. It may come a second time."""
+        """Handle the answer to one request. The answer may be a duplicate."""
         request = self.requests.unanswered.get(answer.seq)
         if request is None:
             self.locking.late_answer(answer, now)
@@ -384,8 +384,8 @@ class Core:
     def _reconciled(self, reconciled: pb.Reconciled, now: int) -> None:
         """Handle the answer to Reconcile.
 
-        It has the state of each acquire that Reconcile named. An acquire that it does not mention is
-        unknown to the cluster. A long answer comes in several messages.
+        The answer has the state of each acquire that we listed, and omits acquires unknown to the cluster. A
+        long answer comes in several messages.
         """
         if self.stream.phase is not Phase.RECONCILING:
             return
@@ -400,9 +400,8 @@ class Core:
         for seq in named - mentioned:
             self.holds.missing(seq)
         for seq, give_back in list(self.requests.give_backs.items()):
-            # Reconcile releases all held locks that it does not name, so this one is given
-            # back. An acquire that is being cancelled stays, because it may still be on its
-            # way.
+            # The reconcile has released every lock that we did not list, so those releases are done. Cancels
+            # stay pending, because their acquires may still be in flight.
             if give_back.token and seq not in named and seq not in mentioned:
                 self.requests.given_back(seq)
         self._named = self._mentioned = set()
@@ -410,7 +409,7 @@ class Core:
 
 
 def _standings(response: pb.SessionResponse) -> Iterator[pb.Standing]:
-    """Return every Standing in a response. A Standing says what has become of one acquire."""
+    """Yield every Standing (the status of one acquire) in a response."""
     yield response.answer.standing
     yield response.update.standing
     yield response.converted.standing

@@ -28,7 +28,7 @@ class Holds:
         self._requests = requests
         self._ttls = ttls
         self._stream = stream
-        self._wake_watcher = wake_watcher  # call it if the next check would be too late
+        self._wake_watcher = wake_watcher  # makes the watcher thread check the deadlines early
 
     # Deadlines.
 
@@ -51,7 +51,7 @@ class Holds:
                 self.lose_and_give_back(hold, self._why_expired(hold, now))
             elif deadline < soonest:
                 soonest = deadline
-        # Do this last. If Ctrl-C interrupts the loop, the next call does the rest.
+        # Update soonest last, so that the next call redoes the scan if Ctrl-C interrupts the loop.
         self.soonest = soonest
 
     def _why_expired(self, hold: Hold, now: int) -> LostError:
@@ -82,7 +82,7 @@ class Holds:
     def shorten(self, deadline: int) -> None:
         """Cap every deadline at this time."""
         self.session_deadline = min(self.session_deadline, deadline)
-        # The next lock that is granted gets these renewals, even if no lock has them now.
+        # Cap the shared renewal deadline even if no lock uses it now: the next grant inherits it.
         self._renewals.deadline = min(self._renewals.deadline, deadline)
         for hold in self._held():
             hold.own_deadline = min(hold.own_deadline, deadline)
@@ -92,9 +92,9 @@ class Holds:
         self._wake_watcher()
 
     def renew(self, deadline: int) -> None:
-        """Move forward the deadlines of the session, and of locks mentioned on this stream.
+        """Extend the deadlines of the session and of the locks confirmed on this stream.
 
-        A lock that the agent has not mentioned on this stream keeps its deadline: it may have been
+        A lock that the agent has not confirmed on this stream keeps its deadline: it may have been
         revoked or lost while there was no stream.
         """
         self.session_deadline = max(self.session_deadline, deadline)
@@ -102,7 +102,7 @@ class Holds:
         renewals.deadline = max(renewals.deadline, deadline)
 
     def _current_renewals(self) -> Renewals:
-        """Return the renewals of this stream."""
+        """Return the current stream's shared renewal deadline, which resets on each reconnect."""
         if self._renewals.stream != self._stream.number:
             self._renewals = Renewals(self._stream.number)
         return self._renewals
@@ -129,7 +129,7 @@ class Holds:
             return
         hold.stop_renewals()
         self._requests.end_conversion(hold.seq, err or ReleasedError())
-        # No function is called in the next lines, so Ctrl-C cannot leave half of this undone.
+        # The next three lines call no function, so Ctrl-C cannot interrupt them halfway.
         hold.state, hold.err = State.OVER, err
         if hold.seq in self._requests.holds:
             del self._requests.holds[hold.seq]
@@ -148,16 +148,16 @@ class Holds:
             self._wake_watcher()
 
     def lose_and_give_back(self, hold: Hold, err: BaseException) -> None:
-        """End a hold that this client considers lost. The cluster still has it, so give it back.
+        """Mark a hold as lost locally, and release it in the cluster, which may still record it.
 
-        If the caller never got the handle, it has not begun its work. Then the acquire is cancelled,
-        so that no minimum time remains.
+        If the caller never got the handle, no work has begun: cancel the acquire instead, so that
+        hold_at_least does not keep the lock taken.
         """
         self._requests.give_back(hold.seq, token=hold.token if hold.handed_over else 0)
         self.lose(hold, err)
 
     def cancel_unused(self) -> None:
-        """Cancel the acquires with a minimum time whose callers have not got the handle."""
+        """Cancel each hold_at_least acquire whose handle was not yet returned to the caller."""
         for hold in list(self._requests.holds.values()):
             if hold.has_minimum_time and not hold.handed_over and hold.seq not in self._requests.give_backs:
                 self._requests.give_back(hold.seq, unanswered=hold.seq in self._requests.unanswered)
@@ -185,7 +185,7 @@ class Holds:
         """Handle the state of one acquire. The agent may send the same state twice."""
         seq, state = standing.seq, standing.state
         if seq in self._requests.give_backs:
-            # If it is held or waiting, nothing is to be done: it is being given back.
+            # A release or cancel is pending for this acquire, so only STATE_GONE matters.
             if state == pb.Standing.STATE_GONE:
                 self._requests.given_back(seq)
             return
@@ -193,7 +193,7 @@ class Holds:
         if hold is None:
             ours = seq <= self._requests.last_seq
             if ours and state in (pb.Standing.STATE_WAITING, pb.Standing.STATE_HELD):
-                # The cluster has a lock or a wait that no handle here needs.
+                # No handle refers to this lock or wait any more, so cancel it.
                 self._requests.give_back(seq)
         elif state == pb.Standing.STATE_WAITING:
             if hold.state is State.ASKED:
@@ -212,15 +212,15 @@ class Holds:
     def _is_held(self, hold: Hold, standing: pb.Standing, now: int) -> None:
         """Handle a grant, or an update of a lock that is held already.
 
-        The deadline of a held lock is the one sent for that lock. An update can only move it
-        forward, unless the lock is revoked.
+        Use the lock's own deadline from the message, not the session's. An update never shortens the
+        deadline, unless the lock is revoked.
         """
         deadline = self._ttls.safe_deadline(standing.deadline_nanos)
         _note_terms(hold, standing)
         if hold.state in (State.ASKED, State.WAITING):
             self._granted(hold, standing.token, deadline, now)
         elif hold.state is State.HELD:
-            # A conversion changes the token. Its answer brings the new one.
+            # A different token means the lock was lost, unless a pending conversion explains it.
             if standing.token != hold.token and hold.seq not in self._requests.conversions:
                 self._requests.give_back(hold.seq)
                 self.lose(
@@ -261,7 +261,7 @@ class Holds:
         if standing.by:
             hold.wanted = (standing.by, standing.why)
         if hold.state in (State.ASKED, State.WAITING):
-            # It may have been granted before it was gone.
+            # The outcome is unknown: the lock may have been granted and lost before we heard of it.
             err = error_for(hold.gone, applied="unknown")
             self._acquire_answered(hold, err)
             self.end(hold, err)
@@ -270,7 +270,7 @@ class Holds:
             self.lose(hold, lost_error(hold.gone, hold.revocation() if revoked else ""))
 
     def missing(self, seq: int) -> None:
-        """End a hold that Reconcile named and the cluster does not know, and give it back."""
+        """End and release a hold that the reconcile showed to be unknown to the cluster."""
         hold = self._requests.holds.get(seq)
         if hold is None:
             return
@@ -284,7 +284,7 @@ class Holds:
 
 
 def _note_terms(hold: Hold, standing: pb.Standing) -> None:
-    """Note how the lock is held, and who wants it."""
+    """Record the lock's mode and permit, and who asked for its release or revoked it."""
     hold.shared = standing.mode == pb.MODE_SHARED
     hold.permit = standing.permit if standing.mode == pb.MODE_PERMIT else None
     if standing.asked or standing.revoked:

@@ -1,7 +1,7 @@
 """Acquire, cancel and release, and the agent's answers to them.
 
-Callers use the methods in this order: acquire; then obtained, when the acquire is decided or the
-caller's time is up; then release. Instead of the last two, undo ends an acquire at any time.
+The call order is acquire, obtained (after the outcome or a timeout), then release. After acquire, undo can
+abort the sequence at any point.
 """
 
 from __future__ import annotations
@@ -31,8 +31,7 @@ _GONE_BEFORE = (
     pb.REASON_LOST, pb.REASON_REVOKED, pb.REASON_EXPIRED, pb.REASON_CANCELLED,
 )  # fmt: skip
 
-# Reasons for which a lock can end after it was granted. If an acquire is answered with one of
-# them, the lock may have been held while no answer came through.
+# An acquire that fails with one of these reasons may have been granted, and ended before its answer arrived.
 _ENDS_HOLDS = (pb.REASON_LOST, pb.REASON_REVOKED, pb.REASON_RELEASED, pb.REASON_CANCELLED)
 
 
@@ -90,21 +89,19 @@ class Locking:
             return
         if hold.state is State.OVER:
             if hold.err is not None and isinstance(hold.err.__cause__, OSError):
-                raise copy_of(hold.err)  # it is about the socket, and not about this lock
+                raise copy_of(hold.err)  # a socket error, so do not add the lock's name
             raise with_lock_name(hold.name, hold.err or ReleasedError())
         request = self._requests.unanswered.get(hold.seq)
         doing = f"lock {hold.name!r}"
         err: RaftLockError
         if request is None:
-            # The acquire was answered: it waits in the queue. So it does not matter whether
-            # the agent finds a leader and a quorum now.
+            # The acquire is queued, so report a held lock even if there is no leader or quorum right now.
             doing = self._stream.obstacle(f"{doing} is held by somebody else")
             err = WaitTimeout(doing, applied="unknown")
         else:
             err = self._stream.timeout_error(doing, "unknown" if request.stream else "no")
         err.queued, err.undone = request is None, True
-        # Change the state of the hold last. If an exception (Ctrl-C) interrupts the steps
-        # before that, undo does them again.
+        # End the hold last, so that undo repeats these steps if Ctrl-C interrupts them.
         if err.applied == "unknown":
             self._requests.give_back(hold.seq, unanswered=request is not None)
         if request is not None:
@@ -139,14 +136,14 @@ class Locking:
             self.release(hold)
 
     def discard(self, hold: Hold, entry: object = None) -> None:
-        """Give a held lock back as if it had never been granted, so that no minimum time remains."""
+        """Cancel a granted acquire, which frees the lock at once despite hold_at_least."""
         self._holds.lose_expired(self._clock())
         if hold.state is State.HELD and self._is_last(hold, entry):
             self._requests.give_back(hold.seq)
             self._holds.end(hold, None)
 
     def _is_last(self, hold: Hold, entry: object) -> bool:
-        """Remove an entry, and return whether none is left. Only then is the lock released."""
+        """Remove one handle of a reentrant lock, and return whether it was the last."""
         hold.entries = tuple(other for other in hold.entries if other is not entry)
         hold.blocks.pop(entry, None)
         return not hold.entries
@@ -161,9 +158,9 @@ class Locking:
         return None
 
     def enter_again(self, hold: Hold, entry: object, mode: int) -> None:
-        """Add an entry to a held lock. It is released when all its entries were released.
+        """Re-enter a held lock with a new handle (entry). Only the last handle's release frees it.
 
-        mode says how the lock is wanted now. Raises InvalidError if the held mode does not cover it.
+        mode is the requested mode. Raises InvalidError if the held mode does not cover it.
         """
         change = self._requests.conversions.get(hold.seq)
         shared = hold.shared or (change is not None and change.message.convert.mode == pb.MODE_SHARED)
@@ -196,9 +193,9 @@ class Locking:
         return hold.deadline - now if hold.state is State.HELD and entry in hold.entries else 0
 
     def lease_left(self, hold: Hold) -> int:
-        """Return the nanoseconds until the cluster has ended the hold, even if hold_at_most ends it earlier.
+        """Return the nanoseconds left of the lease, ignoring hold_at_most.
 
-        As long as the session is renewed, the cluster keeps a hold whose release is not applied.
+        Session renewals count too: the cluster keeps the lock until its release is applied.
         """
         now = self._clock()
         self._holds.lose_expired(now)
@@ -207,7 +204,7 @@ class Locking:
     def release(self, hold: Hold, trace: pb.Trace | None = None, entry: object = None) -> Request | None:
         """Request the release, unless an earlier call has done so, and return its Request.
 
-        Returns None if the hold ended without a release. Its err says how. Also returns None if
+        Returns None if the hold ended without a release. hold.err then has the cause. Also returns None if
         the lock was entered again, and not all entries are released yet.
         """
         self._holds.lose_expired(self._clock())
@@ -235,7 +232,7 @@ class Locking:
             if hold is None or not request.message.HasField("take"):
                 continue
             err = UnsupportedError(OLD_AGENT)
-            if request.stream:  # it was sent to a newer agent that ran here before
+            if request.stream:  # already sent to a newer agent, before that agent was downgraded
                 err.applied, err.undone = "unknown", True
                 self._requests.give_back(request.seq, unanswered=True)
             else:
@@ -263,12 +260,12 @@ class Locking:
     def release_answered(self, request: Request, hold: Hold, answer: pb.Answer) -> None:
         """Handle the answer to a release, which ends the hold.
 
-        If the answer does not say whether the lock is still held, the session continues to
-        give it back until that is known.
+        If the answer does not say whether the lock is still held, the session keeps retrying the
+        release in the background.
         """
         err: RaftLockError | None = None
         if answer.reason in _GONE_BEFORE:
-            # The lock is gone. If it was released, this request had succeeded on an earlier stream.
+            # The lock is no longer held. REASON_RELEASED means an earlier attempt of this release succeeded.
             # Otherwise the lock was lost.
             if hold.revoked.is_set() and hold.gone != pb.REASON_RELEASED:
                 err = lost_error(hold.gone, hold.revocation())
@@ -284,8 +281,8 @@ class Locking:
     def late_answer(self, answer: pb.Answer, now: int) -> None:
         """Handle an answer that no request waits for.
 
-        It belongs to an acquire that was cancelled, or it came a second time. Its standing is
-        still the newest state of that acquire, so it is used.
+        The answer is a duplicate, or belongs to a cancelled acquire. Its status is still that
+        acquire's latest, so apply it.
         """
         give_back = self._requests.give_backs.get(answer.seq)
         if give_back is not None and give_back.unanswered:

@@ -36,10 +36,10 @@ class Hold:
         # Keeps the client, and so its session, from being garbage-collected while the lock is held.
         self.client = client
         self.decided = Event()  # the lock was granted, or the acquire failed
-        # The acquire was answered or queued, or the agent, a leader or a quorum is known to be missing.
+        # Set after the first attempt: the acquire got an answer, or the agent or cluster is unavailable.
         self.tried = Event()
         self.lost = Event()
-        self.revoked = Event()  # from then on no lease extends the deadline
+        self.revoked = Event()  # once set, renewals no longer extend the deadline
         self.asked = Event()  # somebody asked the holder to release the lock
 
         self.state = State.ASKED
@@ -54,19 +54,18 @@ class Hold:
         )  # why the cluster ended the hold, if the agent has reported that
         self.shared = False  # others can share the lock
         self.permit: int | None = None  # the number of the permit, if the lock has permits
-        self.has_minimum_time = False  # the lock may stay taken after its release
+        self.has_minimum_time = False  # hold_at_least was given, so the lock may outlast its release
         self.handed_over = False  # the caller has got the handle, so it may have begun its work
         self.wanted: tuple[str, str] | None = None  # who asked for the lock or revoked it last, and why
 
-        # The handles that have not released the lock yet. None stands for the first one, and each
-        # re-entry adds an object.
+        # One entry per unreleased handle: None for the first handle, and a unique object for each re-entry.
         self.entries: tuple[object, ...] = (None,)
-        self.blocks: dict[object, object] = {}  # the with block that uses each entry now, if one does
+        self.blocks: dict[object, object] = {}  # entry -> the with block that is using that handle
         # A weak reference to the thread or task that took the lock, and may enter it again.
         self.owner: Callable[[], object] | None = None
 
         self.release: Request | None = None
-        self.err: BaseException | None = None  # why it ended; None if it was released
+        self.err: BaseException | None = None  # why the hold ended; None after a normal release
 
     @property
     def lease_end(self) -> int:
@@ -84,7 +83,7 @@ class Hold:
         return f"revoked by {by or 'an administrator'}" + (f": {why}" if why else "")
 
     def stop_renewals(self) -> None:
-        """Keep the end of the lease as it is now. Renewals do not move it any more."""
+        """Freeze the lease's end, so that later renewals do not extend it."""
         self.own_deadline = self.lease_end
         self.renewals = None
 
@@ -97,11 +96,11 @@ class Request:
 
     def __init__(self, seq: int, message: pb.SessionRequest, hold: Hold | None) -> None:
         self.seq = seq
-        self.message = message  # never changed after this
-        self.hold = hold  # if this is an acquire or a release
+        self.message = message  # immutable, so that every resend is identical
+        self.hold = hold  # None unless this is an acquire or a release
         self.is_acquire = message.HasField("acquire") or message.HasField("take")
-        self.stream = 0  # number of the last stream on which it was sent, so 0 if no agent can have it
-        self.done = Event()  # set when the request has ended; err is set before
+        self.stream = 0  # the number of the last stream it was sent on; 0 if never sent
+        self.done = Event()  # set when the request has ended, after err is assigned
         self.err: BaseException | None = None
 
 
@@ -110,35 +109,34 @@ class Conversion:
 
     def __init__(self, message: pb.SessionRequest, number: int) -> None:
         self.message = message
-        self.number = number  # matches the answer to this change
-        self.stream = 0  # number of the last stream on which it was sent, so 0 if no agent can have it
-        self.done = Event()  # set when the change has ended; err is set before
+        self.number = number  # echoed by the agent, to match its answer to this change
+        self.stream = 0  # the number of the last stream it was sent on; 0 if never sent
+        self.done = Event()  # set when the change has ended, after err is assigned
         self.err: BaseException | None = None
 
 
 class GiveBack:
-    """A held lock, or a place in a queue, that the session must give back.
+    """A background release or cancel of a lock or wait that no caller wants any more.
 
-    For example, a caller's timeout passed while its acquire was on the way. The message that
-    gives it back is sent again on every new stream, until the agent says that nothing is left.
+    For example, the caller timed out while its acquire was in flight. The message is resent on every new
+    stream, until the agent confirms that the lock or wait is gone.
     """
 
     def __init__(self, seq: int, token: int = 0, unanswered: bool = False, named: str = "") -> None:
         self.seq = seq  # the sequence number of the acquire
-        # The token of a lock that this client considers lost, to be released. 0 if the
-        # acquire is to be cancelled.
+        # Nonzero: release the lost lock that has this token. Zero: cancel the acquire.
         self.token = token
-        # The acquire itself is not answered yet. Its sequence is acknowledged only when
-        # that answer has come, or when nothing is left to give back.
+        # True while the acquire is unanswered. Its sequence number is acknowledged only after the answer, or
+        # after the agent confirms the cancel.
         self.unanswered = unanswered
-        # The lock's name, if it has a minimum time and the acquire is to be cancelled. Reconcile must
-        # name such a lock, or the cluster would release it and keep it taken for its minimum time.
+        # The lock's name, set only when cancelling a hold_at_least acquire. Reconcile must list such a lock:
+        # an unlisted lock is released normally, and would stay taken for hold_at_least.
         self.named = named
-        self.done = Event()  # the agent has said that nothing is left
+        self.done = Event()  # set when the agent confirms that the lock or wait is gone
         self.stream = 0  # number of the last stream on which its message was sent
 
     def message(self) -> pb.SessionRequest:
-        """Make the message that gives it back."""
+        """Build the Release or Cancel message."""
         if self.token:
             return pb.SessionRequest(release=pb.Release(hold=self.seq, token=self.token, lost=True))
         return pb.SessionRequest(cancel=pb.Cancel(target=self.seq))

@@ -11,11 +11,11 @@ from raftlock._core.stream import Stream
 from raftlock._errors import QueueFullError, copy_of
 from raftlock._proto import session_pb2 as pb
 
-# A new acquire is refused at this many unanswered requests and GiveBacks. Releases are never
-# refused: the number of held locks limits them.
+# New acquires are refused once this many requests and background releases are pending. Releases are always
+# accepted, since the number of held locks bounds them.
 UNANSWERED_MAX = 1024
 
-# How many entries of a long list one Reconcile has. The agent accepts messages of 4 MiB, and an
+# The maximum number of entries in one Reconcile message. The agent accepts messages of 4 MiB, and an
 # entry can have 540 bytes.
 LIST_PART_MAX = 4096
 
@@ -27,10 +27,10 @@ class Requests:
         self.last_seq = 0  # the sequence number that was used last
         self.acks = Acks()
         self.unanswered: dict[int, Request] = {}
-        # All holds from their request until they end, by the sequence of their acquire.
+        # All pending and granted acquires, by sequence number.
         self.holds: dict[int, Hold] = {}
-        self.give_backs: dict[int, GiveBack] = {}  # also by the sequence of their acquire
-        self.conversions: dict[int, Conversion] = {}  # the unanswered ones, also by that sequence
+        self.give_backs: dict[int, GiveBack] = {}  # by the acquire's sequence number
+        self.conversions: dict[int, Conversion] = {}  # unanswered changes, by the acquire's sequence number
         self._changes = 0  # how many conversions were started
         # The GiveBacks still to be sent on stream _to_give_back_stream. Some entries may be obsolete.
         self._to_give_back: deque[int] = deque()
@@ -58,8 +58,8 @@ class Requests:
         """Make a request with the next sequence number. It is sent when the stream is ready."""
         seq = self.last_seq + 1
         request = Request(seq, make_message(seq), hold)
-        # No function is called in the next lines, so Ctrl-C cannot come in between: either all
-        # of this happens, or the number is still free.
+        # The assignments below call no function, so Ctrl-C cannot interrupt them: a sequence number is never
+        # used up without its request being recorded.
         self.last_seq = seq
         self.unanswered[seq] = request
         if hold is not None:
@@ -82,13 +82,12 @@ class Requests:
         request.err = err
         if request.hold is not None:
             request.hold.tried.set()
-        # A Hold refers to the Request of its release. Without the reference back, Python
-        # frees both at once, and not only at the next garbage collection.
+        # Break the Hold-Request reference cycle, so that reference counting frees both without a GC cycle.
         request.hold = None
         request.done.set()
 
     def convert(self, seq: int, message: pb.SessionRequest) -> Conversion:
-        """Request a change of the lock that the acquire with this sequence got."""
+        """Queue a mode or metadata change for the lock that acquire `seq` holds."""
         self._changes += 1
         (message.convert if message.HasField("convert") else message.describe).number = self._changes
         conversion = self.conversions[seq] = Conversion(message, self._changes)
@@ -103,13 +102,13 @@ class Requests:
             conversion.done.set()
 
     def note_unavailable(self) -> None:
-        """Mark each unanswered acquire as tried, because the agent, a leader or a quorum is missing."""
+        """Set Hold.tried on each unanswered acquire, because the agent or cluster is unavailable."""
         for request in self.unanswered.values():
             if request.is_acquire and request.hold is not None:
                 request.hold.tried.set()
 
     def give_back(self, seq: int, *, token: int = 0, unanswered: bool = False) -> None:
-        """Give back what the acquire with this sequence got or will get. See GiveBack.
+        """Queue a background release or cancel for acquire `seq`. See GiveBack.
 
         Call this before the hold ends.
         """
@@ -120,25 +119,24 @@ class Requests:
         self._wake_sender()
 
     def cancels(self) -> list[pb.SessionRequest]:
-        """Return the cancels that must come before the end of the session.
+        """Return the pending cancels of hold_at_least acquires, to send before End.
 
         Otherwise End would release those locks, and they would stay taken for their minimum time.
         """
         return [give_back.message() for give_back in self.give_backs.values() if give_back.named]
 
     def given_back(self, seq: int) -> None:
-        """Note that the agent said that there is nothing left to give back."""
+        """Complete a background release or cancel that the agent has confirmed."""
         give_back = self.give_backs.pop(seq, None)
         if give_back is not None:
             self.acks.add(seq)
             give_back.done.set()
 
     def next_message(self) -> pb.SessionRequest | None:
-        """Return a message that must still be sent on this stream, and note that it is sent.
+        """Return the next message not yet sent on this stream, and mark it as sent.
 
-        What is given back comes first. Otherwise a new acquire could arrive at the cluster
-        before the release of the same lock. Then come the requests, by their sequence, and
-        changes of locks.
+        Background releases and cancels go first, so that a new acquire cannot overtake the release of the
+        same lock. Requests follow in sequence order, and conversions come last.
         """
         if self._to_give_back_stream != self._stream.number:
             self._to_give_back = deque(self.give_backs)
@@ -162,10 +160,9 @@ class Requests:
     def reconcile(self, *, long_lists: bool) -> list[pb.SessionRequest]:
         """Make a Reconcile: the list of all requests, waits and locks that this session knows.
 
-        `next` is the sequence of the next request, so the cluster touches nothing that is
-        requested later. Cancelled requests and lost locks are not in the list (for the exception
-        see GiveBack.named); the cluster drops what has a lower sequence and is not named. A long
-        list takes several messages, if the agent can read that (long_lists).
+        The cluster drops every unlisted request with a sequence number below `next`, and leaves later
+        requests alone. Cancelled requests and lost locks are omitted (except see GiveBack.named). A long list
+        is split into several messages if the agent supports that (long_lists).
         """
         named = {seq: pb.Belief(seq=seq, lock=g.named) for seq, g in self.give_backs.items() if g.named}
         for seq, request in self.unanswered.items():

@@ -14,7 +14,7 @@ from raftlock._errors import (
 )
 from raftlock._proto import session_pb2 as pb
 
-# The values of Stream.reach with which the cluster cannot answer requests.
+# The values of Stream.reach that mean the cluster is unavailable.
 CLUSTER_UNAVAILABLE = (pb.REASON_NO_LEADER, pb.REASON_NO_QUORUM)
 
 
@@ -33,7 +33,7 @@ class Stream:
 
     def __init__(self, where: str) -> None:
         self.phase = Phase.DOWN
-        self.first: list[pb.SessionRequest] = []  # the unsent messages that begin this phase
+        self.first: list[pb.SessionRequest] = []  # messages to send first in this phase
         self.number = 0  # the first stream has number 1
         self.why_down = ""  # why there is no stream
         # Whether the agent can reach a leader and a quorum, as last reported on this stream.
@@ -49,11 +49,11 @@ class Stream:
         self.enter(Phase.ATTACHING)
 
     def enter(self, phase: Phase, *first: pb.SessionRequest) -> None:
-        """Enter a phase, which may begin with messages."""
+        """Enter a phase, and queue `first` as its opening messages."""
         self.phase, self.first = phase, list(first)
 
     def check_supported(self) -> None:
-        """Raise UnsupportedError if the agent would ignore a request for anything but an ordinary lock."""
+        """Raise UnsupportedError if the agent is 0.1.0, which supports only exclusive locks."""
         if self.phase is Phase.READY and self.old_agent:
             raise UnsupportedError(OLD_AGENT)
 
@@ -66,7 +66,7 @@ class Stream:
     def timeout_error(self, doing: str, applied: str) -> RaftLockError:
         """Make the error for a call whose timeout passed before its answer came.
 
-        If the agent could reach no leader or no quorum, that is the reason of the error.
+        If the agent could reach no leader or no quorum, the error is NoLeaderError or NoQuorumError.
         """
         detail = self.obstacle(doing)
         if self.reach == pb.REASON_NO_LEADER:

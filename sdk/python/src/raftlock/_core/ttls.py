@@ -12,7 +12,7 @@ from raftlock._clock import SECOND
 # request, and a tiny one from the agent would cause a flood of heartbeats.
 TTL_MIN = SECOND // 5
 TTL_MAX = 24 * 3600 * SECOND
-NEVER = (1 << 63) - 1  # the latest time that fits into the int64 of an agent
+NEVER = (1 << 63) - 1  # the largest int64; as a deadline, it means no limit
 
 
 def holders_share(ttl: int) -> int:
@@ -26,7 +26,7 @@ def plain_deadline(deadline: int, ttl: int, asked: int, now: int) -> int:
     deadline and ttl are from the agent's answer. asked and now are the times of request and answer.
     """
     share = holders_share(ttl)
-    # A later deadline means that the agent reads another clock, as in a time namespace.
+    # A deadline too far ahead means the agent's clock differs (time namespace): count from the request.
     return deadline if deadline <= now + share else asked + share
 
 
@@ -44,9 +44,8 @@ class TTLs:
         self.requested = 0
         self.unknown_low = 0
         self.unknown_high = 0
-        # A deadline that is safe whichever TTL is in force: the time of the request plus
-        # the holder's share of the requested TTL. It is safe because the leader counts
-        # from the time at which it applied the change, which is later.
+        # A lower bound on the deadline under either TTL: the request's time plus 98 % of the requested TTL.
+        # The leader starts counting later, when it applies the change.
         self.safe = 0
 
     def low(self) -> int:
@@ -83,8 +82,8 @@ class TTLs:
         """Return the holder deadline to use, given the one that the agent sent.
 
         While a change to a smaller TTL is unanswered, the agent may still send deadlines
-        computed from the larger one, which are later than what the leader promises. So this
-        subtracts the most by which the deadline can be too late, but does not go below `safe`.
+        computed from the larger one, which can outlast the real lease. This method subtracts the largest
+        possible excess, but does not go below `safe`.
 
         Example: the TTL is 10 s and a change to 4 s is under way. The excess is 98 % of 6 s,
         so the client uses the agent's deadline minus 5.88 s.
