@@ -2,7 +2,7 @@
 // them. They are written to be read: each is one file that uses the SDK as an application
 // would.
 //
-// At its end, each program checks whether the lock has done its work, and exits with 1 if
+// At its end, each program checks that mutual exclusion held, and exits with 1 if
 // not. With a flag you can leave out the lock, or the guard, and see the check fail.
 //
 // The package itself contains the tests that run the programs against a real agent.

@@ -85,8 +85,8 @@ func (s *reportStore) get() string {
 	return s.report
 }
 
-// firstWorker does everything that a careful client can do. That is still not enough to
-// be safe.
+// firstWorker checks its lock right before it writes. A pause after the check
+// still makes the write late.
 func firstWorker(ctx context.Context, store string) error {
 	session, err := raftlock.NewSession(ctx, raftlock.WithTTL(ttl))
 	if err != nil {
@@ -102,7 +102,7 @@ func firstWorker(ctx context.Context, store string) error {
 		return err
 	}
 	fmt.Println("holds", token)
-	// The worker is paused here. Then it reads a line, which tells it to go on.
+	// The worker is paused here. It continues when a line arrives on stdin.
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
 	status, err := put(ctx, store, "by the first worker", token)
 	if err != nil {
@@ -125,8 +125,8 @@ func put(ctx context.Context, store, text string, token uint64) (status int, err
 	return answer.StatusCode, answer.Body.Close()
 }
 
-// story runs the store and the second worker. It also pauses the first worker, as any
-// host may do to any process.
+// story runs the store and the second worker. It pauses the first worker with
+// SIGSTOP to simulate a stall.
 func story(ctx context.Context, withoutGuard bool) error {
 	store := &reportStore{}
 	var handler http.Handler = store
@@ -229,10 +229,10 @@ func startFirst(ctx context.Context, store string) (*worker, error) {
 // hear reads the worker's next line, which consists of a word and a number.
 func (w *worker) hear(word string, number any) error {
 	if !w.out.Scan() {
-		return fmt.Errorf("the first worker ended before it said %q: is an agent running? (make run)", word)
+		return fmt.Errorf("the first worker exited before it printed %q: is an agent running? (make run)", word)
 	}
 	if _, err := fmt.Sscanf(w.out.Text(), word+" %d", number); err != nil {
-		return fmt.Errorf("the first worker said %q: %w", w.out.Text(), err)
+		return fmt.Errorf("parse the first worker's output %q: %w", w.out.Text(), err)
 	}
 	return nil
 }

@@ -79,14 +79,14 @@ func candidate(number int, withoutLock bool) error {
 	}
 
 	e := election.New(client, session, lockName)
-	// The text is for the others: e.Leader returns it. Usually it is the leader's address.
+	// Other processes read this value with e.Leader. Usually it is the leader's address.
 	if err := e.Campaign(ctx, fmt.Sprint("candidate ", number)); err != nil {
 		return err
 	}
 	defer func() { _ = e.Resign(ctx) }()
 	token, err := e.Token()
 	if err != nil {
-		return err // lost before it began: be a candidate again
+		return err // leadership is already lost; a real application would campaign again
 	}
 	fmt.Println("leads", token)
 	lead(e)
@@ -147,7 +147,7 @@ func story(n int, withoutLock bool) error {
 			switch {
 			case line.what == "stands":
 				standing++
-				leader.at = time.Now() // a term begins when all candidates are there
+				leader.at = time.Now() // start timing the term once all candidates have started
 			case leader.who > 0:
 				return fmt.Errorf("candidate %d leads, and candidate %d does too", leader.who, line.who)
 			case !withoutLock && line.token <= leader.token:

@@ -42,11 +42,11 @@ LOCK = f"examples/payment/{ORDER}"
 # Short, so that the stopped client's lease soon expires. In production it must be
 # longer than an election (up to 3 s).
 TTL = 1.0
-PATIENCE = 30.0  # seconds; bounds every wait, so that it ends without an agent too
+PATIENCE = 30.0  # seconds; limits every wait, so the example exits even without an agent
 
 
 class Bank:
-    """Keeps payments in a file, in place of a service that many hosts ask."""
+    """A stand-in for a remote payment service. It stores payments in SQLite."""
 
     def __init__(self, path: str, *, guarded: bool) -> None:
         self.path, self.guarded = path, guarded
@@ -54,9 +54,9 @@ class Bank:
             db.execute("CREATE TABLE IF NOT EXISTS payments (reference TEXT, by_client TEXT)")
 
     def payments(self, reference: str, token: int | None = None) -> list[str]:
-        """Return who has paid. After that, no client with a lower token can pay any more.
+        """Return who has paid, and record the token to fence off clients with lower tokens.
 
-        Without the token, a late payment could still come in after this look.
+        Without the token, a late payment could still arrive after this read.
         """
         with self._transaction(reference, token) as db:
             rows = db.execute("SELECT by_client FROM payments WHERE reference = ?", (reference,))
@@ -85,7 +85,7 @@ def say(*words: object) -> None:
 
 
 def told(word: str) -> None:
-    """Wait for the example's signal. This simulates a slow step."""
+    """Simulate a slow step: block until the parent process sends this word on stdin."""
     if sys.stdin.readline().strip() != word:
         sys.exit(1)
 
@@ -103,7 +103,7 @@ def pay(client: str, bank: Bank, token: int | None, slow: bool, dies: bool) -> N
         say(client, "is refused: somebody else has looked since")
         return
     if dies:
-        os.kill(os.getpid(), signal.SIGKILL)  # before it could tell anybody
+        os.kill(os.getpid(), signal.SIGKILL)  # crash before reporting the payment
     say(client, "pays")
 
 
@@ -116,7 +116,7 @@ def client_main(args: argparse.Namespace, bank: Bank) -> None:
             with client.lock(LOCK, timeout=PATIENCE) as held:
                 pay(args.client, bank, held.token, args.slow, args.dies)
         except raftlock.LostError:
-            pass  # the work was refused, or done in time: the bank knows
+            pass  # harmless: the payment either arrived in time or was refused by the guard
 
 
 def start(name: str, args: argparse.Namespace, *how: str) -> subprocess.Popen[str]:
@@ -169,7 +169,7 @@ def main() -> None:
         "--without-lock", action="store_true", help="leave the lock out, to see what it is for"
     )
     parser.add_argument("--without-guard", action="store_true", help="leave the bank's guard out, likewise")
-    parser.add_argument("--client", help=argparse.SUPPRESS)  # the example starts itself so
+    parser.add_argument("--client", help=argparse.SUPPRESS)  # internal: runs a child process
     parser.add_argument("--bank", help=argparse.SUPPRESS)
     parser.add_argument("--slow", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--dies", action="store_true", help=argparse.SUPPRESS)

@@ -28,7 +28,7 @@ except ImportError:
 
 TABLES = 3
 PREFIX = "examples/table/"
-PATIENCE = 30.0  # seconds; bounds every wait, so that it ends without an agent too
+PATIENCE = 30.0  # seconds; limits every wait, so the example exits even without an agent
 
 
 @contextlib.contextmanager
@@ -50,7 +50,7 @@ def transaction(path: str, place: int, token: int | None) -> Iterator[sqlite3.Co
 
 
 def booked(path: str, place: int, token: int | None) -> bool:
-    """Check whether the table is booked. After that, no guest with a lower token can book it any more."""
+    """Check whether the table is booked. This also fences off guests with lower tokens."""
     with transaction(path, place, token) as db:
         return db.execute("SELECT 1 FROM bookings WHERE place = ?", (place,)).fetchone() is not None
 
@@ -75,13 +75,13 @@ def guest_comes(guest: str, path: str, without_lock: bool) -> None:
                     else client.try_lock(f"{PREFIX}{place}", metadata={"guest": guest}, timeout=PATIENCE)
                 )
             except raftlock.HeldError:
-                continue  # somebody decides about it: the next one
+                continue  # another guest holds this table's lock; try the next table
             with held as lock:
                 token = lock.token if lock else None
                 if booked(path, place, token):
                     continue
                 say(guest, "decides about table", place)
-                sys.stdin.read()  # until the waiter comes
+                sys.stdin.read()  # simulate deciding: block until the parent closes stdin
                 book(path, place, guest, token)
                 say(guest, "books table", place)
                 return
@@ -115,11 +115,11 @@ def evening(path: str, without_lock: bool) -> None:
     print("Ada's program dies")
     if not without_lock:
         with raftlock.Client() as client:
-            client.lock(f"{PREFIX}1", timeout=PATIENCE).release()  # free at once, before a guest asks
+            client.lock(f"{PREFIX}1", timeout=PATIENCE).release()  # wait for the dead guest's lock
 
     guests = [start(name, path, without_lock) for name in ("Ben", "Cleo", "Dora", "Emil")]
     for guest in guests:
-        says(guest)  # all have come before the first one has decided
+        says(guest)  # wait until every guest has picked a table or found none
     for guest in guests:
         said, _ = guest.communicate(timeout=PATIENCE)
         print(said, end="")
@@ -148,7 +148,7 @@ def main() -> None:
     parser.add_argument(
         "--without-lock", action="store_true", help="leave the lock out, to see what it is for"
     )
-    parser.add_argument("--guest", help=argparse.SUPPRESS)  # the example starts itself so
+    parser.add_argument("--guest", help=argparse.SUPPRESS)  # internal: runs a child process
     parser.add_argument("--database", help=argparse.SUPPRESS)
     args = parser.parse_args()
     if args.guest:

@@ -2,11 +2,11 @@
 # Several hosts start the same job at the same time, for example from cron, and it must
 # be done once a day. Here three shells stand for three hosts.
 #
-# The job remembers that it was done, here in a file. While one host holds the lock, no
+# The job records its completion, here in a file. While one host holds the lock, no
 # other host can look at that file or begin the job. If a host dies in the middle of the
 # job, its lock is free, and the next host finds that the job is not done yet.
 #
-# A job that cannot remember this can use raftlock run --hold-at-least: see docs/kinds.md.
+# A job without such a record can use raftlock run --hold-at-least: see docs/kinds.md.
 #
 #   examples/singleton-job/run.sh
 #   examples/singleton-job/run.sh --without-lock    # this one fails

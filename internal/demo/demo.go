@@ -26,15 +26,15 @@ var ErrAllGone = errors.New("all agents have exited")
 type Config struct {
 	Voters, Forwarders int
 	// Dir is the directory for all files. If it is empty, Run makes a new one and removes
-	// it at the end. The directory is kept if Keep is set, or if somebody still needs it
+	// it at the end. The directory is kept if Keep is set, or if its logs or data are still needed
 	// (see cluster.needed).
 	Dir  string
 	Keep bool
 	// Sidecar is the agent's executable.
 	Sidecar string
-	// Extra holds more flags, which every agent gets.
+	// Extra holds additional flags for every agent.
 	Extra []string
-	// Program is the name by which the user has called the CLI.
+	// Program is the CLI's name as the user typed it, for the suggested commands.
 	Program string
 	Out     io.Writer
 	// Page is the loopback address on which the page is served, or PageOff.
@@ -65,8 +65,8 @@ func (c *Config) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// FindSidecar looks for the agent's executable. If named is not empty, it is that one.
-// Otherwise it is the one beside this executable, or else the one in PATH.
+// FindSidecar returns the path of the agent's executable: named if given, else raftlock-sidecar in
+// this executable's directory, else in PATH.
 func FindSidecar(named string) (string, error) {
 	const name = "raftlock-sidecar"
 	if named != "" {
@@ -84,7 +84,7 @@ func FindSidecar(named string) (string, error) {
 	}
 	path, err := exec.LookPath(name)
 	if err != nil {
-		return "", fmt.Errorf("%w, nor is it beside this program; build it (make build) and name it with --sidecar or RAFTLOCK_SIDECAR", err)
+		return "", fmt.Errorf("%w or in this program's directory; build it (make build) and name it with --sidecar or RAFTLOCK_SIDECAR", err)
 	}
 	return filepath.Abs(path)
 }
@@ -102,16 +102,15 @@ type cluster struct {
 	waits     sync.WaitGroup
 	relay     *relay.Relay // nil: the agents reach each other directly
 	stage     *stage       // nil: there is no page
-	shown     bool         // the next commands were printed
-	// needed means that the directory is still useful after the end. It contains the logs
-	// of agents that have all exited by themselves, or the data of an agent that a person
-	// has started again.
+	shown     bool         // the suggested commands were printed
+	// needed keeps the directory after the demo ends: either all agents exited on their own and their
+	// logs matter, or a manually restarted agent still uses it.
 	needed bool
 }
 
 // Run starts the cluster, prints what happens until ctx ends, and then stops the cluster.
-// If hurry is closed, the agents are not given time to stop, but killed. Errors:
-// ErrAllGone, and those of the start. Each error ends with what to do next.
+// Closing hurry kills the agents instead of stopping them gracefully. Run returns
+// ErrAllGone or a startup error.
 func Run(ctx context.Context, cfg Config, hurry <-chan struct{}) (err error) {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -143,7 +142,7 @@ func Run(ctx context.Context, cfg Config, hurry <-chan struct{}) (err error) {
 	return c.run(ctx, hurry)
 }
 
-// directory returns the directory for the cluster, and the function to call at the end.
+// directory returns the directory for the cluster, and a cleanup function.
 func directory(cfg Config) (string, func(), error) {
 	if cfg.Dir != "" {
 		dir, err := filepath.Abs(cfg.Dir)
@@ -156,7 +155,7 @@ func directory(cfg Config) (string, func(), error) {
 	if cfg.Keep {
 		return dir, func() {}, nil
 	}
-	// If it cannot be removed, it stays in the directory for temporary files.
+	// A failed removal is ignored: it only leaves a temporary directory behind.
 	return dir, func() { _ = os.RemoveAll(dir) }, nil
 }
 
@@ -178,8 +177,8 @@ func (c *cluster) run(ctx context.Context, hurry <-chan struct{}) error {
 	defer c.relay.Close()
 	var asks sync.WaitGroup
 	asking, silence := context.WithCancel(ctx)
-	// Stop asking first, then stop the agents. Otherwise the demo would report agents as
-	// lost that it has stopped itself.
+	// Stop polling before stopping the agents, or the demo would report its own
+	// shutdown as agent failures.
 	defer func() {
 		silence()
 		asks.Wait()
@@ -219,7 +218,7 @@ func (c *cluster) startRelay(members []member) (err error) {
 	return err
 }
 
-// launch starts an agent, for the first time or again.
+// launch starts or restarts agent i.
 func (c *cluster) launch(i int, a Agent) error {
 	p, err := c.starter.launch(a, c.dir, c.exits, &c.waits)
 	if err != nil {
@@ -274,7 +273,7 @@ func (c *cluster) watch(ctx context.Context, found <-chan statusAnswer) error {
 	}
 }
 
-// ended prints how an agent has ended.
+// ended records an agent's exit and prints its exit status.
 func (c *cluster) ended(p *process) {
 	p.ended = true
 	c.print("%s (pid %d) has exited: %v; its log is %s", p.Name, p.PID, p.cmd.ProcessState, p.log)
@@ -344,9 +343,8 @@ func (c *cluster) chooseAgents() (leader, holder, waiter Agent) {
 	return leader, others[len(others)-1], others[max(0, len(others)-2)]
 }
 
-// stop ends the forwarders first. Their applications then lose only their agent. It ends
-// all voters at the same time: if it stopped them one by one, the others would elect new
-// leaders.
+// stop shuts down the forwarders first, while the cluster still has a quorum. Then it stops all
+// voters at once, to avoid needless elections.
 func (c *cluster) stop(hurry <-chan struct{}) {
 	var voters, forwarders []*process
 	for _, p := range c.processes {
@@ -380,8 +378,8 @@ func (c *cluster) stop(hurry <-chan struct{}) {
 	}
 }
 
-// restartedAgents returns the agents that still answer on their sockets, because a person
-// has started them again.
+// restartedAgents returns the agents that the user restarted manually: their sockets
+// still accept connections.
 func (c *cluster) restartedAgents() (names []string) {
 	for _, p := range c.processes {
 		if conn, err := net.DialTimeout("unix", p.Socket, time.Second); err == nil {

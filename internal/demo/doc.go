@@ -1,33 +1,32 @@
-// Package demo runs a whole cluster of real agents on this host, so that people can see a
-// cluster, break it and watch it recover. It is what "raftlock demo" does.
+// Package demo implements "raftlock demo". It runs a cluster of real agents on this host, so that
+// users can inject faults and watch the recovery.
 //
-// # What it promises
+// # Guarantees
 //
 // Each agent is a separate process with its own loopback address, sockets, data directory
-// and log. Everything is in one directory. When all agents are started, cluster.json
-// appears there, complete from the first moment.
+// and log. Everything is in one directory. Once all agents have started, cluster.json is
+// written there atomically.
 //
-// An agent that was killed stays dead until a visitor of the page brings it back, or somebody
-// starts it with its command from cluster.json. When Run returns, or when its process dies for
-// any reason, all agents that it has started are gone. If the directory is used again, the same
-// cluster starts at the same addresses.
+// A killed agent stays down until it is restarted from the web page, or with its command
+// from cluster.json. When Run returns, or when its process dies for any reason, all
+// agents that it has started are gone. If the directory is used again, the same cluster
+// starts at the same addresses.
 //
 // # The page
 //
-// Package show has the page, package workers the programs that it shows, and package relay cuts
-// agents off. The workers start when somebody opens the page. What a visitor wants is done by the
-// goroutine of Run, as everything else.
+// Package show serves the web page, package workers runs the sample lock clients, and package
+// relay simulates network partitions. The workers start when the page is first opened. Run's
+// goroutine executes the actions requested on the page.
 //
-// # What it does not promise
+// # Limitations
 //
-// The demo asks each agent a few times a second and prints what the agents report. It
-// does not see what happens between two questions. All agents share one disk and one
-// host, so this is not a way to run a real cluster.
+// The demo polls each agent a few times a second, and misses changes between polls. All agents
+// share one disk and one host, so this is not a way to run a real cluster.
 //
 // # Goroutines
 //
 // Run makes the decisions and prints. It has one goroutine that starts the processes; its
 // thread is the parent that the kernel watches (PDEATHSIG). Each agent has two more: one
-// waits for its process, and one asks it for its status. With a page, another one asks who holds
-// the lock. Run waits for all of them.
+// waits for its process, and one asks it for its status. With a web page, one more goroutine
+// polls the lock's holder. Run waits for all of them.
 package demo

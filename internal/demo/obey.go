@@ -18,7 +18,7 @@ func (c *cluster) obey(o show.Order) error {
 	switch o.Do {
 	case show.Kill:
 		p.killed = true
-		_ = p.cmd.Process.Kill() // if it has ended already, nothing is left to do
+		_ = p.cmd.Process.Kill() // fails only if the process has already exited
 		c.state.forget(p.Name)
 		c.stage.tell(p.Name + " was killed")
 	case show.Pause:
@@ -41,7 +41,7 @@ func (c *cluster) obey(o show.Order) error {
 	return nil
 }
 
-// restore undoes everything that was done to an agent. If it is dead, it is started again.
+// restore heals an agent's partition, resumes it if paused, and restarts it if dead.
 func (c *cluster) restore(i int) error {
 	p := c.processes[i]
 	if p.cut {
@@ -53,7 +53,7 @@ func (c *cluster) restore(i int) error {
 		_ = p.cmd.Process.Signal(syscall.SIGCONT)
 	}
 	for p.killed && !p.ended {
-		c.ended(<-c.exits) // the kernel needs a moment to end it
+		c.ended(<-c.exits) // wait until the killed process has exited
 	}
 	if !p.ended {
 		return nil

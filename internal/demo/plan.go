@@ -18,12 +18,12 @@ const (
 	gossipPort = 7946
 	peerPort   = 7950
 	httpPort   = 7951
-	// reservePort is bound while a demo runs, at an address that no agent uses. So two
-	// demos never choose the same network.
+	// reservePort acts as a lock on a loopback network: a running demo listens on it at address .254,
+	// so no other demo picks that network.
 	reservePort = 7945
 
-	// agentsMax is the maximum number of agents. The last byte of an address is the
-	// agent's number, and some values are left free.
+	// agentsMax is the maximum number of agents. An address's last byte is 1 to 100 for agents, and 101
+	// to 200 for their relay addresses.
 	agentsMax = 100
 	// networksTried is how many networks are tried to find a free one.
 	networksTried = 50
@@ -48,7 +48,7 @@ const planFile = "demo.json"
 // member is one agent of a plan.
 type member struct {
 	name, role, host string
-	// known is the address that the other agents know. It is that of the relay if there is one.
+	// known is the advertised address: the agent's relay address, or host without a relay.
 	known string
 }
 
@@ -119,8 +119,7 @@ func reusePlan(file string, text []byte, want plan) (plan, net.Listener, error) 
 	return p, reserved, nil
 }
 
-// findFreeNetwork looks for a network in which all the ports are free that the cluster
-// needs.
+// findFreeNetwork picks a random loopback /24 in which the cluster's ports are free.
 func findFreeNetwork(p plan) (plan, net.Listener, error) {
 	var last error
 	for range networksTried {
@@ -128,7 +127,7 @@ func findFreeNetwork(p plan) (plan, net.Listener, error) {
 		if _, err := rand.Read(b[:]); err != nil {
 			return plan{}, nil, err
 		}
-		// Do not use 127.0, because most other programs do.
+		// Avoid 127.0.x.x, where most other programs listen.
 		p.Network = fmt.Sprintf("127.%d.%d", 1+int(b[0])%254, b[1])
 		reserved, err := p.probe()
 		if err == nil {
@@ -139,8 +138,8 @@ func findFreeNetwork(p plan) (plan, net.Listener, error) {
 	return plan{}, nil, fmt.Errorf("no free loopback network in %d tries: %w; stop other demos", networksTried, last)
 }
 
-// probe binds every port that the agents will use, to see whether it is free, and
-// releases it again. Only the reservation stays bound.
+// probe checks that the agents' ports are free by binding each briefly. It returns the listener
+// that reserves the network.
 func (p plan) probe() (net.Listener, error) {
 	reserved, err := net.Listen("tcp", net.JoinHostPort(p.Network+".254", strconv.Itoa(reservePort)))
 	if err != nil {
@@ -229,8 +228,7 @@ func (p plan) describe(dir, sidecar string, m member, extra []string) Agent {
 	return a
 }
 
-// fits returns an error if the path of a socket would be too long, before anything is
-// started.
+// fits checks that the agents' socket paths in dir are within the kernel's length limit.
 func fits(dir string, agents int) error {
 	longest := filepath.Join(dir, "n"+strconv.Itoa(agents)+".admin.sock")
 	if len(longest) > socketPathMax {
@@ -240,7 +238,7 @@ func fits(dir string, agents int) error {
 	return nil
 }
 
-// writeAtomically writes a file atomically.
+// writeAtomically writes a temporary file and renames it, so readers never see a partial file.
 func writeAtomically(path string, text []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {

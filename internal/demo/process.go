@@ -40,9 +40,9 @@ func newStarter() *starter {
 	return s
 }
 
-// start starts a process of its own group, which ends when this process does.
+// start runs cmd in a new process group. The kernel kills cmd if this process dies.
 func (s *starter) start(cmd *exec.Cmd) error {
-	cmd.Env = withoutRaftLockVariables(os.Environ()) // they could name another agent
+	cmd.Env = withoutRaftLockVariables(os.Environ()) // they could point to an agent outside the demo
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	started := make(chan error)
 	s.work <- func() { started <- cmd.Start() }
@@ -54,14 +54,14 @@ func (s *starter) close() {
 	s.done.Wait()
 }
 
-// process is an agent that was started. gone is closed when it has ended.
+// process is an agent's process. gone is closed when the process has exited.
 type process struct {
 	Agent
 	log  string
 	cmd  *exec.Cmd
 	gone chan struct{}
 
-	// Only the goroutine of Run uses these. ended is true once the exit was printed. The others record
+	// Only Run's goroutine uses these flags. ended is true once the exit was printed. The others record
 	// actions from the web page.
 	ended, killed, paused, cut bool
 }
@@ -117,9 +117,8 @@ func (p *process) alive() bool {
 	}
 }
 
-// stop ends several processes at the same time. It sends SIGTERM, and later SIGKILL to
-// those that are still alive, or at once if hurry is closed. It returns when all are
-// gone.
+// stop sends SIGTERM to all processes, then SIGKILL after stopTimeout or when hurry is closed. It
+// waits for their exits, and returns the names of the killed agents.
 func stop(all []*process, hurry <-chan struct{}) (killed []string) {
 	for _, p := range all {
 		// Errors only mean that the process is gone. A paused process must be continued to handle SIGTERM.

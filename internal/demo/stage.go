@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// lockEvery is how often the cluster is asked who holds the lock, and lockTimeout how long
-	// one agent may take to answer.
+	// lockEvery is the interval for polling the lock's holder, and lockTimeout
+	// the timeout of each poll.
 	lockEvery, lockTimeout = 150 * time.Millisecond, 500 * time.Millisecond
 )
 
 var errEnding = errors.New("the demo is ending")
 
-// stage is the page of a demo, with the workers that it shows. They start when somebody opens the
-// page. Without a page, a stage is nil, and its methods do nothing.
+// stage runs the demo's web page and its workers, which start when the page is first opened. The
+// stage is nil if the page is turned off.
 type stage struct {
 	dir     string
 	worker  []string
@@ -41,7 +41,7 @@ type stage struct {
 	closed bool
 }
 
-// request is an order for the goroutine of Run.
+// request passes an action from the web page to Run's goroutine.
 type request struct {
 	show.Order
 	done chan error
@@ -61,8 +61,8 @@ func (c *cluster) openPage(ctx context.Context) error {
 		s.sockets = append(s.sockets, p.Socket)
 	}
 	var shown []show.Worker
-	// Counted from the end: with five voters and two forwarders, the workers are on n2, n4, f1 and f2.
-	// So a voter with a worker can be broken, and one without.
+	// Spread the workers so that visitors can fail a voter with a worker, or a voter without. With
+	// five voters and two forwarders, the workers run on n2, n4, f1 and f2.
 	for i, name := range []string{"Ann", "Ben", "Cho", "Dia"} {
 		at := c.processes[max(0, len(c.processes)-1-[]int{5, 3, 1, 0}[i])]
 		w := workers.Worker{Name: name, Socket: at.Socket, Python: i%2 == 1 && workers.PythonProgram() != ""}
@@ -132,7 +132,7 @@ func (s *stage) begin() {
 	s.polling.Go(s.pollLock)
 }
 
-// pauseWorker pauses a worker, or lets it go on.
+// pauseWorker pauses or resumes a worker.
 func (s *stage) pauseWorker(o show.Order) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,8 +149,8 @@ func (s *stage) pauseWorker(o show.Order) error {
 	return nil
 }
 
-// pollLock asks who holds the lock, until the demo ends. If an agent does not answer, it asks the
-// next one.
+// pollLock polls the lock's holder until the demo ends. After an error it
+// switches to the next agent.
 func (s *stage) pollLock() {
 	var clients []*raftlock.Client
 	for _, socket := range s.sockets {
@@ -181,7 +181,7 @@ func (s *stage) pollLock() {
 	}
 }
 
-// show puts the state of the agents on the board.
+// show publishes the agents' states to the web page.
 func (s *stage) show(c *cluster) {
 	if s == nil {
 		return
@@ -220,7 +220,7 @@ func (c *cluster) conditionOf(p *process) show.Condition {
 	return show.Up
 }
 
-// close ends the story, the page and the workers. The context of the stage has ended already.
+// close ends the story, the page and the workers. The caller must cancel s.ctx first.
 func (s *stage) close() {
 	if s == nil {
 		return

@@ -11,7 +11,8 @@ import (
 const (
 	askEvery    = 200 * time.Millisecond
 	askPatience = 3 * time.Second
-	// slowStart is how long a start may take before the demo says what each agent waits for.
+	// slowStart is the delay after which the demo prints what each
+	// starting agent is waiting for.
 	slowStart = 10 * time.Second
 )
 
@@ -52,8 +53,8 @@ func pollStatus(ctx context.Context, a Agent, found chan<- statusAnswer) {
 	}
 }
 
-// clusterState is the state of the cluster as the agents report it. It turns news into
-// lines to print.
+// clusterState is the state of the cluster as the agents report it. It turns status
+// changes into lines to print.
 type clusterState struct {
 	want       int // the number of agents
 	serving    map[string]bool
@@ -104,7 +105,7 @@ func (p *clusterState) update(s statusAnswer) (lines []string) {
 	return append(lines, p.checkQuorum()...)
 }
 
-// forget removes what an agent has said, because it was killed.
+// forget drops the last reported status of a killed agent.
 func (p *clusterState) forget(agent string) {
 	delete(p.serving, agent)
 	delete(p.quorum, agent)

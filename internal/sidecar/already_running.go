@@ -11,8 +11,8 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon"
 )
 
-// alreadyRunning explains the error of a second "make run". The first agent can be used;
-// another one needs a directory of its own.
+// alreadyRunning adds advice to the error when another --dev agent uses the same directory,
+// as after a second "make run".
 func alreadyRunning(err error, opt daemon.Options) error {
 	if !opt.Dev || !errors.Is(err, daemon.ErrInUse) {
 		return err

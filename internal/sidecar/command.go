@@ -35,7 +35,7 @@ type flags struct {
 	auditLog  string
 	config    string
 	origins   origins
-	// warnings are warnings about settings that do not do what they seem to do.
+	// warnings describe settings that are valid but probably mistakes.
 	warnings []string
 }
 
@@ -52,7 +52,7 @@ func newCommand() *cobra.Command {
 }
 
 // newCommandWith returns the command for these environment variables. standard is the
-// path of the standard settings file.
+// default settings file's path.
 func newCommandWith(env map[string]string, standard string) *cobra.Command {
 	f := newFlags()
 	prepare := func(cmd *cobra.Command) (string, error) {
@@ -112,8 +112,7 @@ Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 	return cmd
 }
 
-// completions sets what a shell offers after each flag. Without this, it would offer
-// files.
+// completions registers shell completions for flag values. The default would be file names.
 func completions(cmd *cobra.Command) {
 	words := map[string][]string{
 		"role":        {daemon.RoleAuto, daemon.RoleForwarder},
@@ -258,7 +257,7 @@ func (f *flags) applyDev(s *pflag.FlagSet) error {
 	for name, value := range map[string]string{
 		"data-dir": dev.DataDir, "socket": dev.Socket, "admin-socket": dev.AdminSocket, "expect": strconv.Itoa(dev.Expect),
 		"gossip-port": strconv.Itoa(dev.GossipPort), "peer-port": strconv.Itoa(dev.PeerPort),
-		"log-level": "warn", // keep the next commands on the screen
+		"log-level": "warn", // so that logs do not scroll the usage hints away
 	} {
 		if flag := s.Lookup(name); !flag.Changed || f.isForClients(name) {
 			if err := flag.Value.Set(value); err != nil {
@@ -270,9 +269,9 @@ func (f *flags) applyDev(s *pflag.FlagSet) error {
 	return nil
 }
 
-// isForClients reports whether the path of this socket comes from a variable that was
-// probably exported for the clients of another agent. If the user gives --dev-dir, this
-// agent's sockets belong there, and the variable does not count.
+// isForClients reports whether to ignore a socket's environment variable.
+// An explicit --dev-dir overrides the variable, which was probably exported
+// for another agent's clients.
 func (f *flags) isForClients(name string) bool {
 	return isSocket(name) && f.origins[name] == variable(name) && f.origins["dev-dir"] == "--dev-dir"
 }
@@ -317,8 +316,8 @@ func (f *flags) logger(to io.Writer) (*slog.Logger, error) {
 
 var plainPath = regexp.MustCompile(`^[\w/.,+@%:-]+$`)
 
-// quoted returns a path as people can paste it into a shell. Double quotes also work inside
-// single ones.
+// quoted shell-quotes a path. It uses double quotes, so the result can be nested
+// in a single-quoted command.
 func quoted(path string) string {
 	if plainPath.MatchString(path) {
 		return path
@@ -326,8 +325,8 @@ func quoted(path string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(path) + `"`
 }
 
-// raftlockPath returns how to call the program raftlock. If it is in the same directory
-// as this program, as after "make run", that is its path, because it may not be in PATH.
+// raftlockPath returns the CLI's name for printed commands. A CLI in this executable's
+// directory (as after "make run") gets its full path, since it may not be in PATH.
 func raftlockPath() string {
 	if exe, err := os.Executable(); err == nil {
 		beside := filepath.Join(filepath.Dir(exe), "raftlock")
@@ -338,8 +337,7 @@ func raftlockPath() string {
 	return "raftlock"
 }
 
-// printNextCommands prints the commands to type next, for a person who tries RaftLock
-// out.
+// printNextCommands prints getting-started commands for --dev.
 func printNextCommands(w io.Writer, o daemon.Options) {
 	page := ""
 	if o.HTTP != "" {

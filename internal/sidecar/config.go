@@ -41,7 +41,7 @@ variables and file as for a start.`,
 			}
 			_, err = f.logger(cmd.ErrOrStderr())
 			err = errors.Join(err, f.validate())
-			if warning := trust.Exposed(f.opt.KeyFile); warning != "" { // an agent logs it when it reads the file
+			if warning := trust.Exposed(f.opt.KeyFile); warning != "" { // a running agent logs this warning itself
 				f.addWarning("%s", f.origins.addOrigin("--key-file "+f.opt.KeyFile+": "+warning))
 			}
 			f.printWarnings(cmd.ErrOrStderr())
@@ -77,7 +77,7 @@ variables and file as for a start.`,
 	return cmd
 }
 
-// printWarnings prints the warnings. A start of the agent would log them.
+// printWarnings prints the warnings that the agent would log at startup.
 func (f *flags) printWarnings(to io.Writer) {
 	for _, remark := range f.warnings {
 		_, _ = fmt.Fprintf(to, "warning: %s\n", remark)

@@ -18,8 +18,8 @@ const credentialsVariable = "CREDENTIALS_DIRECTORY"
 // keyCredential is the name of the credential that has the cluster's key.
 const keyCredential = "raftlock.key"
 
-// useCredential takes the key from the credential, if there is one and the settings name no
-// key file. systemd leaves the credential out on hosts that have no key.
+// useCredential defaults --key-file to the systemd credential raftlock.key, if that exists.
+// systemd leaves the credential out on hosts that have no key.
 func (f *flags) useCredential(s *pflag.FlagSet, env map[string]string) error {
 	flag, directory := s.Lookup("key-file"), env[credentialsVariable]
 	if directory == "" || flag.Changed {

@@ -29,9 +29,9 @@ type file struct {
 	lines map[string]int // the line of each setting
 }
 
-// setFromFile sets every flag that was not given in another way. It also checks settings
-// that were given in another way. Otherwise a mistake in the file would show only on the
-// day when somebody removes the variable.
+// setFromFile applies the settings file to the flags that are still unset. It
+// validates overridden values too, so that a mistake does not stay hidden
+// until the override is removed.
 func setFromFile(s *pflag.FlagSet, path string, raw []byte, from origins) error {
 	f := &file{path: path, flags: s, from: from, lines: map[string]int{}}
 	text, err := f.decode(raw)
@@ -52,16 +52,16 @@ func setFromFile(s *pflag.FlagSet, path string, raw []byte, from origins) error 
 	return errors.Join(errs...)
 }
 
-// invisible removes characters that come with text copied from web pages. The last one is
-// also written by some editors at the beginning of a file.
+// invisible cleans up no-break spaces, zero-width spaces and byte order marks, which come
+// from web pages and some editors.
 var invisible = strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
 
 // decode reads the encodings that editors use: UTF-8, and UTF-16 as Windows writes it.
 func (f *file) decode(raw []byte) ([]byte, error) {
 	text := string(raw)
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		// The first character is a byte order mark, or a letter. The other byte of the
-		// letter is zero.
+		// Detect UTF-16 by a byte order mark, or by a first ASCII character
+		// paired with a zero byte.
 		if len(raw) >= 2 && (order.Uint16(raw) == 0xfeff || raw[0] != raw[1] && order.Uint16(raw) < 0x80) {
 			units := make([]uint16, len(raw)/2)
 			for i := range units {
@@ -88,7 +88,7 @@ func (f *file) parse(text []byte) (*yaml.Node, error) {
 		return nil, f.explainYAMLError(text, fmt.Errorf("%s: %w", f.path, err))
 	}
 	if err := decoder.Decode(&more); err == nil {
-		return nil, fmt.Errorf("%s:%d: a second document begins; put all settings into one", f.path, more.Line)
+		return nil, fmt.Errorf("%s:%d: a second document begins; put all settings into one YAML document", f.path, more.Line)
 	} else if !errors.Is(err, io.EOF) {
 		return nil, f.explainYAMLError(text, fmt.Errorf("%s: %w", f.path, err))
 	}
@@ -116,8 +116,8 @@ var commonMistakes = []struct {
 	{regexp.MustCompile(`:\s+[@` + "`" + `%]`), "has a value that begins with a character that YAML reserves: put it between quotes"},
 }
 
-// explainYAMLError returns an error about the first line with a known mistake. If there
-// is no such line, it returns otherwise.
+// explainYAMLError returns an error about the first line with a known mistake. The
+// parameter otherwise is the fallback error.
 func (f *file) explainYAMLError(text []byte, otherwise error) error {
 	for i, line := range strings.Split(string(text), "\n") {
 		for _, slip := range commonMistakes {
@@ -141,7 +141,7 @@ func (f *file) applySetting(key, value *yaml.Node) error {
 	before, twice := f.lines[name]
 	switch {
 	case key.Kind != yaml.ScalarNode:
-		return errors.New("a key must be one word")
+		return errors.New("a setting's name must be text, not a list or map")
 	case flag == nil:
 		return fmt.Errorf("no such setting; %s", f.suggest(name))
 	case slices.Contains(notInFile, name):
@@ -173,11 +173,11 @@ func (f *file) suggest(key string) string {
 	return "the keys are the flags that raftlock-sidecar --help lists, without the dashes before them"
 }
 
-// applyValue sets the flag. If the flag was given in another way, it keeps its value, and
-// the value in the file is only checked.
+// applyValue sets the flag. If the command line or the environment has set the flag, the
+// file's value is only validated.
 func applyValue(flag *pflag.Flag, value *yaml.Node) error {
 	if value.ShortTag() == "!!null" {
-		return errors.New("it is empty; leave the line out for the default")
+		return errors.New("the value is empty; leave the line out for the default")
 	}
 	if list, ok := flag.Value.(pflag.SliceValue); ok {
 		return applyList(flag, list, value)
@@ -185,7 +185,7 @@ func applyValue(flag *pflag.Flag, value *yaml.Node) error {
 	single := flag.Value.(*setting)
 	switch {
 	case value.Kind != yaml.ScalarNode:
-		return fmt.Errorf("it is %s: write one value", kindOf(value))
+		return fmt.Errorf("the value is %s: write one value", kindOf(value))
 	case single.Type() == "string" && value.ShortTag() == "!!bool":
 		return fmt.Errorf("%q is not text; if you mean this word, put it between quotes", value.Value)
 	case flag.Changed:
@@ -197,7 +197,7 @@ func applyValue(flag *pflag.Flag, value *yaml.Node) error {
 
 func applyList(flag *pflag.Flag, list pflag.SliceValue, value *yaml.Node) error {
 	if value.Kind == yaml.MappingNode {
-		return fmt.Errorf("it is %s: write a list, such as [a, b]", kindOf(value))
+		return fmt.Errorf("the value is %s: write a list, such as [a, b]", kindOf(value))
 	}
 	if value.Kind == yaml.ScalarNode {
 		if flag.Changed {

@@ -11,19 +11,16 @@ import (
 )
 
 const (
-	// gcPercent limits garbage to half of the live memory; Go's default allows as much as
-	// the live memory. The memory of a host is for its applications.
+	// gcPercent is the default GOGC: half of Go's 100, to leave the host's memory to applications.
 	gcPercent = 50
-	// garbageMin is how much garbage a busy agent may always have. Most agents have less than
-	// 10 MiB of live memory. With half of that as garbage, Go would collect all the time while
-	// locks are taken.
+	// garbageMin is the minimum heap growth between GC cycles for a busy agent. Most live heaps are under
+	// 10 MiB, so gcPercent alone would run the GC constantly under load.
 	garbageMin = 16 << 20
 	// An agent is busy if it allocates garbageMin within busyTime.
 	busyTime = 4 * time.Second
 )
 
-// limitGarbage decides how much garbage there may be, unless GOGC does. A limit in
-// GOMEMLIMIT applies too, because Go then allows less garbage by itself.
+// limitGarbage tunes the garbage collector, unless GOGC is set. GOMEMLIMIT still applies.
 func limitGarbage() {
 	if os.Getenv("GOGC") != "" {
 		return

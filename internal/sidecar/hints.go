@@ -17,7 +17,7 @@ import (
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
-// noArguments refuses words after the command, and suggests what may have been meant.
+// noArguments rejects positional arguments, and suggests what may have been meant.
 func noArguments(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil

@@ -66,8 +66,8 @@ Ids are not secret.`,
 	return cmd
 }
 
-// hideFromOthers removes a file's permissions for others (chmod o-rwx). If a shell has just made
-// the file for a key (">"), all users can read it. Outputs that are not a file stay as they are.
+// hideFromOthers removes a file's permissions for others (chmod o-rwx). A key file created by
+// shell redirection is usually world-readable. Outputs that are not a file stay as they are.
 func hideFromOthers(output io.Writer) error {
 	file, ok := output.(*os.File)
 	if !ok {

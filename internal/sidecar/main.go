@@ -58,7 +58,7 @@ func asFailure(err error) error {
 	return failure{err}
 }
 
-// execute runs the command, prints its errors, one a line, and returns the exit status.
+// execute runs the command, prints one error per line, and returns the exit status.
 func execute(ctx context.Context, cmd *cobra.Command) int {
 	completion.Strict(cmd)
 	err := cmd.ExecuteContext(ctx)

@@ -27,10 +27,9 @@ type outputs struct {
 // the test's own process.
 var agentOutputs *outputs
 
-// serveOutput changes how the agent's command writes its output. Programs that read the
-// output slowly, or not at all, can then neither delay the agent nor end it. Other
-// commands, such as "config show", write in the usual way. The returned function writes
-// what is left, and takes only a limited time.
+// serveOutput makes the agent's stdout and stderr non-blocking, so that a slow or closed pipe can
+// neither stall nor kill the agent. Subcommands, such as "config show", are not affected. The returned
+// function flushes the buffers, with a timeout.
 func serveOutput(cmd *cobra.Command) (flush func()) {
 	o := &outputs{hangup: make(chan os.Signal, 1)}
 	run := cmd.RunE
@@ -57,8 +56,8 @@ func serveOutput(cmd *cobra.Command) (flush func()) {
 	}
 }
 
-// open makes the Writer for standard output or standard error. What libraries print to
-// file goes there too, for example spans with OTEL_TRACES_EXPORTER=console.
+// open makes the Writer for standard output or standard error. It also captures what libraries write
+// directly to file, such as spans with OTEL_TRACES_EXPORTER=console.
 func (o *outputs) open(descriptor int, file *os.File) (*output.Writer, error) {
 	w, err := output.Open(descriptor)
 	if err != nil {
@@ -73,11 +72,11 @@ func (o *outputs) open(descriptor int, file *os.File) (*output.Writer, error) {
 	return w, nil
 }
 
-// log returns the agent's log, made from one that writes to standard error.
+// log wraps a logger that writes to standard error in the non-blocking Writer's handler.
 func (o *outputs) log(to *slog.Logger) *slog.Logger { return slog.New(o.stderr.Handler(to.Handler())) }
 
 // reopenOnHangup opens the log files again at each SIGHUP, as logrotate expects, until the
-// process ends. There may be no audit log.
+// process ends. events is nil without an audit log.
 func (o *outputs) reopenOnHangup(log *slog.Logger, events *audit.Log) {
 	for range o.hangup {
 		events.Reopen()

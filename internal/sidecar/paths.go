@@ -14,7 +14,7 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon"
 )
 
-// resolvePaths turns the paths in the settings into the ones that were meant.
+// resolvePaths expands "~" and resolves relative paths in all path settings.
 func (f *flags) resolvePaths(s *pflag.FlagSet, file string) error {
 	errs := []error{f.resolveDataDir(s, file), f.resolveSocket(s, file, "socket"), f.resolveSocket(s, file, "admin-socket")}
 	for _, name := range files {
@@ -26,7 +26,7 @@ func (f *flags) resolvePaths(s *pflag.FlagSet, file string) error {
 // files lists the settings that name a file, except for sockets.
 var files = []string{"audit-log", "key-file", "policy-file", "tls-cert", "tls-key", "tls-ca"}
 
-// resolveFile turns the path of a file into a full one. If the setting is in the
+// resolveFile makes a file setting's path absolute. If the setting is in the
 // settings file, the path is relative to the directory of that file.
 func (f *flags) resolveFile(s *pflag.FlagSet, file, name string) error {
 	flag := s.Lookup(name)
@@ -44,15 +44,13 @@ func (f *flags) resolveFile(s *pflag.FlagSet, file, name string) error {
 	return flag.Value.Set(path)
 }
 
-// resolveDataDir finds the data directory that was meant. This matters because an agent
-// that starts with an empty directory can found a second cluster, in which all locks are
-// free. So a path must mean the same directory wherever the agent is started. If the path
-// is in the file, it is relative to the file's directory. If the agent is then started in
-// another directory, the path is accepted only if an agent's state is there already.
+// resolveDataDir makes data-dir absolute, and rejects ambiguous paths: an agent that starts
+// with the wrong, empty directory could bootstrap a second cluster (split brain). A
+// relative path in the settings file is relative to that file. If the working directory
+// differs from the file's, the path must already hold an agent's state.
 //
-// Earlier releases used every path as it was written, even "~", relative to the directory
-// in which the agent was started. If there is an agent's state in that place, it stays in
-// use.
+// Earlier releases took the path literally, even "~", relative to the working directory. If
+// that location holds an agent's state, the agent keeps using it.
 func (f *flags) resolveDataDir(s *pflag.FlagSet, file string) error {
 	flag := s.Lookup("data-dir")
 	text, path, origin := flag.Value.(*setting).text, flag.Value.String(), f.origins["data-dir"]
@@ -114,9 +112,8 @@ func (f *flags) resolveSocket(s *pflag.FlagSet, file, name string) error {
 	return flag.Value.Set(path)
 }
 
-// absolutePath turns a relative path into a full one. If the setting comes from the file,
-// the path is relative to the file's directory. Otherwise it is relative to the directory
-// in which the agent is started.
+// absolutePath resolves a relative path against the settings file's directory if the
+// setting comes from that file, and otherwise against the working directory.
 func (f *flags) absolutePath(name, file, path string) (string, error) {
 	if !filepath.IsAbs(path) && file != "" && strings.HasPrefix(f.origins[name], file+":") {
 		path = filepath.Join(filepath.Dir(file), path)
@@ -142,7 +139,7 @@ func homePath(path string) (string, error) {
 		}
 		return filepath.Join(directory, rest), nil
 	}
-	if strings.HasPrefix(path, "~") || strings.HasPrefix(path, "$") { // another user's home, a variable
+	if strings.HasPrefix(path, "~") || strings.HasPrefix(path, "$") { // ~user and other variables are not supported
 		return "", fmt.Errorf("%q: only ~ and $HOME at the beginning of a path are replaced: write the whole path", path)
 	}
 	return path, nil

@@ -23,15 +23,15 @@ const (
 )
 
 // The flags are the only list of settings: each flag can also be set by an environment
-// variable and by a key of the file. The exceptions are listed here. They are about how
-// this process was called, so they make sense only on the command line.
+// variable and by a key of the file. The exceptions below only make
+// sense for a single invocation.
 var (
 	notInEnvironment = []string{"help", "version"}
 	notInFile        = []string{"help", "version", "config", "dev", "dev-dir"}
 )
 
-// origins says for each setting where it comes from. If a setting is missing, it has its
-// default.
+// origins maps each setting to its source, such as a flag, a variable or file:line.
+// Settings left at their default have no entry.
 type origins map[string]string
 
 // record stores the origin of each setting that was given since the last call.
@@ -67,8 +67,8 @@ func (o origins) addOriginsInBrackets(text string) string {
 
 // load sets each flag that was not given on the command line. It takes the value from the
 // environment variable or, if there is none, from the file. It returns the path of the
-// file, or "" if none was read, and warnings about settings that do not do what they seem
-// to do. It returns all errors at once.
+// file, or "" if none was read, and warnings about settings that are ignored. It
+// returns all errors at once.
 func load(s *pflag.FlagSet, env map[string]string, from origins, standard string) (path string, remarks []string, err error) {
 	from.record(s, func(flag string) string { return "--" + flag })
 	remarks, err = setFromEnvironment(s, env)
@@ -106,8 +106,8 @@ func setFromEnvironment(s *pflag.FlagSet, env map[string]string) (remarks []stri
 	return append(remarks, findMisspelt(s, env)...), errors.Join(errs...)
 }
 
-// serviceVariable matches the variables that Kubernetes and Docker set in a container for
-// each service that they know. Their names are made from the service's name.
+// serviceVariable matches the service-link variables that Kubernetes and Docker inject into
+// containers, such as RAFTLOCK_SERVICE_HOST.
 var serviceVariable = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT_[0-9]+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp)://`)
 
 func isServiceVariable(name, value string) bool {
@@ -168,7 +168,7 @@ func readFile(s *pflag.FlagSet, standard string) (path string, text []byte, err 
 	return path, text, nil
 }
 
-// fileBytesMax is much larger than any file of settings needs to be.
+// fileBytesMax is a generous size limit for the settings file.
 const fileBytesMax = 1 << 20
 
 func readBounded(path string) ([]byte, error) {

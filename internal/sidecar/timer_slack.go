@@ -15,23 +15,22 @@ import (
 const (
 	// defaultSlack is Linux's default timer slack: the kernel may delay a timer by that much.
 	defaultSlack = 50 * time.Microsecond
-	// agentSlack is the same as in the systemd unit.
+	// agentSlack matches the timer slack that the systemd unit sets.
 	agentSlack = time.Millisecond
 )
 
-// This keeps main on the first thread until relaxTimers has returned. If another thread started the program again,
-// it would lose what the parent has set for the first one, such as a signal for when the parent dies.
+// Pin main to the initial thread until relaxTimers returns. An exec from another thread would lose the initial
+// thread's attributes, such as PDEATHSIG.
 func init() { runtime.LockOSThread() }
 
 // relaxTimers raises the timer slack to agentSlack, unless somebody has set a different one. While the agent waits
 // for its disk, Go's scheduler wakes up every 20 µs to look for work, and that takes a sixth of the agent's CPU time
 // (docs/speed.md). Late timers break no guarantee, because deadlines are compared with the clock.
 //
-// Each thread has its own slack, and the scheduler's thread runs already. So relaxTimers sets the slack of this thread
-// and starts the program again in the same process, where all threads inherit it. If a step fails, the agent goes on
-// and is only slower.
+// Timer slack is per thread, and the scheduler's thread is already running. relaxTimers therefore sets this thread's
+// slack and re-execs, so that all threads inherit it. A failure only costs CPU time.
 //
-// syscall.AllThreadsSyscall would need no second start. But it hangs if the user's queue of signals is full.
+// syscall.AllThreadsSyscall would avoid the exec, but hangs if the user's signal queue is full.
 func relaxTimers() {
 	defer runtime.UnlockOSThread()
 	path, found := ownPath()
@@ -39,14 +38,14 @@ func relaxTimers() {
 		return
 	}
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(agentSlack), 0, 0, 0)
-	if timerSlack() == agentSlack { // otherwise the program would start again and again
+	if timerSlack() == agentSlack { // guards against an endless exec loop
 		startAgain(path)
 	}
 }
 
 // startAgain replaces this program with the one at path. It returns only if that fails.
 func startAgain(path string) {
-	// Go has raised the limit of open files. Exec lowers it again, also if it fails.
+	// Go raises RLIMIT_NOFILE at startup, and even a failed Exec resets it. Restore the raised limit then.
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
 		return
@@ -64,7 +63,7 @@ func timerSlack() time.Duration {
 	return time.Duration(slack)
 }
 
-// ownPath returns the path by which this program was started, if that still leads to it. Another path, such as
+// ownPath resolves os.Args[0], and reports whether that file is still the running executable. Another path, such as
 // /proc/self/exe, would change the name that ps shows and pkill looks for.
 func ownPath() (path string, found bool) {
 	path, err := exec.LookPath(os.Args[0])

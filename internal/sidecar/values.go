@@ -20,9 +20,8 @@ import (
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
-// setting is the value of a flag. It accepts the different forms that people type, on the
-// command line, in a variable and in the file alike. Its errors quote the text and say
-// what to write instead.
+// setting wraps a flag's value to accept common alternative spellings, from the command
+// line, the environment or the file. Its errors quote the input and suggest a fix.
 type setting struct {
 	pflag.Value
 	read func(string) (string, error) // turns a text into the form that Value accepts
@@ -70,8 +69,7 @@ func readerFor(f *pflag.Flag) func(string) (string, error) {
 	return func(text string) (string, error) { return text, nil }
 }
 
-// spellings lists the settings that people write in different ways, with functions that
-// return the usual form.
+// spellings maps a setting's name to the function that normalizes its value.
 var spellings = map[string]func(string) string{
 	"role":         strings.ToLower,
 	"log-format":   strings.ToLower,
@@ -89,7 +87,7 @@ func withoutHTTP(text string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(text, "http://"), "/")
 }
 
-// withoutScheme returns the path from the address that gRPC uses for a Unix socket.
+// withoutScheme strips gRPC's "unix:" or "unix://" prefix from a socket address.
 func withoutScheme(socket string) string {
 	path, found := strings.CutPrefix(socket, "unix:")
 	if !found {
@@ -99,7 +97,7 @@ func withoutScheme(socket string) string {
 }
 
 // quotes lists pairs of quotation marks that get into a value by mistake. "docker run
-// --env-file" keeps them, and word processors write their own.
+// --env-file" passes quotes literally, and word processors insert curly ones.
 var quotes = []string{`""`, `''`, "“”", "„“", "‘’", "«»"}
 
 // tidy removes white space around the text, and one pair of quotation marks around all of
@@ -185,8 +183,8 @@ func readDurationOrOff(text string) (string, error) {
 	return d.String(), nil
 }
 
-// words is the value of a flag that is a list of names or hosts. Neither can contain
-// spaces, so the words may be separated by commas, by spaces or by both.
+// words is the value of a flag that is a list of names or hosts. Items are
+// separated by commas or spaces.
 type words struct {
 	to    *[]string
 	given bool // the first Set replaces the default, later ones add to the list
@@ -195,8 +193,7 @@ type words struct {
 // Set adds the words of a text to the list.
 func (w *words) Set(text string) error {
 	text = tidy(text)
-	// Some people write the list in brackets, as in the file. But [::1] is an address,
-	// not a list.
+	// Accept a YAML-style list in brackets, but leave an IPv6 address such as [::1] alone.
 	if inner, ok := strings.CutPrefix(text, "["); ok {
 		inner, ok = strings.CutSuffix(inner, "]")
 		if _, err := netip.ParseAddr(inner); ok && err != nil && !strings.ContainsAny(inner, "[]") {

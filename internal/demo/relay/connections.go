@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// pause is how long the relay waits before it tries again to accept a connection, or to reach an
-// agent that had ended.
+// pause is the retry interval for a failed accept, and for dialing an agent that has exited.
 const pause = 50 * time.Millisecond
 
 // accept forwards connections from an agent's relay address to the agent. While the agent is not
@@ -41,7 +40,7 @@ func (r *Relay) listenAgain(second, agent string) net.Listener {
 		_ = c.Close()
 		l, err := net.Listen("tcp", second)
 		if err != nil {
-			continue // the old listener is not quite gone
+			continue // the old listener may still hold the address; retry
 		}
 		if !r.keep(l) {
 			_ = l.Close()
@@ -51,10 +50,10 @@ func (r *Relay) listenAgain(second, agent string) net.Listener {
 	return nil
 }
 
-// connection is a connection that an agent, or another program, has opened to an agent.
+// connection is an inbound TCP connection to an agent's relay address.
 type connection struct {
 	net.Conn
-	from, to int // Relay.mu guards from, which is found out only while an agent is cut off
+	from, to int // agent indexes; from is looked up only during a partition, under Relay.mu
 }
 
 func (r *Relay) connect(c *connection, l net.Listener, port int) {
@@ -127,8 +126,7 @@ func (r *Relay) copy(dst, src net.Conn, of *connection) {
 	}
 }
 
-// forward passes on the packets that come to the relay address of an agent. The agent sees them
-// come from the relay address of the sender.
+// forward relays UDP packets to agent to. Their source address becomes the sender's relay address.
 func (r *Relay) forward(to int, port uint16) {
 	packet := make([]byte, datagramBytesMax)
 	agent := net.UDPAddr{IP: net.ParseIP(r.hosts[to].Agent), Port: int(port)}
@@ -144,7 +142,7 @@ func (r *Relay) forward(to int, port uint16) {
 			}
 		}
 		if r.passes(&connection{from: from, to: to}) {
-			// UDP promises nothing, so a packet that cannot be sent is lost.
+			// UDP is best effort, so a send error just drops the packet.
 			_, _ = out.WriteToUDP(packet[:n], &agent)
 		}
 	}

@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// findOpeners finds out which agents have opened some connections. The addresses do not tell: the
-// kernel uses 127.0.0.1 for every connection on loopback. So findOpeners looks for the other ends in
-// the kernel's table, and then for the processes that have them open. On a busy host that takes many
-// milliseconds, so it is done only if an agent is cut off. The caller holds mu.
+// findOpeners sets each connection's from to the agent that dialed it. Source addresses are
+// always 127.0.0.1, so it matches socket inodes in /proc/net/tcp with the agents' file
+// descriptors. On a busy host that takes many milliseconds, so it is done only if an agent is
+// cut off. The caller holds mu.
 func (r *Relay) findOpeners(all ...*connection) {
-	agents := map[string]int{} // by the inodes of their sockets
+	agents := map[string]int{} // socket inode -> agent index
 	for i, pid := range r.pids {
 		if pid != 0 {
 			open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // it fails only for a wrong pattern
@@ -26,7 +26,7 @@ func (r *Relay) findOpeners(all ...*connection) {
 			}
 		}
 	}
-	openers := map[string]int{} // by both addresses, as the opener sees them
+	openers := map[string]int{} // the dialer's local and remote address -> agent index
 	if table, err := os.Open("/proc/net/tcp"); err == nil {
 		defer table.Close()
 		for lines := bufio.NewScanner(table); lines.Scan(); {

@@ -15,12 +15,11 @@ const datagramBytesMax = 64 << 10
 
 // Host is one agent.
 type Host struct {
-	// Agent is the IP address on which the agent listens, and Relay the one that the other
-	// agents know.
+	// Agent is the IP address that the agent listens on. Relay is the address it advertises.
 	Agent, Relay string
 }
 
-// Relay carries the traffic between some agents. A nil Relay does nothing.
+// Relay proxies the traffic between agents. A nil Relay does nothing.
 type Relay struct {
 	hosts   []Host
 	packets []*net.UDPConn // one for each host, at its relay address
@@ -31,7 +30,7 @@ type Relay struct {
 	cut     []bool
 	open    map[io.Closer]bool // listeners and connections
 	closed  bool
-	changed *sync.Cond // cut or closed has changed
+	changed *sync.Cond // signaled when cut or closed changes
 }
 
 // Start begins to listen at the relay addresses of all hosts: for connections at each of the tcp
@@ -110,17 +109,17 @@ func (r *Relay) Close() {
 	r.running.Wait()
 }
 
-// nobody is the index of a program that is not one of the agents.
+// nobody is the agent index for a sender that is unknown or not an agent.
 const nobody = -1
 
-// passes reports whether data may pass now.
+// passes reports whether neither end of c is cut off.
 func (r *Relay) passes(c *connection) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !r.apart(c)
 }
 
-// await returns when data may pass. It returns false when the relay is closed.
+// await blocks while either end of c is cut off. It returns false when the relay is closed.
 func (r *Relay) await(c *connection) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

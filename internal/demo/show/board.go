@@ -13,11 +13,10 @@ import (
 type State struct {
 	Agents  []Agent  `json:"agents"`
 	Workers []Worker `json:"workers"`
-	// Leader is the agent that leads. It is empty while the agents elect one.
+	// Leader is the Raft leader's name, or empty if there is no leader.
 	Leader string `json:"leader"`
 	Lock   Lock   `json:"lock"`
-	// Book has the latest entries of the logbook, and News what has happened. The newest comes
-	// first.
+	// Book has the latest writes to the workers' logbook, and News the latest events, both newest first.
 	Book  []Entry `json:"book"`
 	News  []News  `json:"news"`
 	Story Telling `json:"story"`
@@ -48,28 +47,28 @@ type Worker struct {
 	Language string `json:"language"`
 	// Agent is the agent on the worker's host.
 	Agent string `json:"agent"`
-	// Doing is what the worker says about itself. A paused worker can be wrong.
+	// Doing is the worker's last reported activity. It can be stale if the worker is paused.
 	Doing     Doing     `json:"doing"`
 	Token     uint64    `json:"token"`
 	Condition Condition `json:"condition"`
 	// Place is the worker's position in the queue, starting at 1. It is 0 if the worker is not waiting, or
 	// if its agent is down.
 	Place int `json:"place"`
-	// asked is when it began to wait.
+	// asked is the time of the worker's last report. It orders the waiting workers.
 	asked time.Time
 }
 
-// Doing is what a worker does.
+// Doing is a worker's current activity.
 type Doing string
 
-// What a worker does.
+// A worker is idle, waits for the lock, or holds the lock.
 const (
 	Rests Doing = "rests"
 	Waits Doing = "waits"
 	Holds Doing = "holds"
 )
 
-// Lock is what the cluster says about the lock.
+// Lock is the lock's current holder, as read from the cluster.
 type Lock struct {
 	// Worker is the holder's name. It is empty if nobody holds the lock.
 	Worker string `json:"worker"`
@@ -86,7 +85,7 @@ type Entry struct {
 	Highest uint64 `json:"highest"`
 }
 
-// News is something that has happened.
+// News is one line in the page's event feed.
 type News struct {
 	At   time.Time `json:"at"`
 	Text string    `json:"text"`
@@ -96,12 +95,11 @@ type News struct {
 const (
 	bookMax = 12
 	newsMax = 12
-	// tokensJump is the gap between consecutive tokens from which the page explains the jump.
+	// If consecutive fencing tokens differ by more than tokensJump, the page explains why.
 	tokensJump = 1e6
 )
 
-// Board keeps the state and tells readers about changes. Its methods can be called by any
-// goroutine.
+// Board holds the page's state and notifies readers of changes. It is safe for concurrent use.
 type Board struct {
 	mu      sync.Mutex // guards the rest
 	state   State
@@ -119,7 +117,7 @@ func NewBoard(agents []Agent, workers []Worker) *Board {
 	return b
 }
 
-// Change changes the state. f must not keep the pointer.
+// Change lets f modify the state, then notifies readers. f must not keep the pointer.
 func (b *Board) Change(f func(*State)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -127,7 +125,7 @@ func (b *Board) Change(f func(*State)) {
 	b.state.queue()
 	text, err := json.Marshal(b.state)
 	if err != nil {
-		panic(err) // JSON can represent all its types
+		panic(err) // cannot happen: every field of State is serializable
 	}
 	if !bytes.Equal(text, b.text) {
 		b.text = text
@@ -136,12 +134,12 @@ func (b *Board) Change(f func(*State)) {
 	}
 }
 
-// Tell adds news.
+// Tell adds a line to the page's event feed.
 func (b *Board) Tell(text string) { b.Change(func(s *State) { s.tell(text) }) }
 
 func (s *State) tell(text string) { s.News = first(newsMax, News{time.Now(), text}, s.News) }
 
-// Update shows how the agents are now, in the same order as before, and who leads.
+// Update sets the agents' states and the leader. The agents' order must not change.
 func (b *Board) Update(agents []Agent, leader string) {
 	b.Change(func(s *State) {
 		for i, a := range agents {
@@ -199,7 +197,7 @@ func (b *Board) Await(ctx context.Context, f func(*State) bool) error {
 	}
 }
 
-// Report changes what a worker says about itself.
+// Report records the activity and fencing token that a worker has reported.
 func (b *Board) Report(name string, doing Doing, token uint64) {
 	b.Change(func(s *State) {
 		if w := s.Worker(name); w != nil {
@@ -208,7 +206,7 @@ func (b *Board) Report(name string, doing Doing, token uint64) {
 	})
 }
 
-// queue gives a place to each worker that waits and whose agent works.
+// queue assigns queue positions to the waiting workers whose agents are up.
 func (s *State) queue() {
 	var waiting []*Worker
 	for i := range s.Workers {

@@ -24,20 +24,20 @@ var files embed.FS
 const (
 	requestTimeout = 10 * time.Second
 	requestMax     = 1 << 10
-	// stateInterval is the shortest time between two states that a browser gets.
+	// stateInterval is the minimum time between state updates sent to a browser.
 	stateInterval = 50 * time.Millisecond
-	// sendTimeout is how long a browser may take to read a state.
+	// sendTimeout is the write timeout for one state update.
 	sendTimeout = 30 * time.Second
 )
 
-// Order is what a visitor wants to happen to an agent or a worker.
+// Order is a request from the web page to apply an Action to an agent or a worker.
 type Order struct {
 	Do Action `json:"do"`
-	// Name is that of an agent or a worker.
+	// Name identifies the target agent or worker.
 	Name string `json:"name"`
 }
 
-// Action is something that a visitor can do.
+// Action is a fault to inject, or Restore.
 type Action string
 
 // The actions. Workers can only be paused and brought back.
@@ -45,7 +45,7 @@ const (
 	Kill  Action = "kill"
 	Pause Action = "pause"
 	Cut   Action = "cut"
-	// Restore undoes all of these.
+	// Restore undoes Kill, Pause and Cut.
 	Restore Action = "restore"
 )
 
@@ -68,13 +68,13 @@ type Server struct {
 func Serve(l net.Listener, board *Board, story *Story, do func(context.Context, Order) error, opened func()) *Server {
 	folder, err := fs.Sub(files, "files")
 	if err != nil {
-		panic(err) // the directory is part of the program
+		panic(err) // cannot happen: the directory is embedded
 	}
 	s := &Server{board: board, story: story, do: do, opened: opened, secret: rand.Text(), page: page.New(folder)}
 	s.link = fmt.Sprintf("http://%s/%s/", l.Addr(), s.secret)
 	s.http = &http.Server{
 		Handler: s, ReadTimeout: requestTimeout, IdleTimeout: requestTimeout, MaxHeaderBytes: 16 << 10,
-		ConnState: func(_ net.Conn, state http.ConnState) { // net/http does not wait for its handlers
+		ConnState: func(_ net.Conn, state http.ConnState) { // count connections, so Close can wait for their handlers
 			switch state {
 			case http.StateNew:
 				s.served.Add(1)
@@ -148,8 +148,8 @@ func wait[T any](ctx context.Context, c <-chan T) bool {
 	}
 }
 
-// obey carries out what a visitor wants. A web page of another site cannot send JSON, or read the
-// secret.
+// obey handles a POST from the page. CSRF is not possible: another site can neither send
+// JSON nor read the secret.
 func (s *Server) obey(w http.ResponseWriter, r *http.Request, name string) {
 	if r.Header.Get("Content-Type") != "application/json" {
 		http.Error(w, "The Content-Type must be application/json.", http.StatusUnsupportedMediaType)
@@ -160,7 +160,7 @@ func (s *Server) obey(w http.ResponseWriter, r *http.Request, name string) {
 	var err error
 	if name == "story" {
 		var q struct {
-			// Step is the number of a step; 0 tells all steps. Stop ends the story.
+			// Step is the number of a step; 0 plays all steps. Stop ends the story.
 			Step int  `json:"step"`
 			Stop bool `json:"stop"`
 		}

@@ -5,8 +5,7 @@ import (
 	"strconv"
 )
 
-// steps are the steps of the story. A line says first what is going to happen, so that the reader
-// sees it happen.
+// steps make up the guided tour. Each fault is announced before it is injected.
 var steps = []struct {
 	title string
 	tell  func(*teller)
@@ -76,7 +75,8 @@ func writeLate(t *teller) {
 	t.line("Refused. The logbook has seen token %s, and %s is lower. A lock alone cannot stop a late write. Its token can.", short(refused.Highest), short(paused.Token))
 }
 
-// short returns the last digits of a token with very many, as demo.js does.
+// short abbreviates a token of seven or more digits to its last four,
+// as the page's script does.
 func short(token uint64) string {
 	if token < 1e6 {
 		return strconv.FormatUint(token, 10)
@@ -96,7 +96,7 @@ func (t *teller) newHolder(fits func(*State, *Worker) bool) (got Lock) {
 	return got
 }
 
-// written waits until somebody has written with a higher token than that of l.
+// written waits for an accepted logbook write with a token above l.Token.
 func (t *teller) written(l Lock) (e Entry) {
 	t.await(func(s *State) bool {
 		if len(s.Book) == 0 || s.Book[0].Refused || s.Book[0].Token <= l.Token {

@@ -11,35 +11,34 @@ const (
 	// stepTimeout limits each wait in the story. A longer wait means that the visitor broke something
 	// else.
 	stepTimeout = 30 * time.Second
-	// restoreTimeout is how long a story that was stopped takes to bring back what it has broken.
+	// restoreTimeout limits the time to undo injected faults after an aborted step.
 	restoreTimeout = 5 * time.Second
-	// A reader needs this time for a line.
+	// Each line gets readTime, plus readTimeOfLetter per character, before the story continues.
 	readTime, readTimeOfLetter = time.Second, 35 * time.Millisecond
 )
 
-// ending is said after the last step, if all were told.
+// ending is the closing line, shown only after all steps have played.
 const ending = "Now take a lock yourself: the terminal in which the demo runs says what to type."
 
 // Telling is the progress of the story.
 type Telling struct {
 	// Steps has the titles of all steps.
 	Steps []string `json:"steps"`
-	// Step is the number of the step that is told now, or was told last. 0: none yet.
+	// Step is the number of the current or last played step, or 0 before the first.
 	Step    int  `json:"step"`
 	Playing bool `json:"playing"`
-	// Lines is what was said in this step.
+	// Lines is the current step's narration so far.
 	Lines []string `json:"lines"`
 }
 
-// Story tells what RaftLock is for, in a few steps. Each step breaks something real, and says what
-// happens then.
+// Story is the page's guided tour. Its steps inject real faults and narrate the results.
 type Story struct {
 	board *Board
 	do    func(context.Context, Order) error
 
 	mu   sync.Mutex // guards the rest
 	stop context.CancelFunc
-	done chan struct{} // closed when the story that plays has ended
+	done chan struct{} // closed when the current playback ends
 }
 
 // NewStory makes a story about the cluster on the board. do carries out an order.
@@ -47,7 +46,7 @@ func NewStory(board *Board, do func(context.Context, Order) error) *Story {
 	return &Story{board: board, do: do}
 }
 
-// Play tells one step, or all of them if step is 0. If a story plays already, it is stopped.
+// Play starts one step, or all steps if step is 0. It first stops any running playback.
 func (s *Story) Play(step int) error {
 	if step < 0 || step > len(steps) {
 		return fmt.Errorf("step must be between 0 and %d, got %d", len(steps), step)
@@ -77,7 +76,7 @@ func (s *Story) Play(step int) error {
 	return nil
 }
 
-// Stop ends the story, and returns when nothing more will happen.
+// Stop ends the story, and waits for its goroutine to exit.
 func (s *Story) Stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +90,7 @@ func (s *Story) end() {
 	}
 }
 
-// tell tells one step. It returns false if the step did not come to its end.
+// tell plays one step. It returns false if the step failed or was cancelled.
 func (s *Story) tell(ctx context.Context, number int) bool {
 	s.board.Change(func(st *State) {
 		st.Story.Step, st.Story.Playing, st.Story.Lines = number, true, []string{}
@@ -104,7 +103,7 @@ func (s *Story) tell(ctx context.Context, number int) bool {
 	if t.err == nil {
 		return true
 	}
-	// Bring back what this step has broken.
+	// Undo the faults that this step injected.
 	restoring, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
 	defer cancel()
 	after := &teller{ctx: restoring, story: s}
@@ -115,15 +114,15 @@ func (s *Story) tell(ctx context.Context, number int) bool {
 	return false
 }
 
-// teller tells one step. After an error, its methods do nothing.
+// teller plays one step of the story. After an error, its methods do nothing.
 type teller struct {
 	ctx   context.Context
 	story *Story
-	read  time.Time // when the last line has been read
+	read  time.Time // when the visitor should have finished reading the last line
 	err   error
 }
 
-// say adds a line, as soon as the one before has been read.
+// say adds a line of narration after the previous line's reading time.
 func (t *teller) say(format string, args ...any) {
 	t.pause()
 	t.line(format, args...)
@@ -139,7 +138,7 @@ func (t *teller) line(format string, args ...any) {
 	t.story.board.Change(func(s *State) { s.Story.Lines = append(s.Story.Lines, text) })
 }
 
-// pause waits until the last line has been read.
+// pause gives the visitor time to read the last line.
 func (t *teller) pause() {
 	if t.err == nil && !wait(t.ctx, time.After(time.Until(t.read))) {
 		t.err = t.ctx.Err()
@@ -162,7 +161,7 @@ func (t *teller) do(a Action, name string) {
 	}
 }
 
-// restore brings back everything that is broken.
+// restore undoes the faults of all agents and workers.
 func (t *teller) restore() {
 	var broken []string
 	t.await(func(s *State) bool {
@@ -183,7 +182,7 @@ func (t *teller) restore() {
 	}
 }
 
-// healthy reports whether all agents work.
+// healthy reports whether all agents are up and there is a leader.
 func healthy(s *State) bool {
 	for _, a := range s.Agents {
 		if a.Condition != Up {

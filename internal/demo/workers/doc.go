@@ -3,11 +3,11 @@
 //
 // Each worker is a process of its own, on the "host" of one agent: it knows only that agent's
 // socket. It takes the lock, works for some seconds, writes to the logbook, and releases the lock.
-// It does not check the lock again before it writes, as most programs do not. So if it is paused
-// meanwhile, its write comes too late. The logbook compares tokens, and refuses the write.
+// Like most programs, it does not recheck the lock before it writes, so a paused worker writes
+// after its lease has expired. The logbook compares tokens, and refuses the write.
 //
-// Some workers are written in Go, with the SDK. The others are written in Python, and need nothing
-// but Python's own library: they use the agent's JSON interface.
+// Some workers are written in Go, with the SDK. The others are written in Python, and need only
+// the standard library: they use the agent's JSON interface.
 //
 // [Pool] has a goroutine for each worker, and those of net/http for the logbook. Close ends them.
 package workers

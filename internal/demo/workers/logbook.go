@@ -18,14 +18,13 @@ const LockName = "logbook"
 // workerHeader has the name of the worker that writes.
 const workerHeader = "Worker"
 
-// logbook is what the lock protects. It refuses each write that comes with a lower token than an
-// earlier one.
+// logbook is the resource that the lock protects. It refuses writes with a stale fencing token.
 type logbook struct {
 	tokens *guard.Guard
 	board  *show.Board
 
 	mu     sync.Mutex // guards number, and the order of the entries
-	number uint64     // of the entries that were accepted
+	number uint64     // count of accepted entries
 }
 
 // ServeHTTP implements http.Handler.

@@ -20,12 +20,12 @@ import (
 //go:embed worker.py
 var python string
 
-// Worker is one worker.
+// Worker describes a sample process that competes for the demo's lock.
 type Worker struct {
 	Name string
-	// Python: it is written in Python, and not in Go.
+	// Python selects the Python worker instead of the Go worker.
 	Python bool
-	// Socket is that of its agent.
+	// Socket is the path of the Unix socket of the worker's agent.
 	Socket string
 }
 
@@ -37,13 +37,13 @@ type Config struct {
 	// Go is the command that runs [Work], with the three fields of a [Job] as its last
 	// arguments.
 	Go []string
-	// Start starts a process. The process must end when this one does.
+	// Start starts a worker's process, and must ensure that it dies with the demo.
 	Start func(*exec.Cmd) error
 	// Board shows what the workers do, and what they write.
 	Board *show.Board
 }
 
-// Pool is a logbook with its workers.
+// Pool runs the worker processes and the logbook server that they write to.
 type Pool struct {
 	server  *http.Server
 	workers map[string]*exec.Cmd
@@ -63,7 +63,7 @@ func PythonProgram() string {
 func Start(c Config) (*Pool, error) {
 	p := &Pool{workers: map[string]*exec.Cmd{}}
 	logbook := filepath.Join(c.Dir, "logbook.sock")
-	_ = os.Remove(logbook) // of an earlier demo in this directory
+	_ = os.Remove(logbook) // an earlier demo may have left its socket behind
 	server, l, err := serveLogbook(logbook, c.Board)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func Start(c Config) (*Pool, error) {
 		}
 		cmd := exec.Command(command[0], append(slices.Clone(command[1:]), w.Name, w.Socket, logbook)...)
 		if !w.Python {
-			cmd.Args[0] = "raftlock" // the name in lists of processes
+			cmd.Args[0] = "raftlock" // the name that ps shows
 		}
 		if err := p.start(c, w.Name, cmd); err != nil {
 			p.Close()
@@ -98,12 +98,12 @@ func (p *Pool) start(c Config, name string, cmd *exec.Cmd) error {
 	p.workers[name] = cmd
 	p.running.Go(func() {
 		read(out, name, c.Board)
-		_ = cmd.Wait() // it was killed, or has failed; the page shows that nothing comes from it
+		_ = cmd.Wait() // no need to report the exit: the worker's updates on the page just stop
 	})
 	return nil
 }
 
-// read passes on the reports of a worker until it ends.
+// read copies a worker's status reports to the board until the worker exits.
 func read(out io.Reader, name string, board *show.Board) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		var r report
@@ -113,7 +113,7 @@ func read(out io.Reader, name string, board *show.Board) {
 	}
 }
 
-// Pause stops a worker (SIGSTOP), or lets it go on. It returns false if there is no such worker.
+// Pause stops a worker (SIGSTOP), or resumes it. It returns false if there is no such worker.
 func (p *Pool) Pause(name string, pause bool) bool {
 	w := p.workers[name]
 	if w == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/guard/httpguard"
 )
 
-// worker.py has the same times.
+// Keep workTime, restTime and ttl in sync with worker.py.
 const (
 	// workTime is how long a worker holds the lock, and restTime how long it rests afterwards.
 	workTime, restTime = 3 * time.Second, time.Second
@@ -35,8 +35,8 @@ type report struct {
 	Token uint64     `json:"token"`
 }
 
-// Work is the worker that is written in Go. It writes a report about each thing that it does to
-// out, and returns when it cannot do that any more.
+// Work runs the Go worker. It reports each state change to out, and returns if that write fails
+// or no session can be opened.
 func Work(ctx context.Context, job Job, out io.Writer) error {
 	w := &goWorker{job: job, out: json.NewEncoder(out), logbook: http.Client{
 		Timeout: writeTimeout,
@@ -55,7 +55,7 @@ func Work(ctx context.Context, job Job, out io.Writer) error {
 		if failed := w.say(show.Rests, 0); failed != nil {
 			return failed
 		}
-		// Most likely it has ended already: this process was paused, or its agent was away.
+		// The session has probably expired already: this process was paused, or its agent was down.
 		closing, cancel := context.WithTimeout(ctx, restTime)
 		_ = session.Close(closing)
 		cancel()
@@ -103,7 +103,7 @@ func (w *goWorker) turn(ctx context.Context, session *raftlock.Session) error {
 	return nil
 }
 
-// write writes to the logbook. If the logbook refuses, that is not an error: it has noted it.
+// write writes to the logbook. A refused write is not an error: the page shows it.
 func (w *goWorker) write(ctx context.Context, token uint64) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://logbook/", nil)
 	if err != nil {

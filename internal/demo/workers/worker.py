@@ -50,6 +50,6 @@ while True:
             post(logbook, "/", headers={"Raftlock-Token": str(token), "Worker": name})
             post(agent, "/locks/release", {"key": "logbook", "owner": name, "version": token})
     except (OSError, http.client.HTTPException):
-        pass  # its agent is gone; it may come back
+        pass  # the agent may be down; retry after the rest
     say("rests")
     time.sleep(REST_TIME)

@@ -95,7 +95,7 @@ function drawWorker(worker, lock) {
 
 const numbers = ['none', 'one', 'two', 'three', 'four', 'five'];
 
-// Says who leads, and what may still break.
+// Describes the leader, and how many more voters may fail.
 function quorum(agents, leader, holder) {
   const voters = agents.filter((a) => a.votes);
   const up = voters.filter((a) => a.condition === 'up').length;
@@ -105,14 +105,14 @@ function quorum(agents, leader, holder) {
   return `Nobody gets the lock: ${numbers[needed]} of the ${numbers[voters.length]} voters must work, and ${numbers[up]} ${up === 1 ? 'does' : 'do'}. Bring one back.`;
 }
 
-// The token goes from the last holder to the next one.
+// Animates the token's move from the previous holder to the next.
 const still = matchMedia('(prefers-reduced-motion: reduce)');
 let last = { number: '', at: null };
 
 function moveToken(holder) {
   if (!holder) return;
   const number = holder.token.textContent;
-  const seat = holder.seat.getBoundingClientRect(); // it stands still, and the token does not
+  const seat = holder.seat.getBoundingClientRect(); // measure the seat: the token may be mid-animation
   const at = { x: seat.x + scrollX, y: seat.y + scrollY };
   if (number !== last.number && last.at && !still.matches) {
     const from = `translate(${last.at.x - at.x}px, ${last.at.y - at.y}px)`;
@@ -123,7 +123,7 @@ function moveToken(holder) {
 
 // ---- lists ----
 
-// Draws a list whose newest element comes first. Only new elements are made.
+// Draws a list whose newest element comes first. Existing elements are reused.
 function drawList(list, items, keyOf, draw) {
   const keys = items.map(keyOf);
   for (const e of [...list.children]) if (!keys.includes(e.dataset.key)) e.remove();
@@ -157,8 +157,7 @@ function drawNews(news) {
 
 // ---- the story ----
 
-// The page explains what there is to see. The story takes the place of that, until the visitor
-// breaks something afterwards.
+// The guided tour (story) replaces the introduction, until the visitor injects a fault after the tour.
 const introduction = [...$('lines').children];
 let told = false;
 
@@ -203,7 +202,7 @@ function drawStory(story) {
   if (focused) (story.playing ? $('stop') : $('play')).focus();
 }
 
-// On a narrow screen the hosts are below the story, so the page goes there when it begins.
+// On a narrow screen the hosts are below the story, so scroll to them when the story starts.
 let follow = false;
 
 function play(step) {
