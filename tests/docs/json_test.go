@@ -80,7 +80,7 @@ func TestJSONRequestsAreTheCode(t *testing.T) {
 	for _, row := range section(t, jsonPage, "field | type") {
 		fields = append(fields, named(row[0])...)
 	}
-	for _, m := range regexp.MustCompile(`"(\w+)":\s+(?:func\(q \*asked|take[A-Z])`).FindAllStringSubmatch(code, -1) {
+	for _, m := range regexp.MustCompile(`"(\w+)":\s+(?:func\(q \*requestBody|take[A-Z])`).FindAllStringSubmatch(code, -1) {
 		takers = append(takers, m[1])
 	}
 	if !same(fields, takers) {
