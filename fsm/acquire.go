@@ -7,11 +7,10 @@ import (
 // acquire takes the lock, or joins its queue. Two acquires of one session compete like
 // those of two different sessions. ex is nil for an ordinary exclusive lock.
 //
-// If the session has too many holds and waits, the queue is full or tokens run short,
-// acquire records the request as gone and changes nothing else. It has to record it:
-// otherwise a late copy of the same request could take the lock when nobody waits for
-// the answer any more. If the session has too many unacknowledged answers, the request
-// is not recorded, since that would add one more.
+// An acquire that exceeds a limit (holds and waits, queue length, tokens) is refused and recorded
+// as gone. Without that record, a delayed duplicate could take the lock after the caller has given
+// up. An acquire that is refused for too many unacknowledged answers is not recorded, because the
+// record would count as another answer.
 func (s *State) acquire(sess *session, seq uint64, a *command.Acquire, ex *extras) *command.Result {
 	if again := s.answerRepeated(sess, seq, kindAcquire); again != nil {
 		return again
@@ -39,31 +38,29 @@ func (s *State) acquire(sess *session, seq uint64, a *command.Acquire, ex *extra
 	return standingResult(s.standing(req))
 }
 
-// placeForNew returns the place of a new acquire if it can be granted at once: it is compatible
-// with the current holds, and no waiter is ahead of it.
+// placeForNew reports whether a new acquire can be granted at once: it is compatible with the
+// current holds, and no waiter is ahead of it. p has the token or permit number that it would get.
 func (s *State) placeForNew(l lock, req *request) (p place, ok bool) {
 	p, ok = s.place(l, req)
 	return p, ok && (l.waiters == 0 || s.nextWaiter(l.name).priority < req.priority)
 }
 
-// JoinsQueue reports whether a command would only put a request into the queue of a lock that somebody
-// else has.
+// JoinsQueue reports whether c is a blocking acquire of a lock that is held exclusively, and so
+// would only be queued.
 func (s *State) JoinsQueue(c *command.Command) bool {
 	a := command.AcquireOf(c)
 	return a != nil && !a.Try && s.lock(a.Lock).hold != nil
 }
 
-// tokensShort reports whether the remaining tokens are reserved for the acquires that
-// wait already. Each of them needs a token when it is granted, and that grant cannot be
-// refused.
+// tokensShort reports whether the token counter is so near its limit that new acquires must be
+// refused. The remaining tokens are reserved for queued acquires, whose grants cannot fail.
 func (s *State) tokensShort() bool { return s.token >= command.TokenLimit-command.TokenReserve }
 
 // release ends a hold.
 //
-// If the command has a sequence, its answer is cached. If it has none, an agent or the
-// leader made it. It is then safe to repeat, because it names both the hold and the
-// token. The agent that serves the session did not necessarily ask for such a release,
-// so an event informs it.
+// A client's release has a sequence number, and its answer is cached. A release from an agent or
+// the leader has none, and is idempotent because it names both the hold and the token. It also
+// emits an event, because the session's agent may not be the sender.
 func (s *State) release(sess *session, seq uint64, r *command.Release) *command.Result {
 	if again := s.answerRepeated(sess, seq, kindRelease); again != nil {
 		return again
@@ -117,8 +114,8 @@ func (s *State) cancel(sess *session, target uint64) *command.Result {
 	return standingResult(s.standingBySeq(sess, target))
 }
 
-// standingBySeq describes the acquire with this sequence, even if the state has
-// forgotten it or has never seen it.
+// standingBySeq returns the status of the acquire with this sequence number, even if the state has
+// no record of it.
 func (s *State) standingBySeq(sess *session, seq uint64) *command.Standing {
 	if req := s.request(sess.id, seq); req != nil {
 		return s.standing(req)

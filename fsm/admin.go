@@ -12,14 +12,14 @@ func (s *State) establish(term uint64, e *command.Establish) *command.Result {
 	return ok()
 }
 
-// jumpTokens raises the token counter. A recovery can cut off the end of the history.
-// Tokens that may have been given out there must not be given out again (I2).
+// jumpTokens raises the token counter by a large step. A recovery can lose the tail of the log, and
+// tokens issued in the lost entries must not be issued again (invariant I2).
 //
-// It raises the attachment counter in the same way. Agents may still name attachments
-// of the lost history, and a late command to end one of those must not match an
-// attachment of another session.
+// The attachment counter jumps too. Otherwise a delayed command with an attachment number from the
+// lost entries could match a newly issued number.
 //
-// Plain renewals may be lost too, whether or not the counters can still jump.
+// All plain leases count as renewed, even if the jump is refused, because their renewals may have
+// been lost too.
 func (s *State) jumpTokens(j *command.JumpTokens) *command.Result {
 	s.renewAll()
 	const secondsMax = command.TokenLimit >> 21
@@ -35,16 +35,16 @@ func (s *State) jumpTokens(j *command.JumpTokens) *command.Result {
 	return ok()
 }
 
-// setVersion accepts any higher version, even one that this program does not know.
-// Replicas may run different versions of the program, and all of them must get the same
-// state. The proposer checks beforehand that the new version is safe.
+// setVersion accepts any higher cluster version, even one that this binary does not know, so that
+// replicas of different releases reach the same state. The proposer checks that the version is
+// safe.
 func (s *State) setVersion(v *command.SetVersion) *command.Result {
 	s.version = max(s.version, v.Version)
 	return ok()
 }
 
-// setVoters only records the number. The leader then adds and removes voters, one after
-// another.
+// setVoters only records the target number of voters. The leader then adds or removes voters one at
+// a time.
 func (s *State) setVoters(v *command.SetVoters) *command.Result {
 	s.voters = v.Voters
 	return ok()
@@ -86,8 +86,8 @@ func (s *State) reclaim(r *command.Reclaim) *command.Result {
 	return result
 }
 
-// reclaimOne carries out a reclaim for one hold. It returns the hold as it is now, or nil if
-// it has ended. The caller must call passOn for the lock afterwards.
+// reclaimOne applies a reclaim to one hold. It returns the updated hold, or nil if the hold has
+// ended or has no holder. The caller must then call passOn to grant the lock to waiters.
 func (s *State) reclaimOne(hold *request, r *command.Reclaim) *request {
 	if hold.state == stateKept {
 		if r.How != command.Reclaim_HOW_ASK {

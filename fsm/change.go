@@ -8,8 +8,8 @@ import (
 // change them are in other files. The functions here also update the indexes, the counts
 // and the hash, so that no other code has to do it.
 
-// editable must be called before a session is changed, and returns the session to
-// change. That is a copy if a view may show sess. So do not use sess after the call.
+// editable returns a version of sess that may be modified: a copy, if a View may share sess
+// (copy-on-write). Call it before any change, and use only the result afterwards.
 func (s *State) editable(sess *session) *session {
 	if sess.dirty {
 		return sess
@@ -26,7 +26,7 @@ func (s *State) editable(sess *session) *session {
 	return sess
 }
 
-// rehash hashes the changed sessions again and adds their new hashes to the sum.
+// rehash recomputes the hashes of the changed sessions and adds them to the state's hash.
 func (s *State) rehash() {
 	for i, sess := range s.dirty {
 		sess.dirty = false
@@ -49,8 +49,7 @@ func (s *State) addSession(sess *session) {
 	}
 }
 
-// deleteSession deletes a session, which must be editable. Its waits and holds must be
-// gone.
+// deleteSession deletes a session, which must come from editable and have no waits or holds.
 func (s *State) deleteSession(sess *session) {
 	sess.deleted = true
 	s.sessions.Delete(sess)
@@ -80,7 +79,7 @@ func (s *State) putRequest(req *request) {
 	}
 }
 
-// deleteRequest removes a request from the state and leaves no trace of it.
+// deleteRequest removes a request without leaving a tombstone.
 func (s *State) deleteRequest(req *request) {
 	s.requests.DeleteHint(req, &s.keys.requestHint)
 	s.count(req, -1)
@@ -117,8 +116,8 @@ func (s *State) dequeue(sess *session, wait *request) {
 	sess.waits--
 }
 
-// grant gives a lock to an acquire that is new, or that was just taken out of the queue.
-// The acquire must have a place in the lock. grant returns the hold.
+// grant gives a lock to an acquire that is new, or that was just taken out of the queue. p must
+// come from State.place, which checks for conflicting holds. grant returns the hold.
 func (s *State) grant(sess *session, req *request, p place) *request {
 	hold := *req
 	hold.state, hold.token, hold.order = stateHolding, p.token, 0
@@ -138,7 +137,7 @@ func (s *State) grant(sess *session, req *request, p place) *request {
 	return &hold
 }
 
-// emitTimed tells the leader to measure the minimum time of a new hold, if it has one.
+// emitTimed tells the leader to start a timer for a new hold's minimum hold time, if it has one.
 func (s *State) emitTimed(sess *session, hold *request) {
 	if minTime := hold.extras().minTime; minTime > 0 {
 		e := sess.eventAbout(EventTimed, hold)
@@ -147,15 +146,15 @@ func (s *State) emitTimed(sess *session, hold *request) {
 	}
 }
 
-// endRequest ends a wait or a hold, and does what must follow: see end. The next waiters get the
-// lock, if it can be granted to them now.
+// endRequest ends a wait or a hold (see end), and then grants the lock to the next waiters if
+// possible.
 func (s *State) endRequest(sess *session, req *request, why command.Gone, reason command.EndReason) {
 	s.end(sess, req, why, reason)
 	s.passOn(req.lock)
 }
 
-// end ends a wait or a hold. If it was the last one of a plain session, the session ends.
-// The caller must call passOn for the lock afterwards.
+// end ends a wait or a hold. A plain session ends with its last wait or hold. The caller must then
+// call passOn to grant the lock to waiters.
 func (s *State) end(sess *session, req *request, why command.Gone, reason command.EndReason) {
 	if req.state == stateWaiting {
 		s.dequeue(sess, req)
@@ -169,8 +168,8 @@ func (s *State) end(sess *session, req *request, why command.Gone, reason comman
 	}
 }
 
-// endHold takes a hold from its lock. If keep is true, the lock stays taken for its minimum time.
-// The caller sets the reason in the returned Change.
+// endHold removes a hold from its lock. If keep is true, the lock stays taken until its minimum
+// hold time is over. The caller sets the reason in the returned Change.
 func (s *State) endHold(sess *session, hold *request, keep bool) *Change {
 	sess.holds--
 	if hold.revoked {
@@ -184,9 +183,8 @@ func (s *State) endHold(sess *session, hold *request, keep bool) *Change {
 	return s.changed(ChangeFreed, sess, hold)
 }
 
-// rememberEnd replaces a wait or a hold that has ended. A late copy of its acquire may
-// still arrive. So the state keeps the reason for the end, until the client has
-// acknowledged the sequence.
+// rememberEnd replaces an ended wait or hold with a tombstone, so that a delayed duplicate of its
+// acquire has no effect. The tombstone stays until the client acknowledges the sequence number.
 func (s *State) rememberEnd(sess *session, req *request, why command.Gone) {
 	switch {
 	case sess.plain != nil, req.seq <= sess.ackMark:
@@ -198,8 +196,7 @@ func (s *State) rememberEnd(sess *session, req *request, why command.Gone) {
 	}
 }
 
-// recordGone records that the acquire with this sequence neither waits nor holds, and
-// why.
+// recordGone stores a tombstone for an acquire that was refused or has ended, with the reason.
 func (s *State) recordGone(sess *session, seq uint64, lock string, why command.Gone) *request {
 	req := &request{session: sess.id, seq: seq, state: stateGone, lock: lock, gone: uint8(why)}
 	sess.answers++
@@ -209,7 +206,7 @@ func (s *State) recordGone(sess *session, seq uint64, lock string, why command.G
 
 // passOn grants a lock to the next waiters, in queue order, and stops at the first one that
 // conflicts with the current holds. So shared waits never overtake an exclusive wait. If nobody
-// holds the lock and nobody waits, it is forgotten.
+// holds the lock and nobody waits, the lock is deleted.
 func (s *State) passOn(name string) {
 	for {
 		l := s.lock(name)
@@ -238,10 +235,10 @@ func (s *State) passOn(name string) {
 	}
 }
 
-// endRequests ends waits and holds of a session, but no more than EndedMax. It returns a
-// refusal if some are left. It ends the waits first, and others get the locks only after that.
-// Otherwise a lock that is given up here could be granted to a wait that is removed here too. If
-// notify is set, the session's agent is notified of each hold.
+// endRequests ends waits and holds of a session, but no more than EndedMax. It returns a refusal if
+// some are left. Waits end first, and locks are granted last, so that no freed lock goes to a wait
+// that is about to be removed. If notify is set, the session's agent is notified of each ended
+// hold.
 func (s *State) endRequests(sess *session, requests []*request, why command.Gone, notify bool) *command.Result {
 	var ended []*request
 	for _, state := range []requestState{stateWaiting, stateHolding} {
@@ -264,13 +261,12 @@ func (s *State) endRequests(sess *session, requests []*request, why command.Gone
 	return nil
 }
 
-// endSession ends a session with all its waits and holds. Others get the locks only after
-// all of them are removed. Otherwise a lock that the session gives up could be granted to a
-// wait of the same session (I3).
+// endSession ends a session with all its waits and holds. Its locks are granted to others only
+// afterwards, so that no freed lock goes to a wait of the same session (invariant I3).
 //
-// If there are more than EndedMax, it ends only some of them, and returns a refusal. Until the
-// command is repeated, the session may go on: another process may join it, or the leader may
-// withdraw the end. So the agent has to know which holds are gone.
+// If the session has more than EndedMax waits and holds, endSession ends only that many and returns
+// a refusal, and the command must be repeated. The agent is notified of each ended hold, because
+// the session may still survive: another process may join, or the leader may withdraw the end.
 func (s *State) endSession(sess *session, reason command.EndReason) *command.Result {
 	waits, holds := s.waitsAndHoldsOf(sess.id)
 	why := command.Gone_GONE_RELEASED
@@ -297,8 +293,8 @@ func (s *State) endSession(sess *session, reason command.EndReason) *command.Res
 	return ok()
 }
 
-// passOnAll calls passOn for the locks of waits and holds that have ended. It begins with the
-// holds, because released versions do it in this order, and each grant takes the next token.
+// passOnAll calls passOn for the locks of waits and holds that have ended. Holds come first, as in
+// released versions: the order decides which grant gets which token, and all replicas must agree.
 func (s *State) passOnAll(ended []*request) {
 	for _, state := range []requestState{stateHolding, stateWaiting} {
 		for _, req := range ended {

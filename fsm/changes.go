@@ -9,8 +9,8 @@ type ChangeKind uint8
 const (
 	// ChangeTaken: somebody holds the lock now.
 	ChangeTaken ChangeKind = iota + 1
-	// ChangeFreed: a hold, or a kept lock, has ended. Gone says why. If its whole session has
-	// ended, Gone is 0, and Reason says why.
+	// ChangeFreed: a hold has ended, or a lock without a holder is no longer kept for its minimum
+	// hold time. The field Gone has the cause, or Reason if the whole session has ended.
 	ChangeFreed
 	// ChangeConverted: a hold has another mode now, and another token.
 	ChangeConverted
@@ -18,14 +18,14 @@ const (
 	ChangeAsked
 	// ChangeRevoked: the holder has to give the lock up.
 	ChangeRevoked
-	// ChangeKept: the holder is gone, and the lock stays taken for its minimum time.
+	// ChangeKept: the hold has ended, but the lock stays taken until its minimum hold time is over.
 	ChangeKept
 	// ChangeDescribed: the holder has changed the metadata of the lock.
 	ChangeDescribed
 )
 
-// Change is something that happened to a hold of a lock, for watchers. A watcher that applies all
-// changes in order always knows who holds which lock.
+// Change describes a change of a lock's hold, for watchers. A watcher that applies all changes in
+// order always knows who holds which lock.
 type Change struct {
 	Kind ChangeKind
 	Lock string
@@ -39,7 +39,7 @@ type Change struct {
 	Reason       command.EndReason
 }
 
-// changed records a change of a hold. The session is nil if the holder is gone.
+// changed records a change of a hold for watchers. sess is nil if the lock has no holder any more.
 func (s *State) changed(kind ChangeKind, sess *session, hold *request) *Change {
 	ex := hold.extras()
 	c := Change{Kind: kind, Lock: hold.lock, Token: hold.token, Mode: command.Mode(ex.mode), Permit: ex.number, Owner: ex.owner, Agent: ex.agent}

@@ -2,12 +2,11 @@ package fsm
 
 import "github.com/raftlock/raftlock/fsm/command"
 
-// convert changes the mode of a hold, and never waits: an exclusive hold becomes shared, or
-// a shared hold becomes exclusive if nobody else shares the lock. The hold gets a new token,
-// so that the resource can tell what was written before from what is written after.
+// convert changes the mode of a hold, and never waits: an exclusive hold becomes shared, or a
+// shared hold becomes exclusive if nobody else shares the lock. The hold gets a new token, so that
+// the protected resource can tell writes before the conversion from writes after it.
 //
-// If the client did not get the answer, it still names the hold by the former token, and a
-// repeated convert only tells it the new one.
+// convert is idempotent: a retry with the old token returns the new token.
 func (s *State) convert(sess *session, c *command.Convert) *command.Result {
 	hold := s.request(sess.id, c.Hold)
 	switch {
@@ -17,7 +16,7 @@ func (s *State) convert(sess *session, c *command.Convert) *command.Result {
 		return refuse(command.Code_CODE_STALE_TOKEN, detailStaleToken)
 	case hold.mode() == mode(c.Mode):
 		return standingResult(s.standing(hold))
-	case hold.revoked: // the leader's release will name the current token, so that must not change
+	case hold.revoked: // the token must not change: the leader releases a revoked hold by its token
 		return refuse(command.Code_CODE_NOT_HELD, "the lock is being revoked and cannot be converted: release it")
 	case hold.mode() == modePermit || hold.extras().minTime > 0:
 		return refuse(command.Code_CODE_INVALID, "mode: a lock with permits or a minimum time cannot be converted")
@@ -32,7 +31,7 @@ func (s *State) convert(sess *session, c *command.Convert) *command.Result {
 	converted.token = s.token
 	s.putRequest(converted)
 	s.changed(ChangeConverted, sess, converted)
-	s.passOn(hold.lock) // others may share it now
+	s.passOn(hold.lock) // after a downgrade, shared waiters can be granted
 	return standingResult(s.standing(converted))
 }
 
@@ -52,8 +51,8 @@ func (s *State) describe(sess *session, d *command.Describe) *command.Result {
 	return standingResult(s.standing(&c))
 }
 
-// isNamedBy reports whether a client that names this token means the hold: it is the token
-// of the hold, or the one that it had before it was converted.
+// isNamedBy reports whether token is the hold's current token, or its token before the last
+// conversion.
 func (req *request) isNamedBy(token uint64) bool {
 	return token == req.token || token != 0 && token == req.extras().former
 }

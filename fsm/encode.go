@@ -42,8 +42,8 @@ func appendHeader(b []byte, h *header) []byte {
 	return b
 }
 
-// appendTick appends a stored tick counter as the last field of a record. It leaves out 0, so
-// a state without ticks has the encoding of the older formats.
+// appendTick appends a tick counter as the last field of a record. A 0 is omitted, so that a state
+// without ticks is encoded as in the older snapshot formats.
 func appendTick(b []byte, stored uint64) []byte {
 	if stored == 0 {
 		return b
@@ -70,8 +70,8 @@ func appendSession(b []byte, sess *session) []byte {
 	return b
 }
 
-// markExtras is added to the state of a request that has extras, which then follow at the end.
-// Without it, the encoding is that of the first format.
+// markExtras is a flag in a request's state byte: optional fields (extras) follow at the end of the
+// record. A record without the flag is encoded as in snapshot format 1.
 const markExtras = 0x10
 
 func appendRequest(b []byte, req *request) []byte {
@@ -242,7 +242,7 @@ func (d *decoder) request() *request {
 	return req
 }
 
-// requestWithExtras reads a wait, a hold or a kept lock that has extras.
+// requestWithExtras reads a request that has optional fields (extras).
 func (d *decoder) requestWithExtras(req *request) {
 	if !req.waitsOrHolds() && req.state != stateKept {
 		d.fail() // what follows is read as zeros

@@ -2,8 +2,8 @@ package fsm
 
 import "github.com/raftlock/raftlock/fsm/command"
 
-// ID names a session. For a client's session it is 128 random bits that the client
-// made. For a plain session it is the hash of owner and lock.
+// ID identifies a session: 128 random bits chosen by the client, or for a plain session the hash of
+// owner and lock name.
 type ID = [16]byte
 
 // EventKind is the kind of an Event.
@@ -15,8 +15,9 @@ const (
 	// EventOpened: a new session was opened. Attachment and Incarnation (both 0 for a
 	// plain session), TTLNanos.
 	EventOpened EventKind = iota + 1
-	// EventResumed: a session has a new attachment. Attachment, Incarnation, TTLNanos;
-	// WasAttachment and WasIncarnation are those of the attachment before.
+	// EventResumed: a session was attached to an agent again, under a new attachment number.
+	// Attachment, Incarnation, TTLNanos; WasAttachment and WasIncarnation are those of the
+	// attachment before.
 	EventResumed
 	// EventTTL: the TTL of a client's session changed. Attachment, Incarnation,
 	// TTLNanos.
@@ -28,9 +29,8 @@ const (
 	// the lock. (An acquire that is granted at once makes no event; its own result says
 	// so.) Attachment, Incarnation, Seq, Token, Lock.
 	EventGranted
-	// EventGone: a hold was taken away or given back, and its client did not ask for
-	// that itself. Examples are a forced release with Now, and a release that the
-	// leader made for a revoked hold. Attachment, Incarnation, Seq, Token, Lock, Gone.
+	// EventGone: a hold ended without a release from its client, for example by a forced release,
+	// or when the leader released a revoked hold. Attachment, Incarnation, Seq, Token, Lock, Gone.
 	EventGone
 	// EventRevoked: a hold was marked as revoked, so its holder must give it up.
 	// Attachment, Incarnation, Seq, Token, Lock, TTLNanos.
@@ -40,14 +40,13 @@ const (
 	// EventAsked: somebody asked the holder to give a lock up. The hold goes on. Attachment,
 	// Incarnation, Seq, Token, Lock, By, Text.
 	EventAsked
-	// EventTimed: a hold with a minimum time began, and the leader has to measure that time.
+	// EventTimed: a hold with a minimum hold time began, and the leader must start a timer for it.
 	// Attachment, Incarnation, Seq, Token, Lock, LeastNanos.
 	EventTimed
 )
 
-// Event is an effect of a command that must be reported to somebody other than the
-// proposer of the command: to the leader's leases, or to the agent that the session is
-// attached to.
+// Event is a side effect of a command. It is reported to the leader's lease table or to the
+// session's agent, whereas the result goes to the proposer.
 type Event struct {
 	Kind           EventKind
 	Session        ID
@@ -62,10 +61,10 @@ type Event struct {
 	Gone           command.Gone
 	Reason         command.EndReason
 	LeastNanos     uint64
-	// Mode and Permit are those of a hold.
+	// Mode and Permit are the hold's mode and permit number.
 	Mode   command.Mode
 	Permit uint32
-	// By and Text say who wants the lock, and why. A revocation can have them too.
+	// By and Text say who asked for the lock or revoked it, and why.
 	By, Text string
 }
 
@@ -73,12 +72,12 @@ type Event struct {
 // command, in the order of the commands: Events[i] are the events of command i.
 type Outcome struct {
 	Index uint64
-	// Void: the entry was made under another term, has an unknown format, is out of range, cannot
-	// be decoded, or was applied already. It changed nothing, except that Index rises if the entry
-	// is new.
+	// Void is true if the entry was skipped: it was proposed in another term, has an unknown
+	// format, is too large, cannot be decoded, or was applied already. Only the applied index can
+	// have changed.
 	Void    bool
 	Results []*command.Result
 	Events  [][]Event
-	// Changes are those of all commands together, in their order.
+	// Changes lists the lock changes of all commands, in order.
 	Changes []Change
 }

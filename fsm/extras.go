@@ -7,8 +7,8 @@ import "github.com/raftlock/raftlock/fsm/command"
 // because views share it.
 type extras struct {
 	mode mode
-	// permits is the number of permits that the acquire named. number is the permit that a hold
-	// has.
+	// permits is the semaphore size that the acquire asked for. number is the index of the permit
+	// that the hold has.
 	permits uint32
 	number  uint32
 	// minTime is the minimum time for which the lock stays taken, in nanoseconds. passed is how
@@ -16,21 +16,22 @@ type extras struct {
 	// it is over.
 	minTime uint64
 	passed  uint8
-	// passedAt is the tick counter when the minimum time began, or when passed last rose.
+	// passedAt is the tick counter's value when the minimum hold time began, or when the field
+	// passed was last raised.
 	passedAt uint64
 	// former is the token that the hold had before it was converted. Its client may not know
 	// the new one yet.
 	former uint64
-	// asked: somebody wants the lock. by and reason say who and why; a revoked hold can have
-	// them too.
+	// asked is true if the holder was asked to release the lock. by and reason say who asked or
+	// revoked, and why.
 	asked      bool
 	by, reason string
-	// owner and agent identify the former holder of a kept lock (stateKept).
+	// owner and agent identify the former holder of a lock that stays taken for its minimum hold
+	// time (stateKept).
 	owner, agent string
 }
 
-// mode says who may hold a lock at the same time as a hold. The numbers are those of
-// command.Mode.
+// mode is a lock mode: exclusive, shared or permit (semaphore). The values equal command.Mode's.
 type mode uint8
 
 const (
@@ -65,7 +66,8 @@ func (req *request) withExtras(change func(*extras)) *request {
 	return &c
 }
 
-// extrasOf returns the extras of an acquire with these terms, or nil for an ordinary acquire.
+// extrasOf returns the optional fields for an acquire's mode, permits and minimum hold time, or nil
+// if all have their default.
 func extrasOf(t *command.Terms) *extras {
 	ex := extras{mode: mode(t.GetMode()), permits: t.GetPermits(), minTime: t.GetLeastNanos()}
 	if ex == noExtras {
@@ -74,9 +76,9 @@ func extrasOf(t *command.Terms) *extras {
 	return &ex
 }
 
-// allows reports whether the owner of a plain wait or hold may ask for the lock again with these
-// terms. A minimum time can be added. But while one runs, it cannot be made longer, because the log
-// may have recorded its progress in tenths.
+// allows reports whether a plain owner's repeated acquire with the options ex is compatible with
+// req. Mode and permits must match. A minimum hold time may be added but not extended, because the
+// log may have recorded its progress as a fraction (tenths).
 func (req *request) allows(ex *extras) bool {
 	want, have := noExtras, req.extras()
 	if ex != nil {

@@ -13,15 +13,15 @@ func (s *State) Hash() uint64 {
 	return s.sum + hashHeader(&s.header)
 }
 
-// startHashing hashes all sessions and requests, unless that was done before. From then on each
-// entry updates the hashes. An agent never asks for them, so it does not pay for them.
+// startHashing hashes all sessions and requests on its first call; Apply then keeps the hashes up
+// to date. Hashing is lazy because production agents never need it.
 func (s *State) startHashing() {
 	if s.hashing {
 		return
 	}
 	s.hashing = true
 	s.sessions.Scan(func(sess *session) bool {
-		sess.hash = hashSession(sess) // views share it, but do not read this field
+		sess.hash = hashSession(sess) // no race: views share sess, but never read hash
 		s.sum += sess.hash
 		return true
 	})

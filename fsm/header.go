@@ -1,29 +1,29 @@
 package fsm
 
-// header is the part of the state that belongs to no session. Its methods are those of
-// State and of View.
+// header is the part of the state that belongs to no session. State and View both embed it.
 type header struct {
 	index     uint64
 	term      uint64
 	clusterID string
 	version   uint32
-	// token, order and attachments are the last numbers that were given out.
+	// token, order and attachments are counters: the last fencing token, waiter arrival number and
+	// attachment number issued.
 	token       uint64
 	order       uint64
 	attachments uint64
-	// voters is the target number of voters. It is 0 until a SetVoters is applied, so always at
-	// cluster version 1.
+	// voters is the target number of voters. It is 0 until a SetVoters command is applied, which
+	// needs cluster version 2.
 	voters uint32
-	// ticks counts the Tick commands. It is 0 below cluster version 3. allRenewedAt is its value
-	// at the last renewAll.
+	// ticks counts the Tick commands. It is 0 below cluster version 3. allRenewedAt is the count
+	// when renewAll last renewed all plain leases.
 	ticks, allRenewedAt uint64
 }
 
-// Index returns the index of the last entry that was applied. Void entries count too.
+// Index returns the index of the last entry that was applied. Skipped (void) entries count too.
 func (h *header) Index() uint64 { return h.index }
 
-// Term returns the term of the last Establish that was applied. This term names the
-// leadership.
+// Term returns the Raft term of the last applied Establish, the command that each new leader
+// commits first.
 func (h *header) Term() uint64 { return h.term }
 
 // ClusterID returns the cluster's id. It is "" before the first Establish.

@@ -7,21 +7,20 @@ import "github.com/raftlock/raftlock/fsm/command"
 // the first host runs it, and the others find the lock taken, although its holder has
 // released it.
 //
-// So a hold with a minimum time ends when two things are true: its holder is gone, and the time is
-// over. If the holder goes first, the lock is "kept": it stays taken, by a request in stateKept
-// that belongs to no session. The leader measures the time, and logs its end (Elapse). A new leader
-// learns from the ticks how much has passed. Below cluster version 3 there are none, and each tenth
-// is logged instead.
+// Such a lock becomes free only when the hold has ended and the time is over. If the hold ends
+// first, the lock is "kept": a request in stateKept, which belongs to no session, occupies it. The
+// leader measures the time and logs its end (Elapse). A new leader derives the elapsed time from
+// the Tick entries in the log. Below cluster version 3, which has no ticks, the leader logs each
+// tenth of the time instead.
 
-// keptBy is the session of all requests in stateKept. No session has this id.
+// keptBy is the all-zero placeholder session id of requests in stateKept. No real session has it.
 var keptBy ID
 
-// mustKeep reports whether a hold that ends now is kept for the rest of its minimum time. A hold
-// whose grant never reached its client is not kept. Neither is one that was taken away, whether or
-// not its holder obeyed and released it.
+// mustKeep reports whether the lock stays taken for the rest of its minimum hold time after this
+// hold ends. It does not if the hold was revoked, or if the grant never reached the client.
 //
-// A client that lost a hold leaves it out of its next reconcile, as if it had never heard of
-// the hold. But it has acknowledged the acquire, so the work may have begun.
+// A hold that is missing from a reconcile (GONE_UNNAMED) keeps the lock taken only if the client
+// had acknowledged the acquire, because only then may its work have begun.
 func mustKeep(sess *session, hold *request, why command.Gone) bool {
 	switch why {
 	case command.Gone_GONE_CANCELLED, command.Gone_GONE_REVOKED:
@@ -34,7 +33,8 @@ func mustKeep(sess *session, hold *request, why command.Gone) bool {
 	return hold.extras().minTime > 0 && !hold.revoked
 }
 
-// keep replaces a hold whose holder is gone with a request in stateKept.
+// keep replaces an ended hold with a placeholder (stateKept) that occupies the lock until the
+// minimum hold time is over.
 func (s *State) keep(sess *session, hold *request) {
 	kept := hold.withExtras(func(ex *extras) { ex.owner, ex.agent = sess.owner(), sess.agent })
 	kept.session, kept.seq, kept.state = keptBy, hold.token, stateKept
@@ -59,23 +59,23 @@ func (s *State) elapse(e *command.Elapse) *command.Result {
 		switch {
 		case over:
 			ex.minTime, ex.passed, ex.passedAt = 0, 0, 0
-		case uint8(e.Tenths) > ex.passed: // these tenths include the ticks so far
+		case uint8(e.Tenths) > ex.passed: // count ticks from now, so that no time is counted twice
 			ex.passed, ex.passedAt = uint8(e.Tenths), s.ticks
 		}
 	}))
 	return ok()
 }
 
-// endKept frees a lock that was kept without a holder. The caller must call passOn for the lock
-// afterwards.
+// endKept frees a lock that stayed taken for its minimum hold time. The caller must then call
+// passOn to grant the lock to waiters.
 func (s *State) endKept(kept *request) {
 	s.removeHold(kept)
 	s.deleteRequest(kept)
 	s.changed(ChangeFreed, nil, kept)
 }
 
-// holdWithToken returns a hold of the lock with this token, or nil if there is none. If
-// several share the lock, they have the same token.
+// holdWithToken returns a hold of the lock with this token, or nil if there is none. All shared
+// holders of a lock have the same token.
 func (t *tables) holdWithToken(name string, token uint64) *request {
 	for hold := range t.holds(t.lock(name)) {
 		if hold.token == token {

@@ -7,12 +7,11 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// lock is a lock that somebody holds, with the number of its waits. Other locks are not
-// stored: the command that frees a lock also grants it to the next waiter (I4), and a lock
-// without waiters is forgotten.
+// lock is a held lock, with its number of waiters. Free locks are not stored: the command that
+// frees a lock either grants it to the next waiter (invariant I4) or deletes it.
 //
-// Nearly all locks are exclusive, and have one hold. The holds of a lock that several may
-// hold at once are in a tree, tables.shares. Only this file knows that.
+// Nearly all locks are exclusive, and have one hold. Shared and permit holds are stored in the tree
+// tables.shares, which this file hides from the rest.
 type lock struct {
 	name string
 	// hold is the one hold of an exclusive lock.
@@ -27,9 +26,8 @@ func lockLess(a, b lock) bool { return a.name < b.name }
 // free reports whether nobody holds the lock.
 func (l lock) free() bool { return l.hold == nil && l.shares == 0 }
 
-// shareLess orders the holds of locks that several hold at once: by lock, then by the
-// number of the permit. Shared holds have no number, so they are in the order of their
-// sessions.
+// shareLess orders shared and permit holds by lock, then permit number, then session and sequence
+// number.
 func shareLess(a, b *request) bool {
 	if c := strings.Compare(a.lock, b.lock); c != 0 {
 		return c < 0
@@ -65,8 +63,8 @@ func (t *tables) firstHold(l lock) *request {
 	return nil
 }
 
-// shownHold returns the hold to show where there is room for one only. A kept hold is shown only
-// if nobody uses the lock any more. shownHold returns nil if the lock is free.
+// shownHold returns the hold to report where only one fits, or nil if the lock is free. It prefers
+// a live holder to a placeholder for a minimum hold time (stateKept).
 func (t *tables) shownHold(l lock) *request {
 	for hold := range t.holds(l) {
 		if hold.state != stateKept {
@@ -76,7 +74,7 @@ func (t *tables) shownHold(l lock) *request {
 	return t.firstHold(l)
 }
 
-// hasHold reports whether this is a hold of its lock.
+// hasHold reports whether the lock index contains exactly this hold.
 func (t *tables) hasHold(hold *request) bool {
 	if !hold.mode().several() {
 		return t.lock(hold.lock).hold == hold
@@ -97,8 +95,8 @@ func (t *tables) setHold(hold *request) {
 	t.setLock(l)
 }
 
-// removeHold takes a hold out of its lock. The lock may then have no holds, although
-// somebody waits for it: call State.passOn. If nobody waits either, the lock is forgotten.
+// removeHold takes a hold out of its lock. The caller must then call State.passOn to grant the lock
+// to waiters. A lock without holds and waiters is deleted.
 func (t *tables) removeHold(hold *request) {
 	l := t.lock(hold.lock)
 	if !hold.mode().several() {
@@ -113,8 +111,8 @@ func (t *tables) removeHold(hold *request) {
 	t.setLock(l)
 }
 
-// freePermit returns the lowest number that no permit of a lock has. The numbers of the permits
-// rise, so the lowest free one is the first position in the tree whose permit has a higher number.
+// freePermit returns the lock's lowest unused permit number. Holds are sorted by permit number, so
+// a binary search finds the first gap.
 func (t *tables) freePermit(l lock) uint32 {
 	start := rankIn(t.shares, sharesStart(l.name), shareLess)
 	return uint32(sort.Search(int(l.shares), func(i int) bool {
@@ -123,7 +121,7 @@ func (t *tables) freePermit(l lock) uint32 {
 	}))
 }
 
-// place says how a new hold fits in beside the present holds of a lock.
+// place has the token and permit number for a new hold, given the lock's current holds.
 type place struct {
 	// token is the token of the current shared holds, or 0 if the hold gets a new one.
 	token uint64
@@ -131,8 +129,8 @@ type place struct {
 	number uint32
 }
 
-// place reports whether an acquire is compatible with the current holds of a lock, and returns its
-// place. It ignores the queue.
+// place reports whether an acquire is compatible with a lock's current holds, and returns the token
+// or permit number that it would get. It ignores the queue.
 func (s *State) place(l lock, req *request) (p place, ok bool) {
 	if l.free() {
 		return place{}, true
@@ -149,19 +147,19 @@ func (s *State) place(l lock, req *request) (p place, ok bool) {
 		number := s.freePermit(l)
 		return place{number: number}, number < req.ex.permits
 	}
-	// After a jump of the tokens, some holders may be forgotten (I2). A new caller does not join
-	// the old holders: with their token, a forgotten holder could still write.
+	// Do not join shared holders that predate a recovery (a token jump). The recovery may have lost
+	// a holder with the same token, which could then still write (invariant I2).
 	return place{token: first.token}, s.token-first.token < command.TokenJump && !s.allRevoked(l)
 }
 
-// Shares reports whether a lock is shared now, with this token.
+// Shares reports whether the lock is held in shared mode with this token.
 func (s *State) Shares(lock string, token uint64) bool {
 	hold := s.firstHold(s.lock(lock))
 	return hold != nil && hold.mode() == modeShared && hold.token == token
 }
 
-// allRevoked reports whether all holders have to give the lock up. Then no new holder may join
-// them: a repeated force-release names them by their token, and would hit the new holder too.
+// allRevoked reports whether all holds of the lock are revoked. No new shared holder may join then:
+// it would get the same token, and a retried force-release would revoke it too.
 func (s *State) allRevoked(l lock) bool {
 	if s.revoked == 0 {
 		return false

@@ -6,11 +6,10 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// This file has the commands of a client about its session as a whole. Open makes the
-// session, and Resume attaches it to another agent, or to the same one again. Each
-// gives the session a new attachment, and the answer says which. SetTTL changes how
-// long the session lives without a heartbeat. End is in change.go, Join and Leave are in
-// process.go.
+// This file has a client's session commands. Open creates a session, and Resume attaches it to an
+// agent again. Both assign and return a new attachment number, which fences off commands from
+// earlier connections. SetTTL changes how long the session lives without a heartbeat. End is in
+// change.go, Join and Leave are in process.go.
 
 // open makes a session and attaches it to the agent that the command names.
 func (s *State) open(c *command.Command, o *command.Open) *command.Result {
@@ -42,17 +41,15 @@ func (s *State) open(c *command.Command, o *command.Open) *command.Result {
 
 	a := attachedAnswer(kindOpen, sess)
 	if s.request(sess.id, c.Seq) != nil {
-		// This command itself has acknowledged its sequence, so the client will not ask
-		// for the answer again.
+		// The command has acknowledged its own sequence number, so the answer need not be cached.
 		return answerResult(sess, a)
 	}
 	return s.cacheAnswer(sess, c.Seq, a)
 }
 
-// openAgain answers an open of a session that exists already. If the open has the
-// sequence that opened the session, it is a repetition and gets the first answer again.
-// That answer names the first attachment, even if the session was resumed since; the agent
-// notices. Any other open is refused.
+// openAgain answers an open of a session that exists already. A retry of the original open (same
+// sequence number) gets the cached answer. Its attachment number may be outdated by a resume, which
+// the agent detects. Any other open is refused.
 func (s *State) openAgain(sess *session, c *command.Command, o *command.Open) *command.Result {
 	if sess.plain != nil {
 		return refuse(command.Code_CODE_EXISTS, "a plain lock uses this session id: generate another one")
@@ -67,8 +64,8 @@ func (s *State) openAgain(sess *session, c *command.Command, o *command.Open) *c
 	return answerResult(sess, first.details.answer)
 }
 
-// resume attaches a session to the agent that the command names. Commands that name the
-// former attachment have no effect from now on.
+// resume attaches a session to the agent that the command names. Commands with the previous
+// attachment number have no effect from now on.
 func (s *State) resume(c *command.Command, r *command.Resume) *command.Result {
 	sess, refusal := s.sessionWithSecret(c, r.SecretHash)
 	if refusal != nil {
@@ -83,9 +80,8 @@ func (s *State) resume(c *command.Command, r *command.Resume) *command.Result {
 	if again := s.answerRepeated(sess, c.Seq, kindResume); again != nil {
 		return sess.withProcesses(again)
 	}
-	// The limit here is higher than AnswersMax. A client whose session is full of
-	// unacknowledged answers must still be able to resume it. Otherwise it could never
-	// learn these answers and acknowledge them.
+	// Resume has a higher limit than AnswersMax, because a client that has reached AnswersMax must
+	// resume before it can fetch and acknowledge the answers.
 	if refusal := refuseIfFull(sess, command.AnswersResumeMax); refusal != nil {
 		return refusal
 	}
@@ -118,16 +114,14 @@ func (s *State) setTTL(sess *session, seq uint64, t *command.SetTTL) *command.Re
 	return s.cacheAnswer(sess, seq, answer{kind: kindSetTTL, code: command.Code_CODE_OK})
 }
 
-// attach gives a session a new attachment, to this agent. The number comes from a
-// counter that the whole cluster shares. So it never names two attachments, not even if
-// a session was ended and then opened again with the same id.
+// attach binds a session to an agent under a new attachment number. The counter is cluster-wide, so
+// no number is reused, even if a session is ended and reopened with the same id.
 func (s *State) attach(sess *session, agent *command.Agent) {
 	s.attachments++
 	sess.attachment, sess.incarnation, sess.agent = s.attachments, agent.Incarnation, agent.Name
 }
 
-// attachedAnswer returns the answer to an open or a resume: which attachment the
-// session has.
+// attachedAnswer returns the answer to an open or a resume, with the session's attachment number.
 func attachedAnswer(kind requestKind, sess *session) answer {
 	return answer{
 		kind: kind, code: command.Code_CODE_OK,

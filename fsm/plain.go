@@ -6,22 +6,18 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// Plain requests (design section 6) come from callers that keep no sequences. There is one plain
-// session for each combination of owner and lock:
+// Plain requests (design section 6) come from callers such as curl, which have no session and no
+// sequence numbers. There is one plain session for each combination of owner and lock:
 //
 //   - A plain session has either one hold, or one or more waits, but never both. Each
 //     wait is named by a request id. When one of the waits is granted, its hold
 //     satisfies the others as well.
-//   - A hold remembers the requests that it satisfied. A cancel means that a caller
-//     hung up before it received the answer, so it removes that request from the hold.
-//     When the last request is removed, the hold is given up. But some holds are
-//     *uncancellable*: a request without an id was answered with the hold, or it was
-//     renewed by its token. Then somebody knows that they hold the lock, and no cancel
-//     can end the hold.
-//   - The TTL of a plain session only rises while the session lives. Several processes
-//     may use the same owner name. If one of them was told a deadline, the lock must
-//     not expire earlier because another process asked for a shorter TTL. The process
-//     that asked for less may still use the shorter TTL for itself.
+//   - A hold lists the ids of the requests that it satisfied. A cancel (the caller hung up before
+//     the answer) removes its id, and removing the last id releases the hold. A hold becomes
+//     *uncancellable* once a caller may be relying on it: after it was returned to a request
+//     without an id, or renewed by its token.
+//   - A plain session's TTL never decreases. Several processes may use the same owner name, and a
+//     shorter TTL from one process must not cut the deadline that another was given.
 
 // PlainID returns the id of the session that plain requests of owner for lock use.
 func PlainID(owner, lock string) ID { return command.PlainID(owner, lock) }
@@ -41,7 +37,7 @@ func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras) *command.Resul
 	}
 	l := s.lock(p.Lock)
 	fits, now := s.placeForNew(l, &request{lock: p.Lock, priority: p.Priority, ex: ex})
-	// A session that waits already gets the lock for all its requests together.
+	// An owner that is already waiting must queue again: one grant will satisfy all its requests.
 	now = now && (sess == nil || sess.waits == 0)
 	if !now && p.RequestId == "" {
 		return s.refuseHeld(command.Code_CODE_HELD, p.Lock)
@@ -104,7 +100,7 @@ func (s *State) plainOpen(p *command.PlainAcquire) *session {
 // newPlainRequest returns a new request of a plain session, with the session's next
 // sequence.
 func newPlainRequest(sess *session, p *command.PlainAcquire) *request {
-	// Views may still read the old struct.
+	// Copy on write: views may still read the old struct.
 	sess.plain = &plain{owner: sess.plain.owner, lock: sess.plain.lock, lastSeq: sess.plain.lastSeq + 1}
 	var ids []string
 	if p.RequestId != "" {
@@ -120,7 +116,7 @@ func newPlainRequest(sess *session, p *command.PlainAcquire) *request {
 // answer has the same token, and the lease is renewed, unless the hold is revoked.
 func (s *State) plainAcquireHeld(sess *session, p *command.PlainAcquire, ex *extras) *command.Result {
 	hold := s.plainHold(sess)
-	// grantedToIt: the hold was granted to this very request, which is now repeated.
+	// grantedToIt is true if this is a retry of a request that the hold was granted to.
 	grantedToIt := !hold.uncancellable && slices.Contains(hold.requestIDs(), p.RequestId)
 	hold = s.plainAddRequestID(hold, p.RequestId)
 	if !hold.revoked {
@@ -132,9 +128,9 @@ func (s *State) plainAcquireHeld(sess *session, p *command.PlainAcquire, ex *ext
 	return r
 }
 
-// plainAddMinTime gives a hold the minimum time that a new acquire names, unless it already has one.
-// An agent that serves a wait names the minimum time only when the lock was granted. Otherwise, if
-// the agent died, the lock would stay taken although no caller had received the grant.
+// plainAddMinTime gives a hold the minimum time that a new acquire names, unless it already has
+// one. For a waiting caller, the agent sends the minimum time only after the grant. Otherwise an
+// agent crash could leave the lock taken although no caller received it.
 func (s *State) plainAddMinTime(sess *session, hold *request, named *extras) *request {
 	if named == nil || named.minTime == 0 || hold.extras().minTime > 0 {
 		return hold
@@ -145,9 +141,8 @@ func (s *State) plainAddMinTime(sess *session, hold *request, named *extras) *re
 	return hold
 }
 
-// plainAddRequestID records that one more request is answered with this hold. If the
-// request has no id, no cancel can name it, so the hold becomes uncancellable. The same
-// happens if the hold has too many requests to remember.
+// plainAddRequestID records that one more request is answered with this hold. The hold becomes
+// uncancellable if the request has no id to cancel it by, or if the list of ids is full.
 func (s *State) plainAddRequestID(hold *request, id string) *request {
 	if hold.uncancellable || slices.Contains(hold.requestIDs(), id) {
 		return hold
@@ -187,13 +182,13 @@ func (s *State) plainHold(sess *session) *request {
 	return holds[0]
 }
 
-// plainAny returns the hold of a plain session, or its first wait. It has one of them.
+// plainAny returns a plain session's hold or else its first wait. The result is never nil.
 func (s *State) plainAny(sess *session) (found *request) {
 	s.requestsOf(sess.id, 0, func(req *request) bool { found = req; return false })
 	return found
 }
 
-// plainWait returns the wait of a request id, or nil if it does not wait.
+// plainWait returns the session's wait with this request id, or nil.
 func (s *State) plainWait(sess *session, requestID string) *request {
 	waits, _ := s.waitsAndHoldsOf(sess.id)
 	for _, wait := range waits {
@@ -204,9 +199,8 @@ func (s *State) plainWait(sess *session, requestID string) *request {
 	return nil
 }
 
-// plainMergeWaits is called when a wait of a plain session is about to be granted. That
-// grant satisfies the other waits of the session too, so plainMergeWaits removes them
-// from the queue. It returns the granted wait with the request ids of all of them.
+// plainMergeWaits dequeues a plain session's other waits before one is granted, because the grant
+// satisfies them all. It returns the granted wait with all their request ids.
 func (s *State) plainMergeWaits(sess *session, granted *request) *request {
 	waits, _ := s.waitsAndHoldsOf(sess.id)
 	if len(waits) == 1 {

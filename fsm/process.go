@@ -39,9 +39,8 @@ func processOf(p *command.Process) Process {
 	}
 }
 
-// isSurely reports whether p and q are certainly the same process. They may have
-// different ids from agents, and they may have been seen from different PID namespaces.
-// If there is not enough information, the answer is no.
+// isSurely reports whether p and q are certainly the same process, even if their agent-assigned IDs
+// or the observing PID namespaces differ. If in doubt, it returns false.
 func (p Process) isSurely(q Process) bool {
 	if p.BootID == "" || p.BootID != q.BootID {
 		return false
@@ -59,8 +58,8 @@ func (sess *session) openedBy(p Process) bool {
 	return slices.ContainsFunc(sess.processes, func(q Process) bool { return q.Opener && p.isSurely(q) })
 }
 
-// join adds a process to a session. The command may name an attachment. If that is not
-// the current one, the command has no effect.
+// join adds a process to a session. It is refused if the command has an attachment number that is
+// neither 0 nor the current one.
 func (s *State) join(c *command.Command, j *command.Join) *command.Result {
 	sess, refusal := s.sessionWithSecret(c, j.SecretHash)
 	if refusal != nil {
@@ -122,9 +121,8 @@ func (s *State) leave(sess *session, id uint64) *command.Result {
 	return ok()
 }
 
-// withProcesses adds all processes of the session to the answer of a resume, the opener
-// first. They are not part of the cached answer: one reconcile may return thousands of
-// cached answers, and each of them would repeat the list.
+// withProcesses adds all processes of the session to the answer of a resume, the opener first. The
+// list is not cached with the answer, because one reconcile may return thousands of cached answers.
 func (sess *session) withProcesses(r *command.Result) *command.Result {
 	if r.Code == command.Code_CODE_OK {
 		for _, p := range sess.processes {

@@ -4,16 +4,16 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// Reborn returns the first state of a new cluster that continues from this view, because the old
-// cluster is lost or because the view comes from a backup. It keeps all sessions, holds and waits.
-// It has no index and no term yet, and its next tokens and attachments are far above all that the
-// old cluster can have given out.
+// Reborn returns the initial state of a new cluster recovered from this view, after the loss of the
+// old cluster or from a backup. It keeps all sessions, holds and waits, and resets the index and
+// term. The token and attachment counters jump far above any value that the old cluster can have
+// issued.
 //
-// known is the highest LastNumber of all states that anybody still has, so that tokens rise
-// even if the view is an old backup. It is 0 if there is no state but the view.
+// known is the highest LastNumber of any surviving state, or 0 if there is only this view. It keeps
+// tokens rising even if the view is an old backup.
 //
-// unixSeconds is the time now. The same view may be used many times, as long as the calls are at
-// least a second apart: then no token is given out twice, even if known is 0.
+// unixSeconds is the current time. Recoveries from the same view never issue the same token, even
+// if known is 0, as long as they are at least a second apart.
 //
 // voters is the target number of voters of the new cluster, if the state has none. It is 1, 3, 5 or
 // 7. The new cluster starts with version 2 at least, because 0.1.0 cannot take part in one.
@@ -30,23 +30,20 @@ func (v *View) Reborn(clusterID string, unixSeconds, known uint64, voters uint32
 	return &View{header: h, tables: v.tables}
 }
 
-// LastNumber returns the higher one of the last token and the last attachment that were
-// given out.
+// LastNumber returns the maximum of the token counter and the attachment counter.
 func (h *header) LastNumber() uint64 { return max(h.token, h.attachments) }
 
-// farAbove returns the value from which a counter of a new cluster continues.
+// farAbove returns the start value for a recovered cluster's token or attachment counter.
 //
-// The old cluster may have kept counting after the view was taken. Normally its counter is below
-// the clock's value, which rises by 2^21 each second. But after a restart of a majority it jumps by
-// 2^40, which is six days ahead (JumpTokens). So the result is above the clock's value too: by
-// 2^40, for a clock that is wrong, and by a 256th of the clock's value, which is worth some 14
-// jumps. The second part also makes the result higher with each second if the counter is ahead of
-// the clock.
+// The result must exceed whatever the old cluster issued after the view was taken. A counter
+// normally stays below the clock value, unixSeconds * 2^21, but each restart of a majority adds a
+// jump of 2^40 (six days of clock value; see JumpTokens). The result is the larger of counter and
+// clock value, plus 2^40 for clock error, plus 1/256 of the clock value (about 14 jumps). The last
+// term also makes the result grow each second when the counter is ahead of the clock.
 //
-// It is above the known number too, but only by four jumps. The agent that knows that number
-// may have missed the last restarts of a majority, but not many of them. If the number jumped
-// further, a cluster in which somebody restores a backup each night, as an exercise, would use
-// up its tokens.
+// The result also exceeds known by four jumps, in case the agent that reported known missed a few
+// restarts of a majority. A larger margin would exhaust the tokens of a cluster that is restored
+// from a backup every night as a drill.
 func farAbove(counter, unixSeconds, known uint64) uint64 {
 	const limit = command.TokenLimit - 2*command.TokenReserve
 	clock := min(unixSeconds, limit>>21) << 21

@@ -4,13 +4,11 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// reconcile compares the state with the waits and holds that the sender thinks it has (design
-// section 7). Holds and waits that the sender does not know are removed, and the answer says what
-// became of each sequence that it named.
+// reconcile compares a session's waits and holds with the sender's list (design section 7).
+// Unlisted waits and holds are removed, and the answer has the status of each listed request.
 //
-// The comparison is made when the command is applied, which may be long after the
-// sender made its list. An acquire that was sent after the list was made is safe: its
-// sequence is at or above next, and those are not touched.
+// The list may be old by the time the command is applied. Acquires sent after the list was made are
+// not removed, because their sequence numbers are at least r.Next.
 func (s *State) reconcile(sess *session, r *command.ReconcilePage) *command.Result {
 	if refusal := s.endRequests(sess, s.unnamed(sess, r), command.Gone_GONE_UNNAMED, false); refusal != nil {
 		return refusal
@@ -18,9 +16,9 @@ func (s *State) reconcile(sess *session, r *command.ReconcilePage) *command.Resu
 	return s.answerNamed(sess, r)
 }
 
-// unnamed returns the waits and holds of the page that the sender does not know. Either it did not
-// name them, or it named them with another token. The second case happens only after a recovery
-// from an old backup. Keeping such a hold would keep the lock for nobody.
+// unnamed returns the waits and holds in the page's range that the sender did not list, or listed
+// with another token. A token differs only after a restore from an old backup, and then no client
+// owns the hold.
 func (s *State) unnamed(sess *session, r *command.ReconcilePage) []*request {
 	var unnamed []*request
 	named := r.Named
@@ -39,8 +37,8 @@ func (s *State) unnamed(sess *session, r *command.ReconcilePage) []*request {
 	return unnamed
 }
 
-// isNamed reports whether the first element of the list names this request, with the
-// right token or with none.
+// isNamed reports whether named[0] refers to req: the same sequence number, and a matching token or
+// none.
 func isNamed(req *request, named []*command.Belief) bool {
 	if len(named) == 0 || named[0].GetSeq() != req.seq {
 		return false
@@ -49,7 +47,7 @@ func isNamed(req *request, named []*command.Belief) bool {
 	return t == 0 || req.isNamedBy(t)
 }
 
-// answerNamed returns the answers for the named sequences, read from the state.
+// answerNamed returns the current status or cached answer of each request that the reconcile lists.
 func (s *State) answerNamed(sess *session, r *command.ReconcilePage) *command.Result {
 	out := ok()
 	for _, b := range r.Named {
@@ -60,9 +58,9 @@ func (s *State) answerNamed(sess *session, r *command.ReconcilePage) *command.Re
 		}
 		st := s.standingBySeq(sess, b.GetSeq())
 		if st.State == command.Standing_STATE_UNSEEN && b.GetToken() != 0 {
-			// The sender had a token for it, so it was granted in a history that a
-			// recovery has cut off. Answering "unseen" would let the acquire be sent
-			// again, without the knowledge of the holder.
+			// The sender has a token, so the grant was in log entries that a recovery lost. Report
+			// it as gone: "unseen" would make the agent resend the acquire without the holder
+			// learning of the loss.
 			st.State = command.Standing_STATE_GONE
 		}
 		out.Standings = append(out.Standings, st)
@@ -70,13 +68,10 @@ func (s *State) answerNamed(sess *session, r *command.ReconcilePage) *command.Re
 	return out
 }
 
-// AnswerWithoutLog answers a reconcile that would change nothing but the
-// acknowledgement, so that the leader need not log it. It also answers one that would
-// be refused because of its session or attachment. For any other command it returns
-// false.
+// AnswerWithoutLog answers a reconcile without a log entry, if it would remove no wait or hold, or
+// would be refused for its session or attachment. For any other command it returns false.
 //
-// While AnswerWithoutLog is used, no other command for the session may be on its way
-// into the log.
+// The caller must ensure that no other command for the session is in flight.
 func (s *State) AnswerWithoutLog(c *command.Command) (*command.Result, bool) {
 	r := command.PageOf(c)
 	if r == nil || command.KindVersion(c) > s.version || command.Valid(c) != "" {

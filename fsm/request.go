@@ -14,23 +14,23 @@ const (
 	stateWaiting requestState = iota + 1
 	// stateHolding: an acquire that was granted and still holds its lock.
 	stateHolding
-	// stateGone: an acquire that neither waits nor holds any more. The client has not
-	// acknowledged it yet.
+	// stateGone: the tombstone of a refused or ended acquire, which the client has not acknowledged
+	// yet.
 	stateGone
 	// stateAnswered: a request that is not an acquire, with its answer. The client has
 	// not acknowledged it yet.
 	stateAnswered
-	// stateAcked: the client has acknowledged this single sequence above the mark, and
-	// there is no wait or hold for it.
+	// stateAcked: a selectively acknowledged sequence number above session.ackMark, without a wait
+	// or hold.
 	stateAcked
-	// stateKept: a lock that is kept for the rest of its minimum time. Its holder is gone. See
-	// keep.go.
+	// stateKept: a placeholder that keeps a lock taken after its hold has ended, until the minimum
+	// hold time is over. See keep.go.
 	stateKept
 )
 
-// request is what the state keeps of one request of a session, for as long as the
-// client may send it again or the lock is held. For example, an acquire first waits,
-// then holds, and is gone after its release.
+// request is the record of one request of a session. It exists while the client may retry the
+// request, or the request waits or holds. For example, an acquire first waits, then holds, and is
+// gone after its release.
 //
 // A request in a tree is never changed, because views share it. It is replaced by a new
 // one with the same session and sequence. (The exception is hash: startHashing sets it,
@@ -41,31 +41,30 @@ type request struct {
 	lock    string
 	// token is the fencing token of a hold. It is 0 in every other state.
 	token uint64
-	// order is the place of a wait in the order in which all waits of the cluster were
-	// enqueued. It is 0 in every other state.
+	// order is a wait's arrival number, from a cluster-wide counter. It is 0 in every other state.
 	order    uint64
 	hash     uint64
 	details  *details
 	ex       *extras
 	priority int32
 	state    requestState
-	// gone is the reason why an acquire is gone: a command.Gone.
+	// gone is why an acquire was refused or has ended: a command.Gone.
 	gone uint8
-	// acked: this is a wait or a hold, and the client has acknowledged its sequence as a
-	// single one above the mark.
+	// acked is true for a wait or hold whose sequence number is above session.ackMark and was
+	// acknowledged selectively.
 	acked bool
 	// revoked: this is a hold that its holder must give up.
 	revoked bool
-	// uncancellable: this is a plain hold that a cancel cannot end any more, because a
-	// caller knows about it.
+	// uncancellable is true for a plain hold that a caller may be relying on, so that a cancel must
+	// not end it.
 	uncancellable bool
 }
 
 // details has the fields that only few requests need.
 type details struct {
 	metadata []pair
-	// requestIDs are the request ids of a plain wait or hold, sorted. A wait has exactly
-	// one. A hold has those that it was granted to and that have not been cancelled.
+	// requestIDs are the request ids of a plain wait or hold, sorted. A wait has exactly one. A
+	// hold has the ids of the requests that it satisfied, minus the cancelled ones.
 	requestIDs []string
 	answer     answer
 }
@@ -75,9 +74,8 @@ type pair struct{ key, value string }
 // answer is a cached result. It does not contain the human-readable text, which follows from the
 // code.
 //
-// It does not contain the TTL either. A repeated answer must report the TTL that is in force now,
-// because the receiver computes the holder deadline from it. With a longer TTL from before, that
-// deadline would be later than the leader deadline.
+// The TTL is not cached either: a retry must get the current TTL. The receiver computes the holder
+// deadline from it, and an older, longer TTL would put that after the leader deadline.
 type answer struct {
 	kind        requestKind
 	code        command.Code

@@ -4,13 +4,11 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// acknowledge records which answers the client has received: all up to the mark, and
-// the single sequences above it. The mark never falls.
+// acknowledge records which answers the client has received: cumulatively up to mark, and
+// selectively for the sequence numbers in above. The session's ackMark never decreases.
 //
-// Acknowledged answers are forgotten. Waits and holds stay, because only the answer was
-// acknowledged. If a client acknowledges a sequence before the request with that
-// sequence arrives, the request is refused as stale: the client has said that it needs
-// no answer.
+// Acknowledged answers are dropped from the cache, but waits and holds stay. A request that arrives
+// after its sequence number was acknowledged is refused as stale.
 func (s *State) acknowledge(sess *session, mark uint64, above []uint64) {
 	if sess.plain != nil {
 		return
@@ -25,9 +23,8 @@ func (s *State) acknowledge(sess *session, mark uint64, above []uint64) {
 	}
 }
 
-// raiseMark acknowledges all sequences up to mark. It looks only at the sequences
-// between the old mark and the new one. Below the old mark there are only waits and
-// holds, and their acked flags are cleared already.
+// raiseMark acknowledges all sequence numbers up to mark. It scans only those above the previous
+// ackMark, because earlier calls have cleaned up the rest.
 func (s *State) raiseMark(sess *session, mark uint64) {
 	var passed []*request
 	s.requestsOf(sess.id, sess.ackMark+1, func(req *request) bool {
@@ -77,12 +74,11 @@ func (s *State) acknowledgeOne(sess *session, seq uint64) {
 	s.putRequest(&request{session: sess.id, seq: seq, state: stateAcked})
 }
 
-// answerRepeated answers a request whose sequence is not new. It returns nil if the
-// sequence is new, or if the command has none; the caller then carries out the request.
+// answerRepeated answers a duplicate request. It returns nil if the sequence number is new or 0;
+// the caller then executes the request.
 //
-// If an acquire waits or holds, answerRepeated says so even if the sequence is at or
-// below the mark. The mark only says that an answer was received; the wait or hold
-// still exists.
+// An acquire that still waits or holds gets its current status, even if the client has acknowledged
+// an earlier answer.
 func (s *State) answerRepeated(sess *session, seq uint64, kind requestKind) *command.Result {
 	if seq == 0 {
 		return nil
@@ -110,8 +106,8 @@ func standingResult(st *command.Standing) *command.Result {
 	return &command.Result{Code: command.Code_CODE_OK, Standings: []*command.Standing{st}}
 }
 
-// goneResult answers an acquire that is gone. A repetition gets the same code as the
-// first answer.
+// goneResult answers an acquire that was refused or has ended. A retry gets the same code as the
+// first attempt.
 func (s *State) goneResult(req *request) *command.Result {
 	r := ok()
 	switch command.Gone(req.gone) {
@@ -124,7 +120,7 @@ func (s *State) goneResult(req *request) *command.Result {
 	return r
 }
 
-// cacheAnswer stores the answer of a sequence, in case the request is repeated.
+// cacheAnswer stores a request's answer for retries.
 func (s *State) cacheAnswer(sess *session, seq uint64, a answer) *command.Result {
 	if seq > sess.ackMark {
 		sess.answers++
@@ -133,9 +129,8 @@ func (s *State) cacheAnswer(sess *session, seq uint64, a answer) *command.Result
 	return answerResult(sess, a)
 }
 
-// answerResult returns the answer of a sequence. The TTL in it is the one that is in force now,
-// even if the request is repeated after a change of TTL: the holder computes the holder deadline
-// from this TTL.
+// answerResult builds the result for a cached answer. It reports the current TTL, even on a retry
+// after a TTL change, because the holder deadline is computed from it.
 func answerResult(sess *session, a answer) *command.Result {
 	r := &command.Result{Code: a.code, Attachment: a.attachment, Incarnation: a.incarnation}
 	if a.kind != kindRelease {

@@ -6,8 +6,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// session is the unit of liveness: its holds and waits end with it. Views share the
-// struct, so call State.editable before you change one.
+// session owns holds and waits, which end with it. Views share the struct, so call State.editable
+// before changing it.
 type session struct {
 	id          ID
 	attachment  uint64
@@ -20,29 +20,29 @@ type session struct {
 	// processes is always replaced by a new slice and never changed in place, because
 	// views share it.
 	processes []Process
-	// ackMark: every sequence up to and including it is acknowledged.
+	// ackMark is the cumulative acknowledgement: the client has acknowledged every sequence number
+	// up to and including it.
 	ackMark uint64
 	plain   *plain
 	// renewedAt is the tick counter when a plain session was opened or last renewed.
 	renewedAt uint64
 
-	// The numbers of the session's requests. answers counts gone acquires and cached
-	// answers. ackedAbove counts the acknowledged sequences above ackMark: requests in
-	// stateAcked, and waits and holds with the acked flag.
+	// Counters of the session's requests. answers counts unacknowledged answers (stateGone and
+	// stateAnswered). ackedAbove counts the selectively acknowledged sequence numbers above
+	// ackMark.
 	waits, holds, answers, ackedAbove uint32
 
-	// These fields are not part of the state. hash is the session's part of State.sum.
-	// While epoch equals State.epoch, no view shows the session, so it may be changed
-	// in place. dirty and deleted say that the current log entry changed or ended the
-	// session.
+	// These fields are local bookkeeping, and are not replicated. hash is the session's part of
+	// State.sum. While epoch equals State.epoch, no view shows the session, so it may be changed in
+	// place. dirty and deleted say that the current log entry changed or ended the session.
 	hash    uint64
 	epoch   uint64
 	dirty   bool
 	deleted bool
 }
 
-// plain has the additional fields of a plain session. The session is named by owner and
-// lock. lastSeq is the last sequence that was given to one of its waits and holds.
+// plain has the additional fields of a plain session. owner and lock identify the session. lastSeq
+// is the last sequence number assigned to a wait or hold.
 type plain struct {
 	owner, lock string
 	lastSeq     uint64
@@ -84,21 +84,19 @@ type SessionInfo struct {
 	SecretHash  [command.SecretHashBytes]byte
 	LeaseOnExit bool
 	Processes   []Process
-	// Plain: this is the session that plain requests of Owner for Lock use. It has no
-	// attachment.
+	// Plain is true for the implicit session behind Owner's plain requests for Lock. It is attached
+	// to no agent.
 	Plain bool
 	Owner string
 	Lock  string
-	// Mark is the low-water mark: every sequence up to it is acknowledged.
+	// Mark is the cumulative acknowledgement: all sequence numbers up to it are acknowledged.
 	Mark uint64
-	// Holds and Waits count its holds and waits. Answers counts the answers that its
-	// client has not acknowledged yet.
+	// Holds, Waits and Answers count the session's holds, waits and unacknowledged answers.
 	Holds, Waits, Answers int
 }
 
-// owner returns the name of the session's owner, as people see it. For a plain session
-// the caller chose this name. For any other session it is the identity that the agent
-// reported.
+// owner returns the owner name to display: the caller's chosen name for a plain session, otherwise
+// the identity that the agent reported.
 func (sess *session) owner() string {
 	if sess.plain != nil {
 		return sess.plain.owner

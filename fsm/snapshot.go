@@ -12,8 +12,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// ErrSnapshot is wrapped by every error of Restore that is caused by the snapshot
-// itself. No part of such a snapshot may be used; take another one.
+// ErrSnapshot is wrapped by Restore's error if the snapshot is invalid, as opposed to a read error.
+// No part of such a snapshot may be used.
 var ErrSnapshot = errors.New("bad snapshot")
 
 // A snapshot consists of a first line that names its format, then records, then the
@@ -22,21 +22,19 @@ var ErrSnapshot = errors.New("bad snapshot")
 // the sessions sorted by id, the requests sorted by session and sequence, and one end
 // record with the numbers of sessions and requests.
 //
-// Any change of a payload's encoding needs a new format. A snapshot has the lowest format
-// that can hold the state, so replicas with different versions of the program write the
-// same bytes. A program refuses formats that it does not know. Otherwise it would forget
-// a part of the state.
+// Any change of a payload's encoding needs a new format. A snapshot has the lowest format that can
+// hold the state, so replicas with different versions of the program write the same bytes. An
+// unknown format is refused, because reading it could drop part of the state.
 const (
 	// snapshotMagic is the beginning of the first line. The number of the format and a
 	// line feed follow.
 	snapshotMagic = "raftlock fsm "
 	formatFirst   = 1
-	// formatVoters has the number of voters at the end of the header. The number is never
-	// 0 there. As only cluster version 2 has SetVoters, snapshots of version 1 have the
-	// first format.
+	// formatVoters adds the target number of voters, never 0, to the end of the header. It needs
+	// cluster version 2.
 	formatVoters = 2
-	// formatExtras has waits and holds with extras. The header has the number of voters if it is
-	// not 0.
+	// formatExtras adds optional fields (extras) to waits and holds. The header has the number of
+	// voters unless that is 0.
 	formatExtras = 3
 	// formatTicks has the number of voters and the two tick counters at the end of the header.
 	// Sessions and extras can have a stored tick counter.
@@ -60,7 +58,7 @@ func (v *View) format() int {
 func firstLine(format int) string { return fmt.Sprintf("%s%d\n", snapshotMagic, format) }
 
 const (
-	// Released snapshots have these letters: never change one.
+	// These record types are part of the released format: never change them.
 	recordHeader  = 'h'
 	recordSession = 's'
 	recordRequest = 'u'
@@ -107,9 +105,8 @@ func writeRecord(w *bufio.Writer, kind byte, payload []byte) bool {
 	return err == nil
 }
 
-// Restore reads a whole snapshot and returns the state that it was taken from. An error
-// either wraps ErrSnapshot or comes from r. After an error there is no state, not even
-// a part of one.
+// Restore reads a whole snapshot and returns the state that it was taken from. An error either
+// wraps ErrSnapshot or comes from r. It never returns a partial state.
 func Restore(r io.Reader) (*State, error) {
 	in := newChecksumReader(r)
 	format, err := in.format()
@@ -129,9 +126,9 @@ func Restore(r io.Reader) (*State, error) {
 	return s, nil
 }
 
-// Verify reads a whole snapshot, compares its checksum, and returns the index of the last
-// entry that it includes. Unlike Restore it needs little memory, and does not look at what
-// the sessions and requests say. Its errors are those of Restore.
+// Verify reads a whole snapshot, compares its checksum, and returns the index of the last entry
+// that it includes. Unlike Restore it needs little memory, and does not decode sessions and
+// requests. It returns the same kinds of errors as Restore.
 func Verify(r io.Reader) (index uint64, err error) {
 	in := newChecksumReader(r)
 	format, err := in.format()
@@ -152,9 +149,8 @@ func Verify(r io.Reader) (index uint64, err error) {
 	}
 }
 
-// restoreRecords reads all records, up to and including the end record. It compares
-// each key with the one before. As every key must be higher, this proves both that the
-// records are in order and that no key occurs twice.
+// restoreRecords reads all records, up to and including the end record. Keys must be strictly
+// increasing, which also rules out duplicates.
 func (s *State) restoreRecords(in *checksumReader, format int) error {
 	var last request
 	var again []byte
@@ -167,7 +163,7 @@ func (s *State) restoreRecords(in *checksumReader, format int) error {
 		}
 		d := &decoder{b: payload}
 		if !seen && kind != recordHeader || seen && kind == recordHeader {
-			return fmt.Errorf("%w: header missing or repeated", ErrSnapshot)
+			return fmt.Errorf("%w: the header record is missing or repeated", ErrSnapshot)
 		}
 		switch kind {
 		case recordHeader:
@@ -197,7 +193,7 @@ func (s *State) restoreRecords(in *checksumReader, format int) error {
 			return s.restoreEnd(d)
 		}
 		if d.bad || len(d.b) > 0 || !bytes.Equal(again, payload) {
-			return fmt.Errorf("%w: record %q malformed", ErrSnapshot, kind)
+			return fmt.Errorf("%w: a record of kind %q is malformed", ErrSnapshot, kind)
 		}
 	}
 }
@@ -218,8 +214,7 @@ func (s *State) restoreSession(sess *session) {
 	}
 }
 
-// restoreRequest adds a request and counts it. It does not verify that everything fits
-// together; Check does that afterwards.
+// restoreRequest adds a request and counts it. Restore checks the invariants afterwards.
 func (s *State) restoreRequest(sess *session, req *request) error {
 	taken := (req.state == stateHolding || req.state == stateKept) && !s.restorePlace(req)
 	if taken {
@@ -347,13 +342,11 @@ func (in *checksumReader) end() error {
 // error if reading failed.
 func readFailure(at string, err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("%w: ended early (%s)", ErrSnapshot, at)
+		return fmt.Errorf("%w: ended early (while reading its %s)", ErrSnapshot, at)
 	}
 	return fmt.Errorf("read snapshot (%s): %w", at, err)
 }
 
-// answersHighest is the highest number of unacknowledged answers that a session can
-// have. From AnswersResumeMax answers on, no request adds a new one. But each of the
-// session's waits and holds, at most WaitsAndHoldsMax, can still end and become a gone
-// acquire, which counts as an answer.
+// answersHighest is the upper limit of a session's unacknowledged answers. New requests stop adding
+// answers at AnswersResumeMax, but each existing wait or hold can still end and add one.
 const answersHighest = command.AnswersResumeMax + command.WaitsAndHoldsMax

@@ -10,8 +10,8 @@ import (
 type State struct {
 	header
 	tables
-	// identities counts the sessions of each identity. It is an index, and no code may
-	// depend on the order of a walk through it.
+	// identities counts the sessions of each identity. No code may depend on its iteration order,
+	// which differs between replicas.
 	identities map[string]uint32
 	revoked    int
 	// timed is the number of holds with a minimum time that is not over.
@@ -19,11 +19,11 @@ type State struct {
 	// plains is the number of plain sessions.
 	plains int
 
-	// hashing says that sum and the hashes of sessions and requests are kept up to date. Until
-	// then they are all 0: see startHashing.
+	// hashing is true once startHashing has run. Until then, sum and all session and request hashes
+	// are 0.
 	hashing bool
-	// sum is the hash of all sessions and requests. It is the sum of their single
-	// hashes, so that it can be updated when they come and go in any order.
+	// sum is the sum of the hashes of all sessions and requests. A sum can be updated
+	// incrementally, in any order.
 	sum uint64
 	// dirty lists the sessions that the current entry changed. Their hashes are not
 	// part of sum until the entry is finished.
@@ -32,7 +32,7 @@ type State struct {
 	// view, so it must be copied before it is changed.
 	epoch  uint64
 	events []Event
-	// changes are those of the current entry.
+	// changes collects the lock changes of the entry being applied.
 	changes []Change
 }
 
@@ -45,13 +45,12 @@ func New() *State {
 	}
 }
 
-// Apply applies one log entry. data is a marshalled command.Entry, which the log holds
-// at index and stored there under term.
+// Apply applies one log entry. data is a marshalled command.Entry; index and term are its Raft
+// index and term.
 //
-// Indexes must rise. An entry at or below Index is void and changes nothing, so it is safe to apply
-// an entry again. An entry is also void if it cannot be decoded, is out of range, has another
-// format or was made under another term; it then changes nothing but Index. No input makes Apply
-// panic.
+// An entry at or below Index is skipped (Outcome.Void), so Apply is idempotent. An entry that
+// cannot be decoded, is too large, has an unknown format or was proposed in another term is skipped
+// too, but advances Index. No input makes Apply panic.
 func (s *State) Apply(index, term uint64, data []byte) Outcome {
 	out := Outcome{Index: index, Void: true}
 	if index <= s.index {
@@ -91,7 +90,7 @@ func decode(data []byte) *command.Entry {
 	return &e
 }
 
-// carryOut carries out one command and returns its result.
+// carryOut validates and executes one command.
 func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 	if command.KindVersion(c) > s.version {
 		return refuse(command.Code_CODE_UNKNOWN_KIND, "this command needs a higher cluster version")
@@ -138,7 +137,8 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 	}
 }
 
-// carryOutAttached carries out a command that names the attachment of a session.
+// carryOutAttached executes a session command that is valid only with the session's current
+// attachment number.
 func (s *State) carryOutAttached(c *command.Command) *command.Result {
 	sess := s.session(ID(c.Session))
 	if refusal := refuseUnlessAttached(sess, c); refusal != nil {
@@ -171,9 +171,9 @@ func (s *State) carryOutAttached(c *command.Command) *command.Result {
 	return ok()
 }
 
-// refuseUnlessAttached checks a command before it has any effect. Even its
-// acknowledgement must wait for this check, because a command that names another
-// attachment must not change the session (I8).
+// refuseUnlessAttached refuses a command unless its session exists and its attachment number is
+// current. Call it before anything else, even before recording acknowledgements: a command from a
+// superseded connection must not change the session (invariant I8).
 func refuseUnlessAttached(sess *session, c *command.Command) *command.Result {
 	if sess == nil {
 		return refuse(command.Code_CODE_NO_SESSION, "no such session: open a new one")
@@ -215,21 +215,21 @@ type HoldInfo struct {
 	Session     ID
 	Attachment  uint64
 	Incarnation uint64
-	// Seq names the hold in its session. For a plain hold it is an internal number,
-	// which can be used in one command only: a Release that has no sequence of its own
-	// (Command.Seq is 0).
+	// Seq is the sequence number of the hold's acquire. For a plain hold it is internal, and valid
+	// only in a Release whose Command.Seq is 0.
 	Seq      uint64
 	Token    uint64
 	Lock     string
 	TTLNanos uint64
 }
 
-// TimedHold is a hold with a minimum time, or a lock that is kept for the rest of one.
+// TimedHold is a lock whose minimum hold time is still running. Its holder may have released it
+// already.
 type TimedHold struct {
 	Lock       string
 	Token      uint64
 	LeastNanos uint64
-	// As far as the log says, Tenths of the minimum time are over, and then MoreNanos have passed.
+	// The log proves this much elapsed time: Tenths/10 of the minimum hold time, plus MoreNanos.
 	Tenths    uint32
 	MoreNanos uint64
 }
@@ -259,9 +259,7 @@ func (s *State) Timed(f func(TimedHold) bool) {
 // Revoked calls f for every revoked hold, sorted by lock, until f returns false. (The
 // holder of a revoked hold must give it up.) f must not call Apply.
 //
-// If there is any revoked hold, Revoked walks through the locks until it has found all
-// of them, which may mean every lock. So call it when a leadership starts, not for each
-// heartbeat.
+// Revoked may scan every lock, so call it when a leadership starts, not for each heartbeat.
 func (s *State) Revoked(f func(HoldInfo) bool) {
 	left := s.revoked
 	if left == 0 {

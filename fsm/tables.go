@@ -16,9 +16,9 @@ type tables struct {
 	locks    *btree.BTreeG[lock]
 	shares   *btree.BTreeG[*request]
 	queue    *btree.BTreeG[*request]
-	// extrasCount is the number of requests that have extras.
+	// extrasCount is the number of requests whose optional fields (request.ex) are set.
 	extrasCount int
-	// keys is nil in a View, because several goroutines may search there at once.
+	// keys is nil in a View, because concurrent readers cannot share search keys.
 	keys *keys
 }
 
@@ -80,8 +80,8 @@ func (t *tables) request(id ID, seq uint64) *request {
 	return req
 }
 
-// lock returns a lock with its holds. A lock that nobody holds is not stored, so it is
-// returned empty: it is free, and has no name.
+// lock returns a lock with its holds. For a free lock it returns the zero value, with an empty
+// name.
 func (t *tables) lock(name string) lock {
 	var hint *btree.PathHint
 	if t.keys != nil {
@@ -132,9 +132,8 @@ func (t *tables) nextWaiter(name string) *request {
 // queueStart returns a key that sorts before every wait for the lock.
 func queueStart(name string) *request { return &request{lock: name, priority: 1<<31 - 1} }
 
-// position returns the place of a wait in its lock's queue; 1 is granted next. For the
-// last wait of the queue, such as a new one, it is the lock's count of waiters. For any
-// other wait it takes two binary searches in the tree of all queues.
+// position returns a wait's position in its lock's queue; 1 is granted next. The last wait, usually
+// a new one, takes a fast path. Any other needs two binary searches.
 func (t *tables) position(wait *request) uint64 {
 	l := t.lock(wait.lock)
 	last, n := true, 0
@@ -149,7 +148,7 @@ func (t *tables) position(wait *request) uint64 {
 	return uint64(rankIn(t.queue, wait, queueLess)-rankIn(t.queue, queueStart(wait.lock), queueLess)) + 1
 }
 
-// rankIn counts the elements of a tree that sort before this one.
+// rankIn returns how many elements of the tree sort before the given request.
 func rankIn(tree *btree.BTreeG[*request], than *request, less func(a, b *request) bool) int {
 	return sort.Search(tree.Len(), func(i int) bool {
 		req, _ := tree.GetAt(i)
@@ -157,8 +156,8 @@ func rankIn(tree *btree.BTreeG[*request], than *request, less func(a, b *request
 	})
 }
 
-// standing describes an acquire: waiting and at which position, held and with which
-// token, or gone and why.
+// standing returns an acquire's status: waiting (with its position), held (with its token) or ended
+// (with the reason).
 func (t *tables) standing(req *request) *command.Standing {
 	st := &command.Standing{Seq: req.seq, Lock: req.lock}
 	switch req.state {
@@ -183,7 +182,6 @@ func (t *tables) holderOf(name string) *command.Holder {
 	return nil
 }
 
-// holder describes the holder of this hold.
 func (t *tables) holder(hold *request) *command.Holder {
 	ex := hold.extras()
 	h := &command.Holder{Token: hold.token, Mode: command.Mode(ex.mode), Permit: ex.number}

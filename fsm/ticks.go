@@ -2,15 +2,18 @@ package fsm
 
 import "github.com/raftlock/raftlock/fsm/command"
 
-// Ticks carry time from one leader to the next (design section 5). The leader logs them while a
-// plain session or a minimum time exists. Each plain renewal and each grant with a minimum time
-// stores the tick counter, which gives a new leader a lower limit for their age.
+// Ticks are periodic log entries from which a new leader learns how much time has passed (design
+// section 5). The leader logs them while any plain session or minimum hold time exists. Plain
+// renewals and grants with a minimum hold time store the tick count, which later gives a lower
+// limit for their age.
 
-// ticksUncounted is how many ticks after a command say nothing about its age. The first may have
-// been proposed before the command was applied, and the second may follow the first at once.
+// ticksUncounted is how many ticks after a command are ignored when computing its age, because they
+// prove no elapsed time. The first tick may have been proposed before the command was applied, and
+// the second may follow immediately.
 const ticksUncounted = 2
 
-// ticksCountedMax is more ticks than any lease or minimum time lasts. It keeps ages from overflowing.
+// ticksCountedMax caps the tick count in an age, to prevent overflow. It exceeds any lease or
+// minimum hold time.
 const ticksCountedMax = 2 * command.TTLNanosMax / command.TickNanos
 
 // NeedsTicks reports whether the leader has to log ticks now.
@@ -28,14 +31,14 @@ func (s *State) LeaseAgeNanos(id ID) uint64 {
 	return s.ageNanos(max(sess.renewedAt, s.allRenewedAt))
 }
 
-// ageNanos returns a lower limit for the time since a command that stored this counter.
+// ageNanos returns a lower limit for the time since the tick counter had the value stored.
 func (h *header) ageNanos(stored uint64) uint64 {
 	ticks := h.ticks - stored
 	ticks -= min(ticks, ticksUncounted)
 	return min(ticks, ticksCountedMax) * command.TickNanos
 }
 
-// renewAll makes every plain session count as renewed now. It is for a state that may have lost
-// the end of its log, and so a renewal on which a holder relies. Minimum times keep their age,
-// because nothing renews them.
+// renewAll makes every plain session count as renewed now. A recovery needs this, because the lost
+// tail of the log may contain a renewal on which a holder relies. Minimum hold times are never
+// renewed, so they keep their age.
 func (h *header) renewAll() { h.allRenewedAt = h.ticks }

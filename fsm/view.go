@@ -6,9 +6,9 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// View is the state as it was at one index. It never changes, so any number of
-// goroutines may read it while further entries are applied. It keeps everything that it
-// shows in memory, so drop it when you are done.
+// View is the state as it was at one index. It never changes, so any number of goroutines may read
+// it while further entries are applied. It keeps that version of the state from being
+// garbage-collected, so drop it when you are done.
 type View struct {
 	header
 	tables
@@ -25,14 +25,14 @@ func (s *State) View() *View {
 // is free.
 type LockInfo struct {
 	Lock string
-	// Holder has the session, the agent, the token and the owner of the hold. If the lock has
-	// several holders, it is one of them. If its session is empty, nobody uses the lock any more,
-	// and it is kept for the rest of its minimum time.
+	// Holder has the session, the agent, the token and the owner of the hold. For a lock with
+	// several holders it describes one of them. Its session is empty if the lock has no holder but
+	// stays taken for its minimum hold time.
 	Holder *command.Holder
 	// Holders is the number of holders. If there are several, HeldBy has them all.
 	Holders uint64
 	HeldBy  []*command.Holder
-	// Seq names the hold in its session.
+	// Seq is the sequence number of the hold's acquire.
 	Seq   uint64
 	Plain bool
 	// Identity is the user whose process opened the session, as its agent names it. The
@@ -126,7 +126,7 @@ const sessionsPage = 64
 type SessionFilter struct {
 	// Agent is the name of the agent that the sessions are attached to.
 	Agent string
-	// NotIncarnation excludes the sessions that are attached to this incarnation. 0
+	// NotIncarnation excludes the sessions attached to this incarnation (one run) of the agent. 0
 	// excludes none.
 	NotIncarnation uint64
 	// After selects only sessions with a higher id. nil starts with the first session.
@@ -137,8 +137,8 @@ type SessionFilter struct {
 }
 
 // Sessions returns the sessions that f selects, sorted by id. If next is not nil, there may be
-// more: set After to next to get the following page. The search for one page is limited. So a page
-// may have fewer sessions than the limit, or even none, although next is set.
+// more: set After to next to get the following page. Each call scans a limited number of sessions,
+// so a page may be short or empty although next is set.
 func (v *View) Sessions(f SessionFilter) (page []SessionInfo, next *ID) {
 	limit := f.Limit
 	if limit <= 0 || limit > sessionsPage {
@@ -172,9 +172,8 @@ const (
 	listMax     = 1000
 	// listScan is the highest number of locks that are examined for one page.
 	listScan = 1 << 16
-	// listBytes limits the size of a page, as computed by pageBytes. A page is sent as one frame of
-	// a link. Agents also keep pages in memory while their callers read slowly, one page for each
-	// such caller.
+	// listBytes limits the size of a page, as computed by pageBytes. A page must fit into one frame
+	// between agents, and an agent buffers one page for each slow caller.
 	listBytes = 256 << 10
 )
 
@@ -198,9 +197,8 @@ type Filter struct {
 }
 
 // List returns the locks that f selects, sorted by name. If next is not empty, there may be more:
-// set After to next to get the following page. Both the search for one page and the page's size in
-// bytes are limited. So a page may have fewer locks than the limit, or even none, although next is
-// set.
+// set After to next to get the following page. Each call limits the locks scanned and the bytes
+// returned, so a page may be short or empty although next is set.
 func (v *View) List(f Filter) (page []LockInfo, next string) {
 	limit := f.Limit
 	if limit <= 0 {
@@ -230,8 +228,8 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 	return page, next
 }
 
-// pageBytes returns an estimate of the bytes that a lock needs in the frame of a page.
-// The real number is never higher. In memory the lock needs about as much.
+// pageBytes returns an upper estimate of a lock's encoded size in a page. Its size in memory is
+// similar.
 func pageBytes(i LockInfo) int {
 	const (
 		lock = 128
@@ -275,9 +273,8 @@ func hasPairs(have []pair, want []*command.Pair) bool {
 	return true
 }
 
-// Matches reports whether name matches a pattern with "*" and "?". On a mismatch it
-// goes back to the last "*" only. So its time grows at most with the product of the two
-// lengths, and never exponentially.
+// Matches reports whether name matches a pattern with "*" and "?". It backtracks only to the last
+// "*", so it takes O(len(pattern) * len(name)) time.
 func Matches(pattern, name string) bool {
 	p, n := []rune(pattern), []rune(name)
 	i, j, star, from := 0, 0, -1, 0

@@ -9,10 +9,9 @@ import (
 // largest Duration. base is when the leader last received a renewal for the session. With base 100
 // s and a TTL of 10 s, the result is 110.1 s.
 //
-// The lease promises only that the holder deadline comes before the leader deadline. That holds if
-// every clock runs within 1% of true time. The leader deadline is then at least one TTL of true
-// time after base. The holder deadline is at most 0.98/0.99 TTL of true time after the renewal was
-// sent, and it was sent no later than base.
+// The holder deadline comes before the leader deadline if every clock drifts by at most 1%. In true
+// time, the leader deadline is at least one TTL after the renewal arrived, and the holder deadline
+// is at most 0.98/0.99 TTL after the renewal was sent.
 func Deadline(base, ttl time.Duration) time.Duration {
 	return addCapped(base, span(ttl))
 }
@@ -24,7 +23,7 @@ func HolderDeadline(sent, ttl time.Duration) time.Duration {
 	return addCapped(sent, ttl-ttl/50-min(ttl%50, 1))
 }
 
-// span returns the time from base to the leader deadline.
+// span returns 1.01 TTL, rounded up: the time from a renewal to the leader deadline.
 func span(ttl time.Duration) time.Duration {
 	return addCapped(ttl, ttl/100+min(ttl%100, 1))
 }

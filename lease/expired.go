@@ -14,7 +14,8 @@ type Expired struct {
 }
 
 // Expired returns the sessions whose deadline is before now: the oldest first, then by id, and at
-// most `limit` of them. It leaves out the sessions that are ending. It changes nothing.
+// most `limit` of them. It skips sessions whose end is being proposed (BeginEnd). It changes
+// nothing.
 func (t *Table) Expired(now time.Duration, limit int) []Expired {
 	var found []Expired
 	w := walk{until: t.toStored(now)}
@@ -84,9 +85,8 @@ func (t *Table) Next() (next time.Duration, ok bool) {
 	return t.toClock(next), true
 }
 
-// walk goes through heaps in order of deadline, without removing anything from them.
-// After an item has been visited, its children in the heap are next. The heap of
-// groups contains groups, and each group is itself a heap of sessions.
+// walk traverses heaps in deadline order without modifying them: visiting an item queues its two
+// child nodes. It descends from the heap of groups into each group's heap of sessions.
 type walk struct {
 	until time.Duration
 	next  heap[step]
@@ -101,9 +101,8 @@ type step struct {
 	s     *session
 }
 
-// before puts groups before sessions with the same deadline. So all sessions with one
-// deadline are known before the first of them is returned, and they can be returned
-// in the order of their ids.
+// before orders groups before sessions with the same deadline, so that all sessions with that
+// deadline are queued first and then returned sorted by id.
 func (c step) before(o step) bool {
 	switch {
 	case c.d != o.d:
@@ -134,7 +133,7 @@ func (w *walk) visitGroup(in *heap[*group], i int) {
 	}
 }
 
-// holdAt is a hold to visit, and its place in the heap.
+// holdAt is a hold to visit, with its index in the heap.
 type holdAt struct {
 	hold  *hold
 	place int

@@ -10,16 +10,16 @@ import (
 type group struct {
 	incarnation uint64
 	gone        bool
-	// base is when the last heartbeat arrived.
+	// base is the arrival time of the link's last heartbeat.
 	base time.Duration
-	// heartbeats counts the heartbeats, so that a session can record which one left it out.
+	// heartbeats counts the link's heartbeats; session.excepted refers to this count.
 	heartbeats uint64
-	// members are the sessions that share base. They are ordered by TTL.
+	// members are the sessions whose deadline is computed from the last heartbeat, ordered by TTL.
 	members heap[*session]
-	// waiting are the confirmed sessions that still have a deadline of their own. They were
-	// confirmed after the last heartbeat, or that heartbeat left them out, or their TTL has changed
-	// since, or their own deadline is the later one (see regroup). The next heartbeat checks each
-	// of them.
+	// waiting are the link's sessions that still have an individual deadline. The next heartbeat
+	// tries to make them members (see regroup). A session is here if it was just confirmed, was
+	// excluded from the last heartbeat, has a new TTL, or has a later deadline than the group would
+	// give it.
 	waiting []*session
 	place   int
 }
@@ -53,9 +53,8 @@ func (g *group) removeWaiting(s *session) {
 }
 
 // Confirm makes the heartbeats of an agent renew a session, starting with the next heartbeat that
-// arrives. Call it when the session has been answered on that agent's link: in a reconcile page, or
-// with the answer to an open or resume. The session's base does not change until that next
-// heartbeat.
+// arrives. Call it after answering the session's open, resume or reconcile on that agent's link.
+// Confirm itself does not move the deadline.
 //
 // Confirm returns false if the session is unknown, is ending, or is attached
 // elsewhere. A plain session is never confirmed.
@@ -83,12 +82,11 @@ func (t *Table) Confirm(id ID, attachment, incarnation uint64) bool {
 	return true
 }
 
-// Beat handles a heartbeat that arrives on an agent's link. It sets the base of every session that
-// is confirmed there to now, except the sessions in the list except.
+// Beat handles a heartbeat that arrives on an agent's link. It renews every session confirmed on
+// that link, apart from those listed in except.
 //
-// Each heartbeat brings the complete list. So if a session was in the last list and is not in this
-// one, this heartbeat renews it again. Sessions in the list that are not confirmed on this link are
-// ignored.
+// except applies to this heartbeat only: a session that the previous heartbeat excluded is renewed
+// unless it is listed again. Ids that are not confirmed on this link are ignored.
 func (t *Table) Beat(incarnation uint64, now time.Duration, except []ID) {
 	now = t.toStored(now)
 	g := t.links[incarnation]
@@ -106,8 +104,8 @@ func (t *Table) Beat(incarnation uint64, now time.Duration, except []ID) {
 	t.regroup(g)
 }
 
-// exceptFromBeat gives the members of g that a heartbeat leaves out a deadline of their own,
-// computed from the base of the last heartbeat.
+// exceptFromBeat freezes the deadlines of the listed sessions, so that the current heartbeat does
+// not renew them.
 func (t *Table) exceptFromBeat(g *group, ids []ID) {
 	for _, id := range ids {
 		s := t.sessions[id]
@@ -119,10 +117,9 @@ func (t *Table) exceptFromBeat(g *group, ids []ID) {
 	}
 }
 
-// regroup moves the sessions that waited for this heartbeat into the group. A session goes on
-// waiting if its own deadline is later than the one it would have in the group, because a deadline
-// never moves back. This happens when clock readings arrive out of order, when a shift was longer
-// than the pause, or when the session had a longer TTL before.
+// regroup makes the sessions in g.waiting members of the group, which renews them. It skips those
+// that the heartbeat excluded, and those whose deadline would move earlier. The latter happens
+// after out-of-order clock readings, a Shift longer than the actual pause, or a TTL reduction.
 func (t *Table) regroup(g *group) {
 	for i := len(g.waiting) - 1; i >= 0; i-- {
 		s := g.waiting[i]
@@ -135,8 +132,8 @@ func (t *Table) regroup(g *group) {
 	}
 }
 
-// Unlink ends an agent's link. No session counts as confirmed on it any more, and
-// each session keeps its present deadline.
+// Unlink records that an agent's link has closed. Its sessions keep their deadlines, but heartbeats
+// renew them only after another Confirm.
 func (t *Table) Unlink(incarnation uint64) {
 	g := t.links[incarnation]
 	if g == nil {
@@ -144,8 +141,7 @@ func (t *Table) Unlink(incarnation uint64) {
 	}
 	delete(t.links, incarnation)
 	g.gone = true
-	// The waiting sessions have deadlines of their own already. They may keep their
-	// pointer to this group.
+	// The sessions in g.waiting need no update: they already have individual deadlines.
 }
 
 // joinGroup makes a session a member of its group. The session must not be in any heap.
@@ -160,9 +156,8 @@ func (t *Table) joinGroup(s *session) {
 	}
 }
 
-// leaveGroup takes a member out of its group's heap and gives it a deadline of its own, at the same
-// time as before. s.group still points to the group. The caller decides whether the session waits
-// there for the next heartbeat.
+// leaveGroup turns a member's group deadline into an equal individual deadline. s.group stays set:
+// the caller must clear it or add the session to the group's waiting list.
 func (t *Table) leaveGroup(s *session) {
 	g, d := s.group, s.deadline()
 	if g.members.len() == 1 {
@@ -178,7 +173,8 @@ func (t *Table) leaveGroup(s *session) {
 	t.ungrouped.push(s)
 }
 
-// unconfirm ends the confirmation of a session that has a deadline of its own.
+// unconfirm undoes Confirm, so that heartbeats no longer renew the session. The session must not be
+// in its group's members heap.
 func (t *Table) unconfirm(s *session) {
 	if s.group != nil {
 		s.group.removeWaiting(s)

@@ -1,14 +1,14 @@
 package lease
 
-// item is an element of a heap. before defines the order. The heap calls setPlace to
-// tell the item its place.
+// item is an element of a heap. before defines the order. The heap calls setPlace to tell the item
+// its index.
 type item[T any] interface {
 	before(T) bool
 	setPlace(place int)
 }
 
-// heap is a binary heap in which each item knows its own place. So any item can be
-// moved or removed, and the slice can be read in order without removing anything.
+// heap is a binary min-heap whose items know their index, so that any item can be updated or
+// removed in O(log n).
 type heap[T item[T]] struct{ items []T }
 
 func (h *heap[T]) len() int { return len(h.items) }
@@ -19,7 +19,7 @@ func (h *heap[T]) push(x T) {
 	h.moveUp(len(h.items) - 1)
 }
 
-// remove takes out the item at place i and returns it.
+// remove takes out the item at index i and returns it.
 func (h *heap[T]) remove(i int) T {
 	x, last := h.items[i], len(h.items)-1
 	h.swap(i, last)
@@ -32,7 +32,7 @@ func (h *heap[T]) remove(i int) T {
 	return x
 }
 
-// fix restores the order after the item at place i changed.
+// fix restores the order after the item at index i changed.
 func (h *heap[T]) fix(i int) {
 	if !h.moveDown(i) {
 		h.moveUp(i)

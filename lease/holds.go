@@ -12,15 +12,14 @@ type Hold struct {
 	Seq, Token uint64
 }
 
-// hold is a revoked hold with its deadline. While its release is being proposed, its
-// place is none.
+// hold is a revoked hold with its deadline. It is in no heap while its release is being proposed.
 type hold struct {
 	Hold
 	d     time.Duration
 	place int
 }
 
-// none is the place of an item that is in no heap.
+// none is the heap index of an item that is in no heap.
 const none = -1
 
 func (h *hold) before(o *hold) bool {

@@ -2,14 +2,14 @@ package lease
 
 import "time"
 
-// Process says whether the process of a session lives, as far as the leader knows. The numbers
-// are those of raftlock.v1.Process.
+// Process is the leader's view of whether a session's process is alive. The values equal
+// raftlock.v1.Process's.
 type Process uint8
 
 const (
-	// ProcessUnknown: the session is plain, or unknown.
+	// ProcessUnknown: the session is unknown, or belongs to a plain lock and has no process.
 	ProcessUnknown Process = iota
-	// ProcessRunning: the heartbeats of the session's agent renew it.
+	// ProcessRunning: the agent's heartbeats are renewing the session.
 	ProcessRunning
 	// ProcessSilent: the agent's last heartbeat left the session out, because its process does not
 	// answer the agent.
@@ -29,7 +29,7 @@ func (t *Table) Process(id ID, now time.Duration) Process {
 	case s.group != nil && s.group.heartbeats > 0 && s.excepted == s.group.heartbeats:
 		return ProcessSilent
 	case s.deadline()-t.toStored(now) < s.ttl/2:
-		// Agents renew a session much more often than that.
+		// Less than half the TTL is left, so the agent has missed several heartbeats.
 		return ProcessUnreachable
 	}
 	return ProcessRunning

@@ -11,25 +11,23 @@ type ID = [16]byte
 // Table holds the deadlines of one leadership. Use New to make one; the zero value
 // does not work.
 //
-// Most sessions are members of a group: the group of the link on which they were confirmed. All
-// members share one base, the arrival of the last heartbeat on that link. A session has a deadline
-// of its own, and is in no group, if no heartbeat has renewed it yet, if its TTL has just changed,
-// if the last heartbeat left it out, or if it is plain.
+// Sessions are grouped by their agent's link, so that a heartbeat renews a whole group by updating
+// one timestamp. A session has an individual deadline instead if no heartbeat has renewed it yet,
+// its TTL has just changed, the last heartbeat excluded it, or it is plain.
 type Table struct {
 	sessions map[ID]*session
-	// ungrouped has the sessions with a deadline of their own, ordered by it. Sessions
-	// that are ending are in no heap.
+	// ungrouped has the sessions with an individual deadline, earliest first. Sessions whose end is
+	// being proposed are in no heap.
 	ungrouped heap[*session]
-	// links has the group of each agent's current link. The group is made when the
-	// first session is confirmed on that link.
+	// links maps an agent's incarnation to the group of its current link. The first Confirm on the
+	// link creates the group.
 	links map[uint64]*group
 	// groups has the groups that have members, ordered by their earliest deadline.
 	// Groups whose link has ended are included.
 	groups heap[*group]
 	holds  holds
-	// shift is how far all deadlines have been moved in total. Times stored in the
-	// table are smaller than clock readings by this amount. Only the methods
-	// toStored and toClock convert between the two.
+	// shift is the sum of all Shift calls. Stored times are clock times minus shift; toStored and
+	// toClock convert between them.
 	shift time.Duration
 }
 
@@ -38,18 +36,16 @@ type session struct {
 	attachment  uint64
 	incarnation uint64
 	ttl         time.Duration
-	// For a session in no group, d is its deadline. For a member, d is the time
-	// from the group's base to the deadline. In both cases it orders the heap that
-	// the session is in.
+	// d is the session's heap key: its deadline, or for a group member the time from the last
+	// heartbeat to its deadline.
 	d time.Duration
-	// place is the session's place in that heap.
+	// place is the session's index in its heap.
 	place int
-	// group is the group of the link on which the session was confirmed. The
-	// confirmation is valid as long as that link exists.
+	// group is the group of the link whose heartbeats renew the session (see Confirm), or nil.
 	group  *group
 	member bool
-	// waiting is the session's place in group.waiting. excepted is the number of the last heartbeat
-	// on that link that left it out.
+	// waiting is the session's index in group.waiting. excepted is the number of the last heartbeat
+	// that excluded the session.
 	waiting  int
 	excepted uint64
 	ending   bool
@@ -84,12 +80,12 @@ func (t *Table) toStored(now time.Duration) time.Duration { return now - t.shift
 func (t *Table) toClock(d time.Duration) time.Duration { return addCapped(d, t.shift) }
 
 // Open adds a session that was opened or resumed, and each session that a new leadership finds in
-// the state. Its base is now, which may lie in the past for a plain session of a former leadership.
-// An incarnation of 0 means that the session is plain.
+// the state. The lease counts from now, which may be a past time for a plain session inherited from
+// an earlier leader. incarnation is 0 for a plain session.
 //
-// If the session is known already, it moves to the given attachment. It is then neither confirmed
-// nor ending: an end that was proposed names the former attachment, so the resume has made it void.
-// The leader deadline does not move back.
+// A known session moves to the given attachment and needs a new Confirm. Any BeginEnd is undone,
+// because the state machine will refuse an end with the old attachment number. The leader deadline
+// never moves earlier.
 func (t *Table) Open(id ID, attachment, incarnation uint64, ttl, now time.Duration) {
 	s, d := t.sessions[id], Deadline(t.toStored(now), ttl)
 	if s == nil {
@@ -103,12 +99,11 @@ func (t *Table) Open(id ID, attachment, incarnation uint64, ttl, now time.Durati
 	s.attachment, s.incarnation, s.ttl = attachment, incarnation, ttl
 }
 
-// Renew renews a plain session, because its holder or waiter has asked again. Its base is now. The
-// leader deadline never moves back, even if the new TTL is smaller. So if several processes use one
-// owner name, none of them can shorten what another one was promised.
+// Renew restarts a plain session's lease at now. The leader deadline never moves earlier, even with
+// a smaller TTL, so processes that share an owner name cannot shorten each other's lease.
 //
-// Renew returns true if the answer to the request may rely on the leader deadline. It returns false
-// if the session is unknown, is attached to an agent, or is ending (see MayEnd).
+// Renew returns false, and renews nothing, if the session is unknown, is not plain, or its end is
+// being proposed (see MayEnd).
 func (t *Table) Renew(id ID, ttl, now time.Duration) bool {
 	s := t.sessions[id]
 	if s == nil || s.incarnation != 0 {
@@ -123,13 +118,12 @@ func (t *Table) Renew(id ID, ttl, now time.Duration) bool {
 	return true
 }
 
-// ChangeTTL is for a session whose TTL the log has changed. Its base is now. With a smaller TTL,
-// the leader deadline may move back. This is safe: before the holder asked for the change, it
-// lowered the holder deadline to 0.98 of the new TTL after it sent its last confirmed renewal, and
-// base is not earlier than that renewal.
+// ChangeTTL applies a committed TTL change, and restarts the session's lease at now. A smaller TTL
+// may move the leader deadline earlier. That is safe, because the holder shortens its own deadline
+// to fit the new TTL before it requests the change.
 //
-// ChangeTTL returns true if the answer to the request may rely on the leader deadline. It returns
-// false if the session is unknown or is ending (see MayEnd).
+// ChangeTTL returns false, and leaves the deadline unchanged, if the session is unknown or its end
+// is being proposed (see MayEnd).
 func (t *Table) ChangeTTL(id ID, ttl, now time.Duration) bool {
 	s := t.sessions[id]
 	if s == nil {
@@ -154,10 +148,9 @@ func (t *Table) Remove(id ID) {
 	}
 }
 
-// BeginEnd stops all renewals of a session, because its end is about to be proposed. The session
-// keeps its deadline, but is no longer a member of a group, and Expired does not return it again.
-// The caller must tell the agent on its link, before it answers any later heartbeat. BeginEnd
-// returns false if the session is unknown or is ending already.
+// BeginEnd marks a session as ending before its expiry is proposed: nothing renews it, and Expired
+// no longer returns it. The caller must queue the session's end notice before any later heartbeat
+// answer to its agent. BeginEnd returns false if the session is unknown or already ending.
 func (t *Table) BeginEnd(id ID) bool {
 	s := t.sessions[id]
 	if s == nil || s.ending {
@@ -168,21 +161,19 @@ func (t *Table) BeginEnd(id ID) bool {
 	return true
 }
 
-// MayEnd reports whether the end of an ending session may still be logged. Ask when
-// the turn of the proposed end has come.
+// MayEnd reports whether a session's expiry, begun with BeginEnd, is still safe to log. Call it
+// when the proposal leaves the queue.
 //
-// The reason: after BeginEnd was called, the log may have renewed the session. ChangeTTL or Renew
-// returned false then, and the leader deadline did not move, but the holder received the answer and
-// moved the holder deadline. In that case the caller must withdraw the end and then call CancelEnd.
+// A renewal or TTL change may have been committed since BeginEnd. Its answer extended the holder
+// deadline but not the leader deadline, so the caller must withdraw the expiry and call CancelEnd.
 func (t *Table) MayEnd(id ID) bool {
 	s := t.sessions[id]
 	return s != nil && s.ending && !s.disputed
 }
 
-// CancelEnd undoes BeginEnd. Call it when the end is known not to have been logged, and
-// can never be logged later. The base is now, so that an agent that was told about
-// the ending has time to reconcile. Until it has done so, the session is not
-// confirmed.
+// CancelEnd undoes BeginEnd. Call it only when the proposed end is certain never to be committed.
+// The lease restarts at now, to give the agent time to reconcile. Heartbeats renew the session
+// again after the next Confirm.
 func (t *Table) CancelEnd(id ID, now time.Duration) {
 	s := t.sessions[id]
 	if s == nil || !s.ending {
@@ -202,8 +193,8 @@ func (t *Table) Deadline(id ID) (time.Duration, bool) {
 	return t.toClock(s.deadline()), true
 }
 
-// Shift moves every deadline later by gap. It is for a pause of the leader itself, during which it
-// could read no heartbeats. If gap is negative, Shift does nothing.
+// Shift moves every deadline later by gap. It compensates for a pause of the leader, during which
+// no heartbeats were read. If gap is negative, Shift does nothing.
 func (t *Table) Shift(gap time.Duration) {
 	if gap <= 0 {
 		return
@@ -214,8 +205,8 @@ func (t *Table) Shift(gap time.Duration) {
 // Len returns the number of sessions, including those that are ending.
 func (t *Table) Len() int { return len(t.sessions) }
 
-// setOwnDeadline gives a session a deadline of its own, d. If the session is confirmed, it then
-// waits for the next heartbeat to take it back into the group.
+// setOwnDeadline gives a session the individual deadline d. A group member leaves its group until a
+// later heartbeat takes it back.
 func (t *Table) setOwnDeadline(s *session, d time.Duration) {
 	if s.member {
 		t.leaveGroup(s)
@@ -241,7 +232,7 @@ func (t *Table) removeFromHeaps(s *session) {
 	t.ungrouped.remove(s.place)
 }
 
-// undoEnding puts an ending session back into the heap of ungrouped sessions.
+// undoEnding clears the state that BeginEnd set, so that Expired can find the session again.
 func (t *Table) undoEnding(s *session) {
 	if s.ending {
 		s.ending, s.disputed = false, false

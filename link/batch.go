@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// ErrTooLarge is wrapped by the error of a Send if one of its frames is too large for any
-// batch. Nothing of that Send was sent.
+// ErrTooLarge is wrapped by Send's error if a frame exceeds MessageBytesMax. No frame of that call
+// was sent.
 var ErrTooLarge = errors.New("frame too large")
 
 // split divides frames into batches that respect the limits, and keeps their order.
@@ -34,8 +34,8 @@ func split[F proto.Message](frames []F) ([][]F, error) {
 	return batches, nil
 }
 
-// checkBatch checks a received batch before it is passed on. greeting says that the batch
-// has a hello or a welcome, which only the first message of a link may have.
+// checkBatch checks a received batch before it is passed on. greeting is true if the batch has a
+// Hello or Welcome, which only a link's first message may have.
 func checkBatch[F any](frames []F, greeting bool, check func(F) error) error {
 	if greeting {
 		return fmt.Errorf("%w: only the first message of a link may have a hello or a welcome", ErrInvalid)

@@ -23,8 +23,8 @@ var ErrClosed = errors.New("link closed")
 // DialFunc connects to an address.
 type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
-// Client implements Network with gRPC. Each link has its own connection, so that
-// questions never wait behind frames.
+// Client implements Network with gRPC. Each link has its own connection, so that Ask calls never
+// queue behind a link's traffic.
 type Client struct {
 	dial  DialFunc
 	peers *peers
@@ -78,13 +78,12 @@ func (c *Client) startCall() bool {
 	return true
 }
 
-// Ask sends one question and waits for its answer until ctx ends. If the address refuses
-// the connection, Ask fails at once. After a quarter of a second at most, another Ask
-// tries the address again. Questions are safe to repeat.
+// Ask makes one unary RPC and waits for the answer until ctx ends. If the connection is refused,
+// Ask fails at once; the reconnect backoff is at most about 250 ms. Ask is safe to retry.
 //
-// The error wraps the error of ctx if that ended the call. It wraps ErrInvalid if the
-// other agent found the question invalid, ErrClosed after Close, and ErrBusy if too many
-// other addresses are being asked.
+// The error wraps the error of ctx if that ended the call. It wraps ErrInvalid if the other agent
+// found the question invalid, ErrClosed after Close, and ErrBusy if the connection pool is full and
+// busy.
 func (c *Client) Ask(ctx context.Context, addr string, q *linkpb.Question) (*linkpb.Answer, error) {
 	if !c.startCall() {
 		return nil, fmt.Errorf("ask %s: %w", addr, ErrClosed)
@@ -118,7 +117,7 @@ func (c *Client) Connect(ctx context.Context, addr string) error {
 	return nil // the host accepted the connection; a failed handshake does not matter
 }
 
-// translateError wraps gRPC's error in the error that callers compare with.
+// translateError wraps a gRPC error in the matching sentinel, for errors.Is.
 func (c *Client) translateError(err error) error {
 	c.mu.Lock()
 	closed := c.closed
@@ -215,7 +214,7 @@ type upConn struct {
 
 	once   sync.Once
 	closed chan struct{}
-	// why is set before closed is closed, and must be read only after that.
+	// why is the reason for closing. Read it only after the channel closed is closed.
 	why error
 }
 
@@ -287,8 +286,8 @@ func (u *upConn) end(why error) {
 	u.client.removeLink(u)
 }
 
-// streamError translates an error of the stream. If this end was closed before, the error
-// is the reason for that. Otherwise it is what the other end or the transport reported.
+// streamError translates an error of the stream. After a local close it returns the reason for the
+// close. Otherwise it wraps the error from the peer or the transport.
 func (u *upConn) streamError(err error) error {
 	select {
 	case <-u.closed:

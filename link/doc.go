@@ -1,8 +1,8 @@
-// Package link is the peer port, through which agents talk to each other. Every agent
-// keeps one link to the leader: a bidirectional stream that carries frames in batches. An
-// agent also asks other agents single questions, for example for their Raft term, or for
-// a promise to join a list of founding members. Raft uses the same port. Its connections
-// begin with four bytes that tell them apart (Protocol).
+// Package link is the peer port, through which agents talk to each other. Every agent keeps one
+// link to the leader: a bidirectional stream that carries frames in batches. Agents also make unary
+// RPCs to each other ("questions"), for example to get a Raft term or to agree on the members of a
+// new cluster. Raft uses the same port. Its connections begin with four bytes that tell them apart
+// (Protocol).
 //
 // The rest of the tree sees only the interfaces in link.go, and Outbox, which queues the
 // frames for one end of a link. Client and Serve implement the interfaces with gRPC. A
@@ -31,13 +31,13 @@
 // It does not promise that an answer comes from the agent that was asked, because
 // addresses are reused. So the caller must compare the ids in the answer.
 //
-// It does not decide who may connect: the functions that it is given for dialling and for
-// new connections do that. A peer that may connect can make an agent use much memory: 4 MiB
-// for each call, 1024 calls on each connection, and any number of connections.
+// It does not authenticate peers: the caller's dial and accept functions do. A peer that may
+// connect can make an agent use much memory: 4 MiB for each call, 1024 calls on each connection,
+// and any number of connections.
 //
 // Text in a frame that is not UTF-8 closes the link, so check text where it enters the agent.
 //
-// This package does not know what a frame means.
+// The package does not interpret frames.
 //
 // # Goroutines
 //

@@ -7,9 +7,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// ErrInvalid is wrapped by the errors of the Check functions, and by the error of a Recv
-// that found an invalid frame. The other end has made a mistake, or runs another version.
-// It does not help to send the same again.
+// ErrInvalid is wrapped by the errors of the Check functions, and by the error of a Recv that found
+// an invalid frame. The peer has a bug or runs an incompatible version, so a retry does not help.
 var ErrInvalid = errors.New("invalid frame")
 
 const nameBytesMax = 255
@@ -30,7 +29,7 @@ func checkHello(h *linkpb.Hello) error {
 	case h.VersionMin == 0 || h.VersionMin > h.VersionMax:
 		return fmt.Errorf("%w: hello has an invalid range of versions: %d to %d", ErrInvalid, h.VersionMin, h.VersionMax)
 	case h.Incarnation == 0:
-		return fmt.Errorf("%w: hello without an incarnation", ErrInvalid)
+		return fmt.Errorf("%w: hello: the agent's incarnation (its random id for this run) must not be 0", ErrInvalid)
 	case len(h.Agent) == 0 || len(h.Agent) > nameBytesMax:
 		return fmt.Errorf("%w: hello: the agent name must have 1 to %d bytes, got %d", ErrInvalid, nameBytesMax, len(h.Agent))
 	case len(h.ClusterId) > nameBytesMax:
@@ -39,9 +38,9 @@ func checkHello(h *linkpb.Hello) error {
 	return nil
 }
 
-// CheckUp returns an error if a frame must not be sent to the leader. In a command it
-// checks only the session's id. The state machine checks the rest, and answers: a command
-// of a kind that this version does not know must not end the whole link.
+// CheckUp returns an error if a frame must not be sent to the leader. Of a command, it checks only
+// the session id. The state machine validates the rest and answers with a refusal, so that an
+// unknown command does not close the link.
 func CheckUp(f *Up) error {
 	switch f := f.GetFrame().(type) {
 	case *linkpb.Up_Beat:

@@ -22,8 +22,8 @@ const (
 	MessageBytesMax = 4 << 20
 
 	// streamWindow is how many bytes may be in flight on one stream, and connWindow on one
-	// connection. They are fixed, because gRPC's own estimate needs a ping and its answer for
-	// nearly every message. On a link, that would be most of the cost.
+	// connection. The windows are static because gRPC's dynamic sizing (BDP estimation) sends a
+	// ping for nearly every message, which would dominate a link's cost.
 	streamWindow = 256 << 10
 	connWindow   = 512 << 10
 
@@ -42,8 +42,7 @@ const (
 	helloTimeout = 5 * time.Second
 	// undecidedMax is the maximum number of connections whose protocol is not known yet.
 	undecidedMax = 128
-	// backlogMax is the maximum number of connections whose protocol is known and that wait to be
-	// accepted, for each protocol.
+	// backlogMax limits, for each protocol, the identified connections that wait for Accept.
 	backlogMax = 64
 
 	// pingAfter is how long a connection may be silent before it is tested with a ping,
@@ -53,9 +52,8 @@ const (
 	pingTimeout = 5 * time.Second
 )
 
-// redial is how gRPC connects again to an address that refused or did not answer. It
-// gives up an attempt after one second. If a packet of that attempt was lost, a new
-// attempt gets through sooner than TCP sends the lost packet again.
+// redial is gRPC's reconnect backoff and connect timeout. The timeout is only one second, because
+// after packet loss a new attempt is faster than TCP's retransmission.
 var redial = struct {
 	backoff backoff.Config
 	attempt time.Duration

@@ -7,7 +7,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// The frames of a link, under the names that other packages use.
+// Aliases for the frame types, for use by other packages.
 type (
 	// Up is a frame from an agent to the leader.
 	Up = linkpb.Up
@@ -15,8 +15,8 @@ type (
 	Down = linkpb.Down
 )
 
-// ErrRefused is wrapped by the error of a Dial if the other agent refused the link. The
-// Welcome that Dial returns with it has the reason.
+// ErrRefused is wrapped by the error of a Dial if the other agent refused the link. The reason is
+// in the Welcome that Dial also returns.
 var ErrRefused = errors.New("link refused")
 
 // Network is how an agent reaches the peer ports of other agents. In production it is
@@ -57,8 +57,8 @@ type DownConn interface {
 // Handler answers the links and questions that arrive at the peer port. The agent
 // implements it.
 type Handler interface {
-	// Admit decides whether to accept a link, by its hello. If the returned Welcome has a
-	// refusal, the link ends.
+	// Admit decides from the agent's Hello whether to accept a link. If the returned Welcome has a
+	// refusal, the link is closed.
 	Admit(hello *linkpb.Hello) *linkpb.Welcome
 	// Link serves a link that was admitted, and returns when the link has ended. The
 	// Welcome was sent before the call.

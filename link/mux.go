@@ -26,13 +26,12 @@ const (
 	RaftAppends Protocol = "rft\x02"
 )
 
-// ErrServerID means that a server id does not fit into the beginning of a connection.
+// ErrServerID means that a server id is empty, or too long for a Raft connection's preamble.
 var ErrServerID = errors.New("the server id must have 1 to 255 bytes")
 
-// DialRaft opens a Raft connection to the peer port at addr. The connection is only for
-// the given server. Addresses are reused, and Raft does not check which server it talks
-// to. If another server has the address, it closes the connection, and the caller notices
-// that at its first read.
+// DialRaft opens a Raft connection to the peer port at addr. It sends the intended server's id
+// first, because addresses are reused and Raft does not check whom it talks to. Any other server
+// closes the connection, and the caller's first read fails.
 func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server string) (net.Conn, error) {
 	if len(server) == 0 || len(server) > 255 {
 		return nil, fmt.Errorf("dial raft at %s: %w, got %d", addr, ErrServerID, len(server))
@@ -61,11 +60,10 @@ func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server strin
 	return conn, nil
 }
 
-// Mux shares one listener between Raft and gRPC. It first authenticates the peer. Then it looks at
-// the first four bytes of a connection to find out which protocol it is for. If a connection does
-// not send all that in time, it is closed. If too many connections have not got that far, the
-// oldest of them is closed, so that many silent connections cannot keep out a peer that does send.
-// A Raft connection that is meant for another server is closed too.
+// Mux shares one listener between Raft and gRPC. It authenticates the peer, and then routes the
+// connection by its first four bytes. It closes connections that time out before that, and Raft
+// connections meant for another server. If too many connections are still unidentified, it closes
+// the oldest, so that idle connections cannot lock out real peers.
 type Mux struct {
 	listener  net.Listener
 	server    string
@@ -74,16 +72,16 @@ type Mux struct {
 	undecided *undecided.Conns
 
 	mu    sync.Mutex                     // guards the rest
-	raft  map[Protocol]*protocolListener // the newest listener that the method Raft returned, for each protocol
+	raft  map[Protocol]*protocolListener // the current listener for each Raft protocol
 	ended bool                           // Run has returned, or is about to
 }
 
 // NewMux makes a Mux for the server with the given id. The Mux takes over the listener,
 // and Run closes it.
 //
-// secure gets each new connection before anything was read from it. It returns the connection to
-// use instead, or an error if authentication failed. It has no timeout of its own: its reads and
-// writes fail after helloTimeout. If secure is nil, everybody may connect.
+// secure authenticates each new connection before anything is read, and returns the connection to
+// use instead. It needs no timeout: the connection has a deadline of helloTimeout. If secure is
+// nil, everybody may connect.
 func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Conn, error)) *Mux {
 	if secure == nil {
 		secure = func(conn net.Conn) (net.Conn, error) { return conn, nil }
@@ -98,11 +96,10 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 	return m
 }
 
-// Raft returns a new listener for the connections that DialRaft made with a protocol. The
-// protocol and the server id have already been read from them. The Raft server takes new listeners
-// each time it starts, because it closes them when it stops. Only the newest listener gets
-// connections. While that one is closed, such connections are closed at once, so that their
-// callers do not wait for a server that does not run.
+// Raft returns a new listener for the connections that DialRaft made with a protocol. The protocol
+// and the server id have already been read from them. The Raft server takes new listeners each time
+// it starts, because it closes them when it stops. Only the newest listener gets connections. While
+// that listener is closed, Raft connections are closed at once, so that peers fail fast.
 func (m *Mux) Raft(p Protocol) net.Listener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -116,21 +113,20 @@ func (m *Mux) Raft(p Protocol) net.Listener {
 	return m.raft[p]
 }
 
-// raftNow returns the newest listener that Raft returned, or nil if p is not a Raft protocol.
+// raftNow returns the current listener for p, or nil if p is not a Raft protocol.
 func (m *Mux) raftNow(p Protocol) *protocolListener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.raft[p]
 }
 
-// Links returns a listener for all other connections, for Serve. Closing it closes
-// no other one.
+// Links returns the listener for gRPC connections, for Serve. Closing it does not affect the Raft
+// listeners.
 func (m *Mux) Links() net.Listener { return m.links }
 
 // Run accepts connections and routes them by protocol until ctx ends or the listener fails. If ctx
-// ended, it returns nil. It closes the listener, those of Raft and Links, and all connections that
-// were not accepted from them. It returns after all its goroutines have ended. A connection that
-// was accepted belongs to the code that accepted it, and stays open.
+// ended, it returns nil. Before it returns, it closes all listeners and pending connections, and
+// waits for its goroutines. Connections that Accept has already returned stay open.
 func (m *Mux) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -161,7 +157,8 @@ func (m *Mux) accept(ctx context.Context, running *sync.WaitGroup) error {
 		conn, err := m.listener.Accept()
 		var temporary net.Error
 		if errors.As(err, &temporary) && temporary.Timeout() || isTemporary(err) {
-			// This can last until other connections end and free their resources.
+			// Back off: a lack of file descriptors or memory can last until other connections
+			// close.
 			if !wait(ctx, pause) {
 				return nil
 			}
@@ -169,7 +166,7 @@ func (m *Mux) accept(ctx context.Context, running *sync.WaitGroup) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("accept peers: %w", err)
+			return fmt.Errorf("accept a connection on the peer port: %w", err)
 		}
 		pause = 5 * time.Millisecond
 		if !m.undecided.Add(conn) {
@@ -208,8 +205,8 @@ func (m *Mux) route(raw net.Conn) {
 	}
 }
 
-// identify finds out whether a connection may be used, and for which protocol it is. It
-// returns the secured connection, if it got that far, and the first bytes that were read from it.
+// identify authenticates a connection and reads its first four bytes, which name the protocol. conn
+// is nil if authentication failed.
 func (m *Mux) identify(raw net.Conn) (conn net.Conn, first Protocol, err error) {
 	if conn, err = m.secure(raw); err != nil {
 		return nil, first, err
@@ -225,8 +222,8 @@ func (m *Mux) identify(raw net.Conn) (conn net.Conn, first Protocol, err error) 
 // errOtherServer means that a Raft connection is for another server.
 var errOtherServer = errors.New("the connection is for another Raft server")
 
-// checkServer reads for which server a Raft connection is, and returns an error if that
-// is not this server.
+// checkServer reads the target server id from a Raft connection, and returns an error unless it is
+// ours.
 func (m *Mux) checkServer(conn io.Reader) error {
 	var id [255]byte
 	if _, err := io.ReadFull(conn, id[:1]); err != nil {

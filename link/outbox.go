@@ -2,9 +2,9 @@ package link
 
 import "sync"
 
-// outboxMax is the maximum number of frames that wait in an Outbox. If there are more,
-// the link ends. One command can grant every lock that a session waits for, with a notice
-// for each (command.WaitsAndHoldsMax).
+// outboxMax is the maximum number of frames that wait in an Outbox. If there are more, the link
+// ends. The limit exceeds command.WaitsAndHoldsMax, because one command can grant all of a
+// session's waits, with a notice for each.
 const outboxMax = 1 << 18
 
 // Outbox is a queue in front of one end of a link, so that a sender never waits for the
@@ -25,7 +25,7 @@ type sender[F any] interface {
 	Close()
 }
 
-// NewOutbox makes an Outbox for a connection, which it then owns. Run must follow.
+// NewOutbox makes an Outbox for a connection, which it then owns. The caller must then call Run.
 func NewOutbox[F any](conn sender[F]) *Outbox[F] {
 	return &Outbox[F]{conn: conn, ready: make(chan struct{}, 1), done: make(chan struct{})}
 }

@@ -9,14 +9,12 @@ import (
 	"google.golang.org/grpc/connectivity"
 )
 
-// ErrBusy is wrapped by the error of an Ask if a connection to its address would be one
-// too many (peersMax), and all others are in use by questions. Nothing was sent, and the
-// Ask is safe to repeat.
-var ErrBusy = errors.New("too many peers asked at once")
+// ErrBusy is wrapped by Ask's error if the connection pool is full (peersMax) and all its
+// connections are in use. Nothing was sent, so a retry is safe.
+var ErrBusy = errors.New("too many peers have requests in flight: the connection pool is full")
 
-// peers keeps one connection for each address that is asked. If there are too many, the
-// least recently used one is closed. gRPC closes the network connection below it if that
-// is idle, and connects again when needed.
+// peers is the connection pool for Ask, with one gRPC client for each address and LRU eviction.
+// gRPC closes idle TCP connections and reconnects on demand.
 type peers struct {
 	connect func(addr string) (*grpc.ClientConn, error)
 
@@ -24,8 +22,8 @@ type peers struct {
 	mu     sync.Mutex
 	closed bool
 	known  map[string]*peer
-	// retired has the peers that were taken out of known while questions still used them.
-	// The last question that ends closes the connection.
+	// retired has the connections that were removed from the pool with calls still in flight. The
+	// last call to finish closes the connection.
 	retired map[*peer]bool
 	uses    uint64 // counts the calls of acquire
 }
@@ -35,8 +33,8 @@ type peer struct {
 	conn *grpc.ClientConn
 	// answers counts the questions that were answered on this connection.
 	answers   atomic.Uint64
-	questions int    // how many use the connection now
-	lastUse   uint64 // uses at the last acquire
+	questions int    // calls in flight
+	lastUse   uint64 // the value of peers.uses at the last acquire, for LRU
 }
 
 func newPeers(connect func(string) (*grpc.ClientConn, error)) *peers {
@@ -88,11 +86,10 @@ func (ps *peers) leastRecentlyUsed() (oldest *peer) {
 	return oldest
 }
 
-// release takes a peer back after a question. silent says that the question timed out,
-// and that the peer answered no other question meanwhile. If the connection still seems
-// to be established, it may be dead, and TCP would keep it for many seconds. So it is
-// retired, and the next question makes a new one. If gRPC is still connecting, it may go
-// on. Otherwise a connection would never be established on a slow network.
+// release returns a peer to the pool. silent is true if the call timed out and the peer answered
+// nothing else meanwhile. An established connection is then replaced, because it may be dead and
+// TCP takes many seconds to notice. A connection that is still being set up is kept, or it would
+// never complete on a slow network.
 func (ps *peers) release(p *peer, silent bool) {
 	ps.mu.Lock()
 	p.questions--

@@ -49,14 +49,14 @@ func Serve(ctx context.Context, listener net.Listener, handler Handler) error {
 	if ended || err == nil {
 		return nil
 	}
-	return fmt.Errorf("serve peers: %w", err)
+	return fmt.Errorf("serve gRPC on the peer port: %w", err)
 }
 
 type server struct {
 	linkpb.UnimplementedPeerServer
 	handler Handler
-	// links counts the calls of Handler.Link that are under way. gRPC waits only for its
-	// own handlers, and these may end before Handler.Link does, when the link is closed.
+	// links counts the calls of Handler.Link that are under way. Serve waits for them itself,
+	// because they can outlive their gRPC handlers.
 	links sync.WaitGroup
 }
 
@@ -71,9 +71,8 @@ func (s *server) Ask(ctx context.Context, q *linkpb.Question) (*linkpb.Answer, e
 	return a, nil
 }
 
-// Link serves one link. The stream ends only when this method returns, and a Recv or Send
-// that is blocked in gRPC returns only when the stream ends. So the Handler runs on
-// another goroutine, and Close makes this method return.
+// Link serves one link. The Handler runs in its own goroutine, so that Close can make this method
+// return: only that ends the gRPC stream and unblocks a pending Recv or Send.
 func (s *server) Link(stream linkpb.Peer_LinkServer) error {
 	c := &downConn{stream: stream, closed: make(chan struct{})}
 	served := make(chan error, 1)
@@ -126,14 +125,14 @@ type downConn struct {
 	stream linkpb.Peer_LinkServer
 	once   sync.Once
 	closed chan struct{}
-	// why is set before closed is closed, and must be read only after that.
+	// why is the reason for closing. Read it only after the channel closed is closed.
 	why error
 }
 
 // hello waits for the first batch, for at most helloTimeout. The limit is needed because
 // the other end may answer the transport's pings and still never send a hello.
 func (c *downConn) hello() (*linkpb.Hello, error) {
-	late := time.AfterFunc(helloTimeout, func() { c.end(fmt.Errorf("%w: no hello in %v", ErrInvalid, helloTimeout)) })
+	late := time.AfterFunc(helloTimeout, func() { c.end(fmt.Errorf("%w: the agent sent no hello within %v", ErrInvalid, helloTimeout)) })
 	defer late.Stop()
 	first, err := c.stream.Recv()
 	if err != nil {
@@ -196,8 +195,8 @@ func (c *downConn) isClosed() bool {
 	}
 }
 
-// streamError translates an error of the stream. If this end was closed before, the error
-// is the reason for that.
+// streamError translates an error of the stream. After a local close it returns the reason for the
+// close.
 func (c *downConn) streamError(err error) error {
 	if c.isClosed() {
 		return c.why

@@ -10,10 +10,10 @@ import (
 )
 
 // Snapshot asks the agent at addr for a snapshot of the state, and passes its parts to onPart, in
-// order. It returns nil after the last part. The call has a connection of its own, so a caller that
-// is slow holds up no questions.
+// order. It returns nil after the last part. The call has a connection of its own, so a slow caller
+// does not delay Ask calls.
 //
-// If onPart returns an error, Snapshot returns it as it is. Other errors are those of Ask.
+// If onPart returns an error, Snapshot returns it as it is. Other errors are wrapped as in Ask.
 func (c *Client) Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRequest, onPart func(*linkpb.SnapshotPart) error) error {
 	if !c.startCall() {
 		return fmt.Errorf("snapshot from %s: %w", addr, ErrClosed)

@@ -19,11 +19,11 @@ import (
 const (
 	// proofTimeout limits the handshake in which both sides authenticate.
 	proofTimeout = 5 * time.Second
-	// unprovedMax is how many bytes a dialer may send before it has proved its key.
+	// unprovedMax is how many bytes a dialer may send before it is authenticated.
 	unprovedMax = 16 << 10
 	// closeTimeout is how long closing a connection may take.
 	closeTimeout = 100 * time.Millisecond
-	// strangerEvery is how often the same refusal is logged.
+	// strangerEvery is the minimum interval between log lines for the same authentication failure.
 	strangerEvery = 10 * time.Minute
 )
 
@@ -38,15 +38,14 @@ const (
 // TLS alert certificate_required.
 var keyRequired = []byte{recordAlert, 3, 3, 0, 2, 2, 116}
 
-// ErrStranger means that the other side answered, but does not belong to this cluster: both
-// sides have no key in common, or one of them requires a key and the other one has none. The
-// text of the error says which, and what to do. It does not repeat the address.
+// ErrStranger means that the peer answered, but failed authentication: for example, the two sides
+// have no common key, or only one side has a key. The error's text gives the cause and the fix, but
+// not the address.
 //
-// A dialer can learn this late. Then Dial succeeds, and the first Read of the connection
-// returns ErrStranger.
+// The failure can also show up after Dial has succeeded, as the error of the first Read.
 var ErrStranger = errors.New("no common key")
 
-// stranger is the text of an error that is ErrStranger.
+// stranger is an authentication error with its own text. It matches ErrStranger in errors.Is.
 type stranger string
 
 func (s stranger) Error() string        { return string(s) }
@@ -70,7 +69,7 @@ func (g *Guard) Dial(ctx context.Context, addr string, dial func(context.Context
 	return &dialledConn{Conn: conn, credentials: credentials}, nil
 }
 
-// proveTo is the dialer's side of the proof. If it fails, it closes conn.
+// proveTo runs the client side of the TLS handshake. On failure it closes conn.
 func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []credential) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 	defer cancel()
@@ -80,17 +79,16 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 	}
 	_ = conn.Close()
 	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		return nil, stranger("it has no key, or is not an agent: copy the key file to that host, and start its agent with --key-file")
+		return nil, stranger("the peer has no key, or is not an agent: copy the key file to that host, and start its agent with --key-file")
 	}
 	return nil, err
 }
 
-// Accept finds out whether the agent that dialled conn belongs to the cluster. The caller has
-// set a deadline for reads and writes, and removes it afterwards. Use the connection that
-// Accept returns, and not conn.
+// Accept authenticates an incoming connection. The caller must set a read and write deadline, and
+// clear it afterwards. Use the connection that Accept returns, and not conn.
 //
-// If Accept returns an error, it has closed conn. If the error is ErrStranger, it has also
-// logged it, but not more often than every ten minutes for each host.
+// If Accept returns an error, it has closed conn. It logs an ErrStranger at most every ten minutes
+// for each host and cause.
 func (g *Guard) Accept(conn net.Conn) (net.Conn, error) {
 	accepted, err := g.accept(conn)
 	if err == nil {
@@ -126,56 +124,55 @@ func (g *Guard) accept(conn net.Conn) (net.Conn, error) {
 		peeked.left = -1
 		return proved, nil
 	case first[0] == recordHandshake:
-		return nil, stranger("it has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
+		return nil, stranger("the peer has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
 	case !g.plaintext:
 		_, _ = conn.Write(keyRequired)
-		return nil, stranger("it connects without a key, and this agent requires one: copy the key file to that host, and start its agent with --key-file")
+		return nil, stranger("the peer connects without a key, and this agent requires one: copy the key file to that host, and start its agent with --key-file")
 	}
 	peeked.left = -1
 	return peeked, nil
 }
 
-// waitForClose waits until the other side has closed the connection. If this side closed it
-// while it has unread data, the other side could lose the answer. The caller's deadline ends
-// the wait.
+// waitForClose half-closes the connection and drains it until the peer closes or the deadline
+// passes. Closing with unread data would send a TCP reset, and the peer could miss our refusal.
 func waitForClose(conn net.Conn) {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
 		_, _ = io.Copy(io.Discard, conn)
 	}
 }
 
-// tlsConfig returns the configuration for both sides. The dialer offers the names of all its
-// credentials. The other side takes the first of its own that the dialer has too, and then
-// both prove that one.
+// tlsConfig returns the TLS configuration for both client and server. The client offers the names
+// of all its credentials through ALPN. The server picks the first of its own that was offered, and
+// both sides authenticate with it.
 func tlsConfig(credentials []credential) *tls.Config {
 	var chosen *credential
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// Each connection needs a new proof, so that a key that was deleted proves nothing.
+		// No session resumption: it would let a peer reconnect with a deleted key.
 		SessionTicketsDisabled: true,
 		NextProtos:             protocolsOf(credentials),
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if chosen = choose(credentials, hello.SupportedProtos); chosen == nil {
-				return nil, stranger("it has " + describe(hello.SupportedProtos) + ", and this agent accepts " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
+				return nil, stranger("the peer has " + describe(hello.SupportedProtos) + ", and this agent accepts " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
 			}
 			return nil, nil
 		},
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return chosen.own, nil },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return chosen.own, nil },
 		ClientAuth:           tls.RequireAnyClientCert,
-		// VerifyConnection checks the other side, on both sides. crypto/tls checks before
-		// or after it that the other side has the private key.
+		// VerifyConnection replaces the default verification, on client and server. crypto/tls
+		// still checks that the peer has the private key.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if chosen = choose(credentials, []string{s.NegotiatedProtocol}); chosen == nil {
-				return stranger("it uses TLS, but is not an agent")
+				return stranger("the peer uses TLS, but is not an agent")
 			}
 			return chosen.check(s.PeerCertificates, time.Now())
 		},
 	}
 }
 
-// prove makes the TLS handshake, and remembers the connection until it is closed.
+// prove runs the TLS handshake, and tracks the connection so that deleting its key can close it.
 func (g *Guard) prove(ctx context.Context, conn *tls.Conn, credentials []credential) (net.Conn, error) {
 	err := conn.HandshakeContext(ctx)
 	if isAlert(err) {
@@ -188,15 +185,15 @@ func (g *Guard) prove(ctx context.Context, conn *tls.Conn, credentials []credent
 	g.mu.Lock()
 	g.connections[proved] = struct{}{}
 	g.mu.Unlock()
-	// The key can have been deleted since the handshake began.
+	// Check again: the key may have been deleted during the handshake.
 	if !proved.acceptedWith(g.credentials()) {
 		_ = proved.Close()
-		return nil, stranger("its key was deleted from this agent's key file")
+		return nil, stranger("the peer's key was deleted from this agent's key file")
 	}
 	return proved, nil
 }
 
-// closeUnaccepted closes the connections whose key or authority was deleted.
+// closeUnaccepted closes the connections whose key or CA is no longer trusted.
 func (g *Guard) closeUnaccepted() {
 	credentials := g.credentials()
 	g.mu.Lock()
@@ -215,12 +212,12 @@ func isAlert(err error) bool {
 	return errors.As(err, &op) && op.Op == "remote error"
 }
 
-// refusal is the error when the other side does not accept what this agent has.
+// refusal returns the error for a peer that rejected this agent's credentials.
 func refusal(credentials []credential) error {
 	if len(credentials) == 0 {
-		return stranger("it requires a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
+		return stranger("the peer requires a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
 	}
-	return stranger("it does not accept " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
+	return stranger("the peer does not accept " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
 }
 
 func remedy(credentials []credential) string {
@@ -234,22 +231,22 @@ func remedy(credentials []credential) string {
 	return "see the log of the other host; --tls-accept-key accepts agents without a certificate"
 }
 
-// provedConn is a connection on which both sides have proved a credential.
+// provedConn is a mutually authenticated TLS connection.
 type provedConn struct {
 	*tls.Conn
 	guard *Guard
 }
 
-// acceptedWith reports whether one of the credentials still accepts what the connection has
-// proved. A certificate that has expired since then is accepted.
+// acceptedWith reports whether the peer's key or certificate is still valid under credentials.
+// Certificate expiry is ignored.
 func (c *provedConn) acceptedWith(credentials []credential) bool {
 	state := c.ConnectionState()
 	used := choose(credentials, []string{state.NegotiatedProtocol})
 	return used != nil && used.check(state.PeerCertificates, time.Time{}) == nil
 }
 
-// Close implements net.Conn. TLS sends close_notify, and would wait five seconds for a peer that
-// does not read.
+// Close implements net.Conn. It gives up after closeTimeout, because sending TLS's close_notify can
+// block for five seconds if the peer does not read.
 func (c *provedConn) Close() error {
 	c.guard.mu.Lock()
 	delete(c.guard.connections, c)
@@ -258,11 +255,11 @@ func (c *provedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// dialledConn is a connection that this agent has dialled. Its first Read can find out that
-// the other side refuses this agent.
+// dialledConn is an outgoing connection. Its first Read turns a TLS alert from the peer into
+// ErrStranger.
 type dialledConn struct {
 	net.Conn
-	credentials []credential // what this agent has
+	credentials []credential // this agent's, for the error text
 	answered    atomic.Bool
 }
 

@@ -13,15 +13,14 @@ import (
 	"time"
 )
 
-// A credential is one way in which two agents can prove to each other that they belong to
-// the cluster: a key of the file, or a certificate.
+// A credential authenticates agents to each other. It is a key from the key file, or a certificate.
 type credential struct {
 	// protocol is the name of the credential in TLS's list of protocols (ALPN, RFC 7301).
 	protocol string
 	// own is the certificate that this agent presents.
 	own *tls.Certificate
-	// check returns an error if it does not accept the chain of the other agent at a time. If
-	// the time is zero, the dates of the certificates do not matter.
+	// check verifies the peer's certificate chain as of the time at. A zero time skips the check of
+	// validity dates.
 	check func(chain []*x509.Certificate, at time.Time) error
 }
 
@@ -30,20 +29,20 @@ const (
 	certificateProtocol = "raftlock-cert"
 )
 
-// keyCredential makes the credential of a key. Agents find the same pair in the key file, so
-// the certificate has no meaning but to carry the public key.
+// keyCredential makes the credential of a key. All agents derive the same Ed25519 key pair from the
+// key file, so the self-signed certificate only carries the public key.
 func keyCredential(id string, pair ed25519.PrivateKey) credential {
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, pair.Public(), pair)
 	if err != nil {
-		panic(err) // only for a template that is wrong
+		panic(err) // cannot happen: the template is valid
 	}
 	return credential{
 		protocol: keyProtocol + id,
 		own:      &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: pair},
 		check: func(chain []*x509.Certificate, _ time.Time) error {
 			if !pair.Public().(ed25519.PublicKey).Equal(chain[0].PublicKey) {
-				return stranger("it names key " + id + ", but does not have it")
+				return stranger("the peer offers key " + id + ", but does not have it")
 			}
 			return nil
 		},
@@ -83,7 +82,7 @@ func certificateCredential(files []string, peerName string) (*credential, error)
 		}
 		err := verifyAt(chain, chain[0].NotBefore)
 		if err != nil && verifyAt(chain, chain[0].NotAfter) == nil {
-			return nil // the authority has renewed its own certificate since then
+			return nil // the CA certificate was renewed after this one was issued
 		}
 		return err
 	}
@@ -103,7 +102,7 @@ func certificateCredential(files []string, peerName string) (*credential, error)
 		own:      &own,
 		check: func(chain []*x509.Certificate, at time.Time) error {
 			if err := verify(chain, at); err != nil {
-				return stranger("its certificate is refused: " + err.Error())
+				return stranger("the peer's certificate is refused: " + err.Error())
 			}
 			return nil
 		},
@@ -136,8 +135,8 @@ func protocolsOf(credentials []credential) []string {
 	return protocols
 }
 
-// describe says to people which credentials are in a list of protocols. A stranger can write
-// anything into its list, so describe repeats only what has the form of a key's id.
+// describe lists the credentials in an ALPN list, for error messages. The list is untrusted input,
+// so only well-formed key ids are echoed.
 func describe(protocols []string) string {
 	var found []string
 	for _, protocol := range protocols {

@@ -2,15 +2,15 @@
 // program that has one of its keys counts as an agent.
 //
 //   - keyfile.go: the lines of the key file, and what is derived from each
-//   - packets.go: gossip packets, which are sealed
+//   - packets.go: the encryption of gossip packets
 //   - connections.go: connections, on which both sides prove a key in a TLS 1.3 handshake
 //   - credentials.go: what authenticates a connection: a key, or the user's own certificate
 //   - guard.go: reading the files, at the start and when they change
 //
-// Agents can have different keys for a while. A packet can be opened with each of the
-// sender's keys, and two agents that connect agree on a key that both have. So key rotation needs
-// no coordination: the new line is added on all hosts, in any order, and then the old one is
-// deleted on all hosts, in any order.
+// Agents can have different keys for a while. A packet can be decrypted with each of the sender's
+// keys, and two agents that connect agree on a key that both have. So key rotation needs no
+// coordination: the new line is added on all hosts, in any order, and then the old one is deleted
+// on all hosts, in any order.
 //
 // # What it promises
 //
@@ -18,19 +18,19 @@
 //     other, or changes it.
 //   - Somebody who records the traffic and gets the key later can read the gossip packets, but
 //     not the connections.
-//   - When a key is deleted from the file, the connections that it proved are closed.
-//   - Before the proof, a connection can make the agent read 16 KiB at most.
+//   - When a key is deleted from the file, the connections authenticated with it are closed.
+//   - Before it is authenticated, a connection can make the agent read 16 KiB at most.
 //   - Keys never appear in errors or in the log, only their ids.
 //
 // # What it does not promise
 //
-//   - It does not tell agents apart: a program with a key can pretend to be any agent. Somebody
-//     on the network can also lead a connection to another agent than it was meant for. So the
-//     protocols inside name the server that they want.
-//   - A recorded gossip packet can be sent again, as long as its key is in use. memberlist has
-//     no protection against that. Its own numbering makes agents ignore most old packets. But
-//     an agent that has left or restarted can appear in the list of agents again, or be
-//     suspected, until the next probe. Locks do not depend on that list.
+//   - It does not tell agents apart: a program with a key can pretend to be any agent. Somebody on
+//     the network can also redirect a connection to another agent, so the inner protocols name the
+//     intended server.
+//   - A recorded gossip packet can be replayed while its key is in use. memberlist has no replay
+//     protection, although its incarnation numbers make agents ignore most old packets. But an
+//     agent that has left or restarted can appear in the list of agents again, or be suspected,
+//     until the next probe. Locks do not depend on that list.
 //   - The ids of keys, and who talks to whom, when and how much, can be seen on the network.
 //   - Where plaintext is allowed, somebody on the network can force agents to use it.
 //

@@ -32,7 +32,7 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// missing returns an error for each flag that has to be set because of the others.
+// missing returns an error for each missing flag, if any certificate flag is set.
 func (c *Config) missing() (missing []error) {
 	if c.Cert == "" && c.CertKey == "" && c.CA == "" && c.PeerName == "" && !c.AcceptKey {
 		return nil
@@ -65,8 +65,7 @@ type Guard struct {
 	connections map[*provedConn]struct{}
 }
 
-// Open reads the files. Its error has one line for each mistake. Each line begins with the
-// flag that has to be changed.
+// Open reads the files. Its error has one line for each problem, beginning with the flag to fix.
 func Open(c Config) (*Guard, error) {
 	g := &Guard{config: c, log: c.Log, plaintext: c.Plaintext || c.KeyFile == "", changed: make(chan struct{}), connections: map[*provedConn]struct{}{}}
 	if g.log == nil {
@@ -88,8 +87,8 @@ func Open(c Config) (*Guard, error) {
 	return g, nil
 }
 
-// Run reads the files again when they change, until ctx ends. Then it returns nil. A file
-// that cannot be used changes nothing: the log says so, and the keys from before stay.
+// Run reads the files again when they change, until ctx ends. Then it returns nil. If a file is
+// unreadable or invalid, Run logs the error and keeps the previous keys.
 func (g *Guard) Run(ctx context.Context) error {
 	reload := func(load func([]string, error) error) func([]string, error) {
 		return func(contents []string, err error) {
@@ -150,7 +149,8 @@ func (g *Guard) loadKeys(contents []string, err error) error {
 	return nil
 }
 
-// loadCertificate does the same with the certificate, its key and the authorities.
+// loadCertificate applies the contents of the certificate, private key and CA files. On an error it
+// changes nothing.
 func (g *Guard) loadCertificate(contents []string, err error) error {
 	if err != nil {
 		return fmt.Errorf("--tls-cert, --tls-key or --tls-ca: %w", err)
@@ -190,8 +190,8 @@ func (g *Guard) ExpiresSoon() bool {
 	return time.Until(leaf.NotAfter) < min(leaf.NotAfter.Sub(leaf.NotBefore)/4, 7*24*time.Hour)
 }
 
-// credentials returns what this agent accepts. What it prefers as a server comes first:
-// among keys, that is the last line of the file.
+// credentials returns the accepted credentials in order of preference: the certificate, then the
+// keys from the last line of the file to the first.
 func (g *Guard) credentials() []credential {
 	g.mu.Lock()
 	defer g.mu.Unlock()

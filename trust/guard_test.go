@@ -35,7 +35,7 @@ func TestOpenNamesEachMistake(t *testing.T) {
 		want []string // how each line begins
 	}{
 		{"good", good, nil},
-		{"no key in the file", Config{KeyFile: empty}, []string{"--key-file " + empty + ": it has no key"}},
+		{"no key in the file", Config{KeyFile: empty}, []string{"--key-file " + empty + ": the file has no key"}},
 		{"no file, even if plaintext is allowed", Config{KeyFile: missing, Plaintext: true}, []string{"--key-file: "}},
 		{"only a certificate", Config{Cert: good.Cert}, []string{"--key-file is missing", "--tls-key is missing", "--tls-ca is missing", "--tls-peer-name is missing"}},
 		{"only --tls-accept-key", Config{KeyFile: good.KeyFile, AcceptKey: true}, []string{"--tls-cert is missing", "--tls-key is missing", "--tls-ca is missing", "--tls-peer-name is missing"}},

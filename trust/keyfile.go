@@ -14,26 +14,26 @@ import (
 	"strings"
 )
 
-// A line of the key file is prefix and then, in base64url, the secret and its CRC-32. The
-// checksum finds every typing error in one letter, and two letters that changed places.
+// A line of the key file is the prefix, followed by the secret and its CRC-32 in base64url. The
+// checksum detects any single mistyped character, and transposed characters.
 const (
 	prefix      = "rlk1:"
 	secretBytes = 32
 	lineLength  = len(prefix) + (secretBytes+4)*8/6
 )
 
-// keysMax is the maximum number of keys. A rotation needs two. The sealed packets and the
-// gossip tag have room for four.
+// keysMax is the maximum number of keys. A rotation needs two. Encrypted packets and the gossip tag
+// have room for four.
 const keysMax = 4
 
 // idBytes is the length of a key's id. Logs show it as 8 hexadecimal digits.
 const idBytes = 4
 
-// clusterKey is what agents derive from one line of the key file. Each purpose has a secret
-// of its own, so that no use of one can weaken another.
+// clusterKey is what agents derive from one line of the key file. Each purpose gets its own derived
+// secret (key separation).
 type clusterKey struct {
 	id string
-	// credential proves the key on connections.
+	// credential authenticates TLS connections with this key.
 	credential credential
 	// packets is the secret for gossip packets.
 	packets []byte
@@ -44,7 +44,7 @@ type clusterKey struct {
 func NewLine(random io.Reader) (string, error) {
 	secret := make([]byte, secretBytes, secretBytes+4)
 	if _, err := io.ReadFull(random, secret); err != nil {
-		return "", fmt.Errorf("make a key: %w", err)
+		return "", fmt.Errorf("generate a random key: %w", err)
 	}
 	return prefix + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(secret, crc32.ChecksumIEEE(secret))), nil
 }
@@ -75,7 +75,7 @@ func parse(file string) ([]clusterKey, error) {
 		keys = append(keys, derive(secret))
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("it has no key: make one with raftlock-sidecar key new, and copy it to all hosts")
+		return nil, errors.New("the file has no key: make one with raftlock-sidecar key new, and copy it to all hosts")
 	}
 	return keys, nil
 }

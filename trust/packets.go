@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// A sealed packet can be opened with each of the sender's keys:
+// An encrypted (sealed) packet can be decrypted with any one of the sender's keys. Its layout:
 //
 //	1 byte    packetSealed
 //	1 byte    the number of keys
@@ -21,10 +21,9 @@ import (
 //	  48 bytes  the packet's own secret, encrypted with a secret from this key and the salt
 //	the rest  the content, encrypted with the packet's own secret
 //
-// Every encryption is AES-256-GCM with a secret that is used only once. So its nonce can be
-// zero, and there is no limit on the number of packets. (All agents share the keys of the
-// file. With those and random nonces, a large cluster would pass GCM's limit of 2^32
-// packets within days.)
+// Every encryption is AES-256-GCM with a single-use key, so the nonce can be zero and the number of
+// packets is unlimited. (With the shared keys and random nonces, a large cluster would exceed GCM's
+// limit of 2^32 messages within days.)
 const (
 	// packetSealed is the first byte. No message of memberlist begins with it.
 	packetSealed = 200
@@ -50,8 +49,7 @@ func (g *Guard) Seal(packet []byte) []byte {
 // Unseal returns the content of a sealed gossip packet. Packets in plaintext are refused, or
 // returned as they are if agents without a key are accepted.
 //
-// A party on the network can send a sealed packet again, also much later and to other
-// agents, and Unseal accepts it. See the package comment for what that means.
+// Unseal has no replay protection. The package comment describes the consequences.
 func (g *Guard) Unseal(packet []byte) ([]byte, error) {
 	switch {
 	case len(packet) > 0 && packet[0] == packetSealed:
@@ -62,7 +60,7 @@ func (g *Guard) Unseal(packet []byte) ([]byte, error) {
 	return packet, nil
 }
 
-// Sealed returns how many bytes Seal adds at most. It never changes.
+// Sealed returns the maximum overhead of Seal in bytes, which is constant for a Guard.
 func (g *Guard) Sealed() int {
 	if g.config.KeyFile == "" {
 		return 0
@@ -113,7 +111,7 @@ func unseal(keys []clusterKey, packet []byte) ([]byte, error) {
 
 var errMalformed = errors.New("the packet is damaged or forged")
 
-// zeroNonce is for secrets that are used only once.
+// zeroNonce is safe because each AES key encrypts only one message.
 var zeroNonce = make([]byte, 12)
 
 func aead(secret []byte) cipher.AEAD {
@@ -130,9 +128,9 @@ func aead(secret []byte) cipher.AEAD {
 
 // sealSecret appends a packet's own secret to packet, encrypted with the key.
 //
-// It also binds the secret to the sealed content. Otherwise an attacker with one of the keys
-// could read the secret, and use it to seal other content for agents that do not have this
-// key: also after the stolen key was deleted everywhere.
+// The encrypted content is authenticated as additional data. Otherwise an attacker with one stolen
+// key could decrypt the packet's secret and forge content for agents that have only the other keys,
+// even after the stolen key was deleted.
 func (k *clusterKey) sealSecret(packet, salt, secret, sealed []byte) []byte {
 	return k.forPacket(salt).Seal(packet, zeroNonce, secret, sealed)
 }
@@ -141,7 +139,8 @@ func (k *clusterKey) openSecret(salt, encrypted, sealed []byte) ([]byte, error) 
 	return k.forPacket(salt).Open(nil, zeroNonce, encrypted, sealed)
 }
 
-// forPacket returns the encryption for one packet's secret.
+// forPacket returns the cipher that encrypts one packet's secret, derived from this key and the
+// packet's salt.
 func (k *clusterKey) forPacket(salt []byte) cipher.AEAD {
 	secret, err := hkdf.Expand(sha256.New, k.packets, string(salt), 32)
 	if err != nil {

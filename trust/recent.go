@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// recentMax limits how many names a recent remembers.
+// recentMax limits the size of a recent set.
 const recentMax = 1000
 
-// recent remembers names for a while. The zero value is empty.
+// recent is a set of strings that expire, used to rate-limit log lines. The zero value is empty.
 type recent struct {
 	mu    sync.Mutex
 	until map[string]time.Time
 }
 
-// add remembers a name for d. It returns false if it remembers the name already, or has no
-// room.
+// add inserts name, to expire after d. It returns false if name is already present or the set is
+// full.
 func (r *recent) add(name string, d time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,7 +1,7 @@
 package command
 
-// AcquireOf returns what a command of a session asks for, if it asks for a lock: an Acquire,
-// or the one in a Take. Otherwise it returns nil.
+// AcquireOf returns the Acquire message of an Acquire or Take command, and nil for any other
+// command.
 func AcquireOf(c *Command) *Acquire {
 	if t := c.GetTake(); t != nil {
 		return t.GetAcquire()
@@ -9,7 +9,8 @@ func AcquireOf(c *Command) *Acquire {
 	return c.GetAcquire()
 }
 
-// PlainAcquireOf does the same for commands without a session.
+// PlainAcquireOf returns the PlainAcquire message of a PlainAcquire or PlainTake command, and nil
+// for any other command.
 func PlainAcquireOf(c *Command) *PlainAcquire {
 	if t := c.GetPlainTake(); t != nil {
 		return t.GetAcquire()

@@ -14,7 +14,8 @@ const (
 	// VersionTicks is the first cluster version that has Tick.
 	VersionTicks = 3
 
-	// EntryCommandsMax and EntryBytesMax limit one log entry. A larger entry is void.
+	// EntryCommandsMax and EntryBytesMax limit one log entry. The state machine skips a larger
+	// entry.
 	EntryCommandsMax = 512
 	EntryBytesMax    = 256 << 10
 
@@ -31,20 +32,19 @@ const (
 
 	// WaitersMax limits the number of waits in the queue of one lock.
 	WaitersMax = 1 << 20
-	// WaitsAndHoldsMax limits the sum of holds and waits of one session. They share one limit
-	// because a wait becomes a hold when another session frees the lock, and this cannot be
-	// refused. At cluster version 1 the limit is WaitsAndHoldsMaxFirst; see WaitsAndHoldsMaxAt.
+	// WaitsAndHoldsMax limits the sum of holds and waits of one session. The limit is shared
+	// because granting a wait, which turns it into a hold, must never fail. At cluster version 1
+	// the limit is WaitsAndHoldsMaxFirst; see WaitsAndHoldsMaxAt.
 	WaitsAndHoldsMax      = 1 << 17
 	WaitsAndHoldsMaxFirst = 4096
-	// EndedMax limits the waits and holds that one command ends, because no other command is
-	// applied meanwhile. At cluster version 1 no session has as many.
+	// EndedMax limits how many waits and holds one command ends, so that it does not block Apply
+	// for long. No session can reach it at cluster version 1.
 	EndedMax = 8192
 	// SessionsMax limits the sessions of one identity.
 	SessionsMax = 16384
 	// ProcessesMax limits the processes of one session.
 	ProcessesMax = 64
-	// HoldersMax limits the holders of a lock that several can hold at once, and the permits
-	// that a request can name.
+	// HoldersMax limits the holders of a shared lock, and the permits of a semaphore.
 	HoldersMax = 4096
 	// TenthsAll is the value of Elapse.Tenths at which a minimum time is over.
 	TenthsAll = 10
@@ -53,36 +53,33 @@ const (
 	// PlainRequestsMax limits the waiting requests of one owner for one lock.
 	PlainRequestsMax = 64
 
-	// AnswersMax limits the answers that a session has not acknowledged (cached answers
-	// and gone acquires). A session with this many can only acknowledge, release,
-	// cancel, end, reconcile, join, leave and resume, until it has acknowledged some.
+	// AnswersMax limits the answers that a session has not acknowledged (cached answers and ended
+	// acquires). A session with this many can only acknowledge, release, cancel, end, reconcile,
+	// join, leave and resume, until it has acknowledged some.
 	AnswersMax = 1024
-	// AnswersHardMax: with this many unacknowledged answers, a session can no longer
-	// cancel an acquire that has not arrived yet, and the answer to a release is no
-	// longer cached.
+	// AnswersHardMax is the number of unacknowledged answers at which a session's release answers
+	// are no longer cached, and a cancel that overtakes its acquire is refused.
 	AnswersHardMax = 4096
-	// AnswersResumeMax: with this many unacknowledged answers, a session cannot even be
-	// resumed. A client that acknowledges anything at all never gets there.
+	// AnswersResumeMax is the number of unacknowledged answers at which even a resume is refused. A
+	// client that sends acknowledgements never reaches it.
 	AnswersResumeMax = 16384
-	// SinglesMax limits the single sequences above the mark that are acknowledged. If a
-	// session has this many, further ones are ignored and count as not acknowledged.
-	// One command that lists more than this is invalid.
+	// SinglesMax limits a session's selective acknowledgements (those above its cumulative one).
+	// Further ones are ignored, and a command that lists more than SinglesMax is invalid.
 	SinglesMax = 4096
-	// NamedMax limits the sequences that one reconcile can name. A reconcile is one
-	// command, so it must fit into one log entry.
+	// NamedMax limits the requests that one reconcile can list, so that it fits into one log entry.
 	NamedMax = 8192
-	// PageNamedMax limits the sequences that one page of a reconcile can name. The answer
-	// to a page has the names of that many locks, and fits into one frame of a link.
+	// PageNamedMax limits the requests that one page of a reconcile can list, so that the answer,
+	// with a lock name for each, fits into one frame between agents.
 	PageNamedMax = 4096
 
-	// TokenLimit is higher than every token. Up to this value, programs that read
-	// numbers from JSON or SQL as floating point lose no digit.
+	// TokenLimit is the exclusive upper limit of tokens. Every token is exact as a float64, which
+	// is how many JSON and SQL clients read numbers.
 	TokenLimit = 1 << 53
 	// TokenReserve is the number of tokens that are reserved for acquires that wait
 	// already. When only this many are left, new acquires are refused. A JumpTokens
 	// that would leave fewer than twice this number is refused.
 	TokenReserve = 1 << 32
-	// TokenJump is the least amount by which a JumpTokens raises the counter.
+	// TokenJump is the minimum amount by which a JumpTokens raises the counter.
 	TokenJump = 1 << 40
 )
 

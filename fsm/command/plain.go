@@ -5,9 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// PlainID returns the id of the session that plain requests of owner for lock use. It
-// is a hash of owner and lock. The prefix makes sure that the same hash function, used
-// for another purpose, never gives the same id.
+// PlainID returns the id of the session that plain requests of owner for lock use. It is a hash of
+// owner and lock. The prefix provides domain separation from other uses of SHA-256.
 func PlainID(owner, lock string) [16]byte {
 	h := sha256.New()
 	h.Write([]byte("raftlock plain session v1\x00"))

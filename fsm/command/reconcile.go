@@ -1,7 +1,7 @@
 package command
 
-// PageOf returns what a reconcile says, whether it is a Reconcile or one of several pages.
-// For any other command it returns nil.
+// PageOf returns a Reconcile or ReconcilePage command as a ReconcilePage, and nil for any other
+// command.
 func PageOf(c *Command) *ReconcilePage {
 	switch k := c.GetKind().(type) {
 	case *Command_Reconcile:

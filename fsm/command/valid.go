@@ -7,11 +7,10 @@ import (
 
 // Valid returns a message that says what is wrong with a command, or "" if nothing is.
 //
-// It looks at the command alone, so its result for a command never changes. A command
-// that it refuses is answered with INVALID and changes nothing, and repeating it does
-// not help. Proposers should call Valid first, because a single invalid string makes it
-// impossible to marshal the whole log entry. If the kind of the command is unknown to
-// this program, Valid accepts it.
+// The result depends only on the command, so a retry cannot help. The state machine answers an
+// invalid command with INVALID and changes nothing. Proposers should call Valid first, because a
+// single invalid string makes it impossible to marshal the whole log entry. If the kind of the
+// command is unknown to this program, Valid accepts it.
 func Valid(c *Command) string {
 	if c.GetKind() == nil {
 		return ""
@@ -66,9 +65,8 @@ func validPlain(c *Command, owner, lock string) string {
 	return first(text("owner", owner), text("lock", lock))
 }
 
-// validSeq requires a sequence for commands that would take effect twice if they were
-// repeated. Most other commands are safe to repeat because of what they say, so they
-// must not have a sequence. A release may have one or not.
+// validSeq requires a sequence number, for deduplication, on commands that are not idempotent. It
+// is optional on a release, and must be 0 on all other commands.
 func validSeq(c *Command) string {
 	switch c.Kind.(type) {
 	case *Command_Open, *Command_Resume, *Command_SetTtl, *Command_Acquire, *Command_Take:
@@ -244,7 +242,8 @@ func validTTL(nanos uint64) string {
 	return ""
 }
 
-// formatNanos formats a duration for an error, because the state machine must not import time.
+// formatNanos formats a duration for an error. It avoids package time, which the state machine must
+// not import.
 func formatNanos(nanos uint64) string {
 	if nanos > TTLNanosMax {
 		return fmt.Sprintf("%v h", float64(nanos)/3600e9)
@@ -302,9 +301,8 @@ func text(field, s string) string {
 	return textOrNone(field, s)
 }
 
-// textOrNone lists the control characters itself and does not use package unicode. The
-// tables of that package differ between Go versions, but all replicas must come to the
-// same decision.
+// textOrNone validates an optional name. It hard-codes the control characters, because the tables
+// of package unicode can differ between Go versions, and all replicas must agree.
 func textOrNone(field, s string) string {
 	if len(s) > NameBytesMax {
 		return fmt.Sprintf("%s: must be at most %d bytes, but has %d", field, NameBytesMax, len(s))
