@@ -6,10 +6,9 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// cancellableExporter is an exporter whose exports are also canceled when the context sending ends.
-// The SDK sends what is left in its queue from a goroutine that Shutdown's context does
-// not reach. If the collector is dead, that goroutine would go on for half a minute
-// after Shutdown.
+// cancellableExporter cancels its exports when the context in the field sending ends. The
+// OpenTelemetry SDK flushes its queue without Shutdown's context, so a dead collector would
+// otherwise keep a goroutine running for 30 s after Shutdown.
 type cancellableExporter struct {
 	sdktrace.SpanExporter
 	sending context.Context

@@ -20,9 +20,8 @@ func (b *builder) certificateGauge() certificateGauge {
 	return certificateGauge{b.meter, g}
 }
 
-// ObserveCertificate makes every scrape and every export ask when the agent's certificate
-// expires, until stop is called. If the answer is zero, there is no certificate, and the
-// metric is absent. expires may be called from any goroutine.
+// ObserveCertificate calls expires at every scrape and export, from any goroutine, until
+// stop is called. A zero time means that there is no certificate, and omits the metric.
 func (i *Instruments) ObserveCertificate(expires func() time.Time) (stop func(), err error) {
 	if i == nil {
 		return func() {}, nil
@@ -37,5 +36,5 @@ func (i *Instruments) ObserveCertificate(expires func() time.Time) (stop func(),
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = r.Unregister() }, nil // it fails only if it is called twice
+	return func() { _ = r.Unregister() }, nil // Unregister fails only if it is called twice
 }

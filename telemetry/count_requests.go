@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// otherRoute is the label of requests that fit no pattern. Their paths cannot be
-// labels, because callers choose them.
+// otherRoute is the label for requests that match no route. Using their paths would make
+// the label's cardinality unbounded.
 const otherRoute = "other"
 
 // unaryServer counts and times the unary calls of a gRPC server.
@@ -36,9 +36,9 @@ func (i *Instruments) calledGRPC(ctx context.Context, method string, err error, 
 	i.Called(ctx, strings.TrimPrefix(method, "/"), status.Code(err).String(), took)
 }
 
-// HTTP counts and times the requests that mux serves, each under the pattern that it
-// fitted. Danger: no handler between this one and mux may copy the request, because mux
-// notes the pattern in it.
+// HTTP counts and times the requests that mux serves, by route pattern. Danger: no
+// handler between this one and mux may copy the request, because mux stores the pattern
+// in the request.
 func (i *Instruments) HTTP(mux http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		begin := time.Now()
@@ -48,11 +48,11 @@ func (i *Instruments) HTTP(mux http.Handler) http.Handler {
 	})
 }
 
-// routeOf returns the pattern that a request fitted. It is known only after the request
-// was served.
+// routeOf returns the pattern that a request matched. Call it after the request was
+// served.
 func routeOf(r *http.Request) string { return cmp.Or(r.Pattern, otherRoute) }
 
-// statusWriter remembers the status that was answered.
+// statusWriter records the response's status code.
 type statusWriter struct {
 	http.ResponseWriter
 	status int
@@ -60,7 +60,7 @@ type statusWriter struct {
 }
 
 func (w *statusWriter) WriteHeader(status int) {
-	if !w.wrote && status >= http.StatusOK { // lower ones only announce an answer
+	if !w.wrote && status >= http.StatusOK { // 1xx responses are not final
 		w.status, w.wrote = status, true
 	}
 	w.ResponseWriter.WriteHeader(status)

@@ -2,7 +2,7 @@
 // that connect the log with the traces. Each part of the agent that measures something
 // is given [Instruments]. There is no global instance.
 //
-// # Promises
+// # Guarantees
 //
 // Without configuration, an agent connects to nothing: /metrics is served from memory,
 // and traces and metrics are sent only if an OTEL_* variable asks for it (see [Setup]).
@@ -12,11 +12,11 @@
 // mutex held. [Telemetry.Shutdown] ends within its timeout, even if a collector does not
 // answer.
 //
-// It does not promise that spans and metrics arrive: if the queue of spans is full,
-// further ones are dropped, and a collector that was down gets nothing later.
+// Delivery is best effort: spans are dropped when their queue is full, and data that a
+// collector missed while down is not resent.
 //
 // # Goroutines
 //
-// Those of the OpenTelemetry SDK: one that sends batches of spans, and one that
-// sends metrics at an interval, each only if it is switched on. Shutdown ends them.
+// The OpenTelemetry SDK runs one goroutine to send spans and one to send metrics, each
+// only if enabled. Shutdown ends them.
 package telemetry

@@ -16,7 +16,7 @@ import (
 // exportSettings is what the OTEL_* variables ask for.
 type exportSettings struct {
 	traces, metrics bool
-	// console says that spans are printed for a person, who waits for them.
+	// console is true if spans are printed to the console, and consoleDelay applies.
 	console bool
 }
 
@@ -24,12 +24,12 @@ type exportSettings struct {
 // OTEL_BSP_SCHEDULE_DELAY is set. The SDK's default of 5 s is meant for collectors.
 const consoleDelay = 500 * time.Millisecond
 
-// signal is traces or metrics, as the variables call them.
+// signal is an OpenTelemetry signal: traces or metrics.
 type signal struct {
 	name     string // TRACES
 	exporter string // the variable that names the exporter
 	known    []string
-	// general says that an endpoint for all signals switches this one on.
+	// general is true if OTEL_EXPORTER_OTLP_ENDPOINT alone enables this signal.
 	general bool
 }
 
@@ -103,7 +103,7 @@ func (s signal) normalizeExporter() string {
 	given := os.Getenv(s.exporter)
 	exporter := strings.ToLower(strings.TrimSpace(given))
 	if exporter != given {
-		_ = os.Setenv(s.exporter, exporter) // it fails only for names that no variable can have
+		_ = os.Setenv(s.exporter, exporter) // Setenv fails only for invalid names or values
 	}
 	return exporter
 }

@@ -13,9 +13,8 @@ import (
 // for a day must not fill the disk.
 const sendErrorInterval = time.Minute
 
-// logSDKErrors sends the SDK's own messages to the log. Without it, the SDK would print
-// them itself. The SDK has only one such setting for the whole process, so the last
-// Setup decides.
+// logSDKErrors redirects the OpenTelemetry SDK's own messages to log. The setting is
+// process-wide, so the last Setup wins.
 func logSDKErrors(log *slog.Logger) *sdkErrors {
 	log = log.With("component", "telemetry")
 	c := &sdkErrors{log: log}
@@ -24,19 +23,18 @@ func logSDKErrors(log *slog.Logger) *sdkErrors {
 	return c
 }
 
-// sdkErrors logs the SDK's errors. Most of them repeat that something could not be
-// sent.
+// sdkErrors logs the OpenTelemetry SDK's errors, and rate-limits failed exports.
 type sdkErrors struct {
 	log *slog.Logger
 
 	mu         sync.Mutex // guards the rest
 	isSetUp    bool       // Setup is done, so errors are about sending
 	last       time.Time
-	suppressed int // errors since then that were not logged
+	suppressed int // errors not logged since the last logged one
 }
 
-// setupDone is called at the end of Setup. Until then every error is logged, because
-// each is about another variable.
+// setupDone turns rate limiting on. During Setup every error is logged, because each
+// concerns a different OTEL_* variable.
 func (c *sdkErrors) setupDone() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -46,7 +46,7 @@ func newInstruments(m metric.Meter) (*Instruments, error) {
 		rpcs:     b.counter(rpcTotal),
 		rpcTook:  b.histogram(rpcSeconds, quickBounds),
 	}
-	i.renewals.Add(noCall, 0) // so that it is shown before the first renewal
+	i.renewals.Add(noCall, 0) // export the counter as 0 before the first renewal
 	i.state, i.certificate = b.stateGauges(), b.certificateGauge()
 	if err := errors.Join(b.errs...); err != nil {
 		return nil, err
@@ -65,8 +65,8 @@ func (i *Instruments) Acquired(outcome string) {
 	}
 }
 
-// AcquireAnswered records how long an acquire took to its first answer. The outcome is
-// one of those of Acquired, or Queued.
+// AcquireAnswered records an acquire's latency until its first answer. outcome is Queued,
+// or any outcome that Acquired accepts.
 func (i *Instruments) AcquireAnswered(outcome string, took time.Duration) {
 	if i != nil {
 		i.acquire.record(outcome, took)
@@ -118,9 +118,9 @@ func (i *Instruments) Committed(took time.Duration) {
 	}
 }
 
-// Called counts a call that ended, and records how long it took. rpc is a gRPC method
-// or the pattern of a route. It must never be a path, because callers choose those.
-// code is the name of a gRPC code, or an HTTP status.
+// Called counts a finished call and records its duration. rpc is a gRPC method or a route
+// pattern, never a raw path, whose cardinality is unbounded. code is a gRPC code's name
+// or an HTTP status.
 func (i *Instruments) Called(ctx context.Context, rpc, code string, took time.Duration) {
 	if i == nil {
 		return
@@ -130,9 +130,8 @@ func (i *Instruments) Called(ctx context.Context, rpc, code string, took time.Du
 	i.rpcTook.Record(ctx, took.Seconds(), o.record...)
 }
 
-// Answered counts a request on a session's stream as if it were a call of its own.
-// request is acquire, release or set_ttl. The code of the call is the reason that the
-// API gave.
+// Answered counts a request on a session's stream as a separate call. request is acquire,
+// release or set_ttl. The API's reason becomes the label code.
 func (i *Instruments) Answered(request, reason string, took time.Duration) {
 	switch request {
 	case "acquire":
@@ -151,8 +150,8 @@ const (
 	sessionSetTTL  = "Session/SetTTL"
 )
 
-// calls keeps the options for each pair of rpc and code that was seen, so that they are
-// made only once. Both have a bounded number of values, so the map is bounded too.
+// calls caches the metric options for each pair of rpc and code. Both labels have bounded
+// cardinality, so the map is bounded too.
 type calls struct{ seen sync.Map }
 
 type callKey struct{ rpc, code string }
@@ -178,7 +177,8 @@ type labelledCounter struct {
 	options map[string][]metric.AddOption
 }
 
-// add adds one. If the table does not have the value, nothing is counted.
+// add increments the counter for a label value. It ignores values that the metric table
+// does not list.
 func (l labelledCounter) add(value string) {
 	if o, ok := l.options[value]; ok {
 		l.counter.Add(noCall, 1, o...)

@@ -18,8 +18,7 @@ type Minute struct {
 	Median, Slow time.Duration
 }
 
-// lastHour remembers how long acquires took during the last hour, for people who look at this agent
-// and have no other record.
+// lastHour keeps the last hour's acquire latencies, for users without a metrics server.
 type lastHour struct {
 	mu      sync.Mutex // guards minutes, for a moment only
 	minutes [minutesKept]bucketsOfMinute
@@ -27,7 +26,7 @@ type lastHour struct {
 
 type bucketsOfMinute struct {
 	number int64      // minutes since 1970
-	counts [17]uint64 // one more than quickBounds has
+	counts [17]uint64 // one per bound in quickBounds, plus an overflow bucket
 }
 
 func (h *lastHour) record(now time.Time, took time.Duration) {

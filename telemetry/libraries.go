@@ -7,11 +7,10 @@ import (
 	gometrics "github.com/hashicorp/go-metrics"
 )
 
-// Libraries makes Handler also show what Raft, Serf and memberlist measure themselves,
-// as lib_raft_..., lib_serf_... and lib_memberlist_.... These metrics are for people
-// who know the libraries, and their names may change. The libraries have only one place
-// for metrics in a process, so the last call of Libraries decides. Only a program's
-// main should call it.
+// Libraries adds the internal metrics of Raft, Serf and memberlist to Handler, as
+// lib_raft_..., lib_serf_... and lib_memberlist_.... Their names may change. The
+// libraries share one process-wide sink, so the last call wins, and only a program's main
+// should call Libraries.
 func (t *Telemetry) Libraries() error {
 	metrics := newLibraryMetrics()
 	if err := t.registry.Register(metrics); err != nil {
@@ -57,8 +56,7 @@ func (s librarySink) SetPrecisionGaugeWithLabels(key []string, v float64, labels
 	s.to.measure(libraryGauge, key, v, labels)
 }
 
-// EmitKey does nothing. It is for sinks that keep single values, and Prometheus does
-// not.
+// EmitKey does nothing, because Prometheus has no metric type for individual values.
 func (librarySink) EmitKey([]string, float32) {}
 
 // IncrCounter adds to a counter.

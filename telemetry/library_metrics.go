@@ -10,24 +10,23 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// librariesExpiry is how long a library's metric is still shown after its last
-// measurement. Metrics have to disappear, because some of them are named after members.
+// librariesExpiry is how long a library's metric is served after its last measurement.
+// Metrics must expire because some are named after Raft members, which come and go.
 const librariesExpiry = time.Minute
 
-// libraryMetrics has the metrics that the libraries measure themselves. Prometheus reads
-// them as from any collector.
+// libraryMetrics is a Prometheus collector for the internal metrics of Raft, Serf and
+// memberlist.
 //
-// Raft and its store measure some fifty things for each entry of the log. So a
-// measurement must cost little: the name under which a metric is served is made once, and
-// then found by the library's own name.
+// Raft and its store take about fifty measurements per log entry, so each must be cheap.
+// The Prometheus name is computed once, and cached under the library's own name.
 type libraryMetrics struct {
 	start time.Time
 
 	mu sync.RWMutex
 	// served has each metric under its name and labels.
 	served map[string]*libraryMetric
-	// known has the same metrics under the names that the libraries use. Two of those can
-	// mean the same metric.
+	// known indexes the metrics in served by the libraries' own names. Two such names can map
+	// to one metric.
 	known map[string]*libraryMetric
 }
 
@@ -38,7 +37,7 @@ type libraryMetric struct {
 	measured atomic.Int64
 }
 
-// libraryKind says what a measurement does to its metric.
+// libraryKind is the type of a library's metric.
 type libraryKind byte
 
 const (
@@ -88,7 +87,7 @@ func (l *libraryMetrics) add(id string, kind libraryKind, name string, labels pr
 	if old := l.served[served]; old != nil {
 		m = old
 	}
-	m.measured.Store(int64(l.clock())) // or a scrape could find it expired
+	m.measured.Store(int64(l.clock())) // set now, or a scrape could drop the new metric as expired
 	l.served[served], l.known[id] = m, m
 	return m
 }
@@ -107,8 +106,8 @@ func (l *libraryMetrics) newMetric(kind libraryKind, name string, labels prometh
 	}
 }
 
-// Describe implements prometheus.Collector. It names no metrics, because nobody knows
-// yet which there will be.
+// Describe implements prometheus.Collector. It sends nothing, because the metrics are not
+// known in advance.
 func (l *libraryMetrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector. It forgets what was not measured for

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// librariesPrefix is put before the names of the libraries' metrics, so that none of
-// them can have a name of the table.
+// librariesPrefix keeps the names of the libraries' metrics from colliding with
+// RaftLock's own.
 const librariesPrefix = "lib"
 
 // libraryName returns the name under which a library's metric is served. It follows

@@ -6,12 +6,12 @@ import (
 	"net/http"
 )
 
-// unreadMax is how many finished answers may wait for clients that do not read them.
+// unreadMax limits the buffered responses that are waiting for slow clients.
 const unreadMax = 256
 
-// buffered lets next write its whole answer to memory, and sends the answer after next
-// has returned. promhttp serves only a few scrapes at once. With buffered, a client
-// that does not read its answer does not block other scrapes.
+// buffered collects next's whole response in memory before sending it. promhttp allows
+// only a few concurrent scrapes, so a client that does not read would otherwise block the
+// others.
 func buffered(next http.Handler) http.Handler {
 	unread := make(chan struct{}, unreadMax)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -26,11 +26,11 @@ func buffered(next http.Handler) http.Handler {
 		next.ServeHTTP(page, r)
 		maps.Copy(w.Header(), page.header)
 		w.WriteHeader(page.status)
-		_, _ = w.Write(page.body.Bytes()) // it fails if the client hung up
+		_, _ = w.Write(page.body.Bytes()) // Write fails only if the client is gone
 	})
 }
 
-// page is an answer in memory.
+// page is an HTTP response buffered in memory.
 type page struct {
 	header http.Header
 	status int

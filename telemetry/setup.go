@@ -34,8 +34,8 @@ type Config struct {
 	// Instance is the agent's name, which becomes service.instance.id of the resource.
 	// Version becomes service.version. An empty one is left out.
 	Instance, Version string
-	// Log gets messages about failures to send. Danger: it must not itself send its
-	// lines through the telemetry that Setup makes.
+	// Log receives export failures. Danger: it must not export its lines through this
+	// Telemetry.
 	Log *slog.Logger
 	// ShutdownTimeout is the longest time that Shutdown may take, default 5 s.
 	ShutdownTimeout time.Duration
@@ -48,7 +48,7 @@ type Telemetry struct {
 	registry    *prometheus.Registry
 	metrics     *metric.MeterProvider
 	traces      *sdktrace.TracerProvider // nil if no traces are to be sent
-	stopSending context.CancelFunc       // ends attempts to send spans that are still running
+	stopSending context.CancelFunc       // cancels span exports in progress
 	log         *slog.Logger
 	bound       time.Duration
 
@@ -103,7 +103,7 @@ func (t *Telemetry) resource(ctx context.Context, cfg Config) *resource.Resource
 }
 
 func (t *Telemetry) makeMetrics(ctx context.Context, who *resource.Resource, env exportSettings) error {
-	// Every reader sees the names of the table: no suffix is added to them.
+	// Export the metric table's names unchanged, without unit or type suffixes.
 	scraped, err := promexporter.New(promexporter.WithRegisterer(t.registry), promexporter.WithoutScopeInfo(),
 		promexporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithoutSuffixes))
 	if err != nil {
@@ -139,7 +139,7 @@ func (t *Telemetry) makeTraces(ctx context.Context, who *resource.Resource, env 
 	if autoexport.IsNoneSpanExporter(exporter) {
 		return
 	}
-	whole, cut := context.WithCancel(context.WithoutCancel(ctx)) // ends in shutdown
+	whole, cut := context.WithCancel(context.WithoutCancel(ctx)) // shutdown cancels this context
 	t.stopSending = cut
 	var batches []sdktrace.BatchSpanProcessorOption
 	if env.console {
@@ -166,10 +166,10 @@ func (t *Telemetry) TracerProvider() trace.TracerProvider {
 	return t.traces
 }
 
-// propagator carries a trace from one process to another, in the W3C headers
-// traceparent and tracestate. OTEL_PROPAGATORS has no effect on it, because agents and
-// SDKs of all hosts have to understand each other. An agent that sends no traces uses
-// it too. Otherwise it would cut the traces of others in two.
+// propagator carries a trace between processes in the W3C headers traceparent and
+// tracestate. It ignores OTEL_PROPAGATORS, because all agents and SDKs must use one
+// format. Agents that export no traces propagate too, so that their callers' traces stay
+// connected.
 func propagator() propagation.TextMapPropagator { return propagation.TraceContext{} }
 
 // Handler serves /metrics. It shows the metrics of the table that this agent has, those
@@ -184,8 +184,8 @@ func (t *Telemetry) Handler() http.Handler {
 		ErrorLog: slog.NewLogLogger(t.log.Handler(), slog.LevelDebug),
 		// During an incident, half of the metrics are better than none.
 		ErrorHandling:     promhttp.ContinueOnError,
-		EnableOpenMetrics: true, // it has exemplars: the trace of a slow call
-		// Each scrape asks the agent for its state.
+		EnableOpenMetrics: true, // for exemplars, which link a slow call to its trace
+		// Limit concurrent scrapes, because each reads the agent's state.
 		MaxRequestsInFlight: 4,
 	}))
 }
@@ -204,7 +204,7 @@ func (t *Telemetry) Shutdown(ctx context.Context) error {
 func (t *Telemetry) shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, t.bound)
 	defer cancel()
-	// Both run at the same time, because each may need the whole timeout.
+	// Shut traces and metrics down concurrently, because each may need the whole timeout.
 	var traces, metrics error
 	var both sync.WaitGroup
 	if t.traces != nil {

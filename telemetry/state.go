@@ -75,7 +75,7 @@ func (i *Instruments) Observe(look func() State) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = r.Unregister() }, nil // it fails only if it is called twice
+	return func() { _ = r.Unregister() }, nil // Unregister fails only if it is called twice
 }
 
 func oneIf(is bool) int64 {
@@ -85,7 +85,7 @@ func oneIf(is bool) int64 {
 	return 0
 }
 
-// labelled gives the only label of a metric its value.
+// labelled returns the option that sets the named metric's only label to value.
 func labelled(name, value string) metric.ObserveOption {
 	return metric.WithAttributes(attribute.String(tableRow(name).Labels[0].Name, value))
 }

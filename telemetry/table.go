@@ -16,9 +16,8 @@ const (
 	Histogram Kind = "histogram"
 )
 
-// Label is one label of a metric, with all its possible values. Values is empty for
-// labels with names of RPCs, codes, voters and clusters: their number is bounded, but they are not listed
-// here.
+// Label is one label of a metric, with all its possible values. Values is empty for RPC names,
+// codes, voters and cluster ids, which are bounded but not listed here.
 type Label struct {
 	Name   string
 	Values []string

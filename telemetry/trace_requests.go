@@ -31,8 +31,8 @@ const (
 	urlScheme     = attribute.Key("url.scheme")
 )
 
-// pathBytesMax is how much of a path a span keeps. It is enough for the longest name of
-// a lock, percent-encoded, and the text before it. A caller may send a longer path.
+// pathBytesMax is the length to which a span truncates a URL path. It fits "/locks/" and
+// the longest percent-encoded lock name.
 const pathBytesMax = 3*512 + len("/locks/")
 
 // GRPC returns the options that make a gRPC server count its calls, and trace the
@@ -68,7 +68,7 @@ func tracedMethod(name string) bool {
 	return ok && string(m.Parent().FullName()) == service && !m.IsStreamingClient() && !m.IsStreamingServer()
 }
 
-// passTraceOn passes the caller's trace on, although this agent records no spans
+// passTraceOn propagates the caller's trace context when this agent records no spans
 // itself.
 func passTraceOn(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
@@ -79,10 +79,9 @@ func passTraceOn(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grp
 	return next(ctx, req)
 }
 
-// Traced traces the requests that next serves, as part of the caller's trace. The
-// function isTraced chooses the requests by their path. Danger: Traced copies the
-// request, so it must be the outermost handler. Instruments.HTTP reads the pattern that
-// is noted in the copy.
+// Traced traces the requests whose path isTraced accepts, as part of the caller's trace.
+// Danger: Traced copies the request, so it must be the outermost handler, or
+// Instruments.HTTP would not see the matched pattern.
 func (t *Telemetry) Traced(next http.Handler, isTraced func(path string) bool) http.Handler {
 	tracer := tracing.OrNone(tracing.Of(t.TracerProvider()))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -116,7 +115,7 @@ func describeResponse(span trace.Span, r *http.Request, status int) {
 	if method == otherMethod {
 		name = "HTTP"
 	}
-	path := r.URL.EscapedPath() // not decoded: that may not be UTF-8, which exporters refuse
+	path := r.URL.EscapedPath() // a decoded path may be invalid UTF-8, which exporters refuse
 	span.SetAttributes(httpMethod.String(method), urlScheme.String("http"), urlPath.String(path[:min(len(path), pathBytesMax)]))
 	if _, route, ok := strings.Cut(r.Pattern, " "); ok {
 		name += " " + route
@@ -136,8 +135,8 @@ func describeResponse(span trace.Span, r *http.Request, status int) {
 // otherMethod is the name that the semantic conventions give to an unknown method.
 const otherMethod = "_OTHER"
 
-// methodOf returns the method of a request if it is one of HTTP's own. Any other may be
-// as long as the caller likes, so it is replaced by otherMethod.
+// methodOf returns a request's method if it is a standard one, and otherwise otherMethod,
+// because a custom method can have any length.
 func methodOf(r *http.Request) string {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete,

@@ -7,9 +7,9 @@ type Locator interface {
 	Address(serverID string) (string, bool)
 }
 
-// Addresses returns where a Raft server may be: the address that l knows, then the one in
-// Raft's configuration. Another server may use such an address today, so the caller must
-// check which server answers.
+// Addresses returns a Raft server's possible addresses: the one that l knows, then the
+// one in Raft's configuration. Addresses can be reused, so the caller must check which
+// server answers.
 func Addresses(l Locator, serverID, configured string) []string {
 	hint, ok := l.Address(serverID)
 	if !ok || hint == configured || hint == "" {

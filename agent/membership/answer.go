@@ -6,8 +6,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Answer answers a question that arrived at the peer port. It may be called at any time
-// in the life of the agent. Everything that the answer says is on disk.
+// Answer handles a bootstrap request from the peer port, at any time in the agent's life. Any
+// state that the answer reports is already on disk.
 //
 // Answer returns nil if it does not know the question, or if a save has failed. The
 // caller must then answer with an error, and never with an empty answer.
@@ -35,8 +35,8 @@ func (b *Bootstrap) Answer(f *linkpb.Founding) *linkpb.FoundingAnswer {
 	return a
 }
 
-// promiseLocked promises this agent to a list, if it is eligible and not promised to
-// another list.
+// promiseLocked agrees to be one of a new cluster's first voters, if this agent is eligible and
+// has not agreed to another list of voters. The agreement (a promise) is saved on disk.
 func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.FoundingAnswer {
 	l := readList(m, b.cfg.Expect)
 	if l == nil || b.cfg.Forwarder || !b.expects(l) {
@@ -46,9 +46,9 @@ func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.Fo
 		return b.refuseLocked()
 	}
 	if len(v.clusters) > 0 {
-		// An agent that sees a cluster must not help to make another one, even if it is
-		// promised to the list already. The founder abandons the list when it gets this
-		// answer, and that ends the promise.
+		// Refuse to help create a second cluster, even if this agent has already agreed to the list.
+		// The refusal makes the founder (the bootstrapping agent) abandon its list, which frees this
+		// agent.
 		a := b.refuseLocked()
 		a.MemberOf = v.clusters[0]
 		return a
@@ -79,14 +79,14 @@ func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.Fo
 	return &linkpb.FoundingAnswer{Ok: true}
 }
 
-// noteFounder records that the founder is alive.
+// noteFounder records that the founder (the agent that bootstraps the cluster) is alive.
 func (b *Bootstrap) noteFounder() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.founderSeen = time.Now()
 }
 
-// noteRival records that a founder with a lower name has a list too.
+// noteRival records that an agent with a lower name is also trying to bootstrap a cluster.
 func (b *Bootstrap) noteRival(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -94,9 +94,8 @@ func (b *Bootstrap) noteRival(name string) {
 	b.wakeUp()
 }
 
-// expects reports whether this agent may be on a list. The list must contain this agent
-// with its server id, and the founder must be another agent. If the operator has set
-// Initial, the list may contain no other names.
+// expects reports whether a proposed list of first voters is acceptable. It must contain this
+// agent's name and server id, come from another agent, and have only names in Initial, if set.
 func (b *Bootstrap) expects(l *list) bool {
 	self := l.byName(b.cfg.Name)
 	if self == nil || self.ServerID != b.cfg.ServerID || l.Founder == b.cfg.Name {
@@ -110,8 +109,8 @@ func (b *Bootstrap) expects(l *list) bool {
 	return true
 }
 
-// refuseLocked returns a refusal. It says which cluster this agent belongs to and which
-// list it is promised to.
+// refuseLocked returns a refusal that names this agent's cluster and the bootstrap attempt that
+// it has agreed to, if any.
 func (b *Bootstrap) refuseLocked() *linkpb.FoundingAnswer {
 	a := &linkpb.FoundingAnswer{MemberOf: b.rec.Cluster}
 	if b.rec.Promise != nil {
@@ -120,10 +119,9 @@ func (b *Bootstrap) refuseLocked() *linkpb.FoundingAnswer {
 	return a
 }
 
-// abandonedLocked ends the promise to a list that its founder has abandoned. The
-// message may arrive late, when this agent is already promised to another list; that
-// promise stays. Even if this agent had not promised, "yes" is a correct answer,
-// because an abandoned list is never used again.
+// abandonedLocked handles the message that a bootstrap attempt was abandoned. A late message
+// does not cancel an agreement to another attempt. The answer is OK even if this agent never
+// agreed, because an abandoned attempt is never resumed.
 func (b *Bootstrap) abandonedLocked(id string) *linkpb.FoundingAnswer {
 	if b.rec.Cluster == id || b.rec.Own != nil && b.rec.Own.ClusterID == id {
 		return b.refuseLocked()
@@ -134,7 +132,7 @@ func (b *Bootstrap) abandonedLocked(id string) *linkpb.FoundingAnswer {
 	return &linkpb.FoundingAnswer{Ok: true}
 }
 
-// freeLocked ends the promise to a list that its founder has abandoned.
+// freeLocked cancels this agent's agreement to an abandoned bootstrap attempt.
 func (b *Bootstrap) freeLocked(id string) error {
 	freed, err := b.updateLocked(func(r *record) bool {
 		if r.Cluster != "" || r.Own != nil || !r.promisedTo(id) {
@@ -149,8 +147,8 @@ func (b *Bootstrap) freeLocked(id string) error {
 	return err
 }
 
-// startLocked joins the cluster of a completed list, if this agent may start Raft for
-// it (see mayStart). It joins no other cluster.
+// startLocked joins the newly bootstrapped cluster with this id, if this agent had agreed to be
+// one of its first voters (see mayStart).
 func (b *Bootstrap) startLocked(id string) *linkpb.FoundingAnswer {
 	if id != "" && b.rec.Cluster == id {
 		return &linkpb.FoundingAnswer{Ok: true}
@@ -168,7 +166,8 @@ func (b *Bootstrap) startLocked(id string) *linkpb.FoundingAnswer {
 	return &linkpb.FoundingAnswer{Ok: true}
 }
 
-// answerInquiryLocked says what became of a list, if this agent can know it.
+// answerInquiryLocked reports whether a bootstrap attempt is complete, open or abandoned, if
+// this agent knows.
 func (b *Bootstrap) answerInquiryLocked(q *linkpb.Inquire) *linkpb.FoundingAnswer {
 	a := b.refuseLocked()
 	id := q.GetClusterId()
@@ -178,12 +177,12 @@ func (b *Bootstrap) answerInquiryLocked(q *linkpb.Inquire) *linkpb.FoundingAnswe
 		a.Ok, a.Standing = true, linkpb.FoundingAnswer_STANDING_COMPLETE
 	case q.GetFounderId() != b.cfg.ServerID:
 	case b.rec.Own != nil && b.rec.Own.ClusterID == id:
-		// The list may be complete but not yet stored by Raft. The answer is still "open": if this disk
-		// were lost now, no agent should belong to a cluster that has never existed.
+		// Answer "open" until Raft has stored the first voters, even if all have agreed. Otherwise, if
+		// this disk were lost now, agents could belong to a cluster that never existed.
 		a.Ok, a.Standing = true, linkpb.FoundingAnswer_STANDING_STANDS
 	default:
-		// A founder saves a list before it asks for promises, and it keeps only the
-		// open list. So any other list is abandoned.
+		// Any other attempt was abandoned: a founder saves each attempt before it contacts other
+		// agents, and keeps only the current one.
 		a.Standing = linkpb.FoundingAnswer_STANDING_ABANDONED
 	}
 	return a

@@ -311,8 +311,8 @@ func TestValidate(t *testing.T) {
 		{"two voters", func(c *Config) { c.Expect = 2 }, "must be 1, 3 or 5"},
 		{"no name", func(c *Config) { c.Name = "" }, "name must have"},
 		{"no server id", func(c *Config) { c.ServerID = "" }, "server id must have"},
-		{"too few initial", func(c *Config) { c.Initial = []string{"n1"} }, "expect says 3, and initial names 1"},
-		{"one initial twice", func(c *Config) { c.Initial = []string{"n1", "n2", "n1"} }, `initial names "n1" twice`},
+		{"too few initial", func(c *Config) { c.Initial = []string{"n1"} }, "expect is 3, but the number of initial names is 1"},
+		{"one initial twice", func(c *Config) { c.Initial = []string{"n1", "n2", "n1"} }, `initial contains the name "n1" twice`},
 		{"no store", func(c *Config) { c.Store = nil }, "must not be nil"},
 		{"never still", func(c *Config) { c.Still = 0 }, "must be positive"},
 	} {

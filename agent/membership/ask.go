@@ -8,12 +8,12 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// errOtherServer: the agent that answers at the address is not the one that was asked.
-// Either its data directory was emptied, or another agent has the address now.
+// errOtherServer means that an unexpected server answered. Either the peer's data
+// directory was emptied, or another agent has its address now.
 var errOtherServer = errors.New("the address belongs to another server")
 
-// errNoAnswer: the answer does not contain the part that this package needs.
-var errNoAnswer = errors.New("the answer has no bootstrap part")
+// errNoAnswer means that a peer's reply to a bootstrap request lacks the Founding field.
+var errNoAnswer = errors.New("the peer did not answer the bootstrap request")
 
 // ask sends one question to one peer. If another agent answers, that is an error.
 func (b *Bootstrap) ask(ctx context.Context, to peer, f *linkpb.Founding) (*linkpb.FoundingAnswer, error) {

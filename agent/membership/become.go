@@ -13,11 +13,10 @@ type Identity struct {
 	ClusterID string `json:"cluster_id"`
 	// Member is true if the agent runs a Raft server.
 	Member bool `json:"member,omitempty"`
-	// Version is the lowest cluster version that a program must know to use the data. See
-	// Bootstrap.Mark.
+	// Version is the cluster version that a binary must support to use the data. See Bootstrap.Mark.
 	Version uint32 `json:"version"`
-	// VersionFirst is Bootstrap.VersionFirst of the former identity. With it, a recovery or a
-	// restore does not finish an upgrade.
+	// VersionFirst carries over Bootstrap.VersionFirst from the former identity, so that a recovery
+	// or restore does not raise the cluster version as a side effect.
 	VersionFirst uint32 `json:"version_first,omitempty"`
 }
 

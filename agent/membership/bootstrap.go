@@ -13,25 +13,24 @@ import (
 )
 
 var (
-	// ErrRecord: a file in the data directory cannot be used. Trying again does not
-	// help; a person must look at it.
+	// ErrRecord means that a file in the data directory is unusable. A retry does not help; an operator
+	// must step in.
 	ErrRecord = errors.New("the data directory cannot be used")
 	// ErrLater is a special case of ErrRecord. The directory is not damaged, but a
 	// later version of this program wrote it.
-	ErrLater = fmt.Errorf("%w: a later version of this program wrote it; start that one again", ErrRecord)
-	// ErrStore is wrapped by the error of a save that failed. Nobody knows what is on
-	// disk now, so this Bootstrap gives no answers and makes no decisions any more.
-	// Stop the agent and start it again.
+	ErrLater = fmt.Errorf("%w: a later version of this program wrote it; start that version again", ErrRecord)
+	// ErrStore is wrapped by the error of a failed save. The state on disk is then unknown, so
+	// Bootstrap stops answering and deciding. Restart the agent.
 	ErrStore = errors.New("bootstrap record cannot be saved")
-	// ErrNotPromised: Forget was called with a list that this agent is not promised to.
-	ErrNotPromised = errors.New("this agent has made no promise to that list")
+	// ErrNotPromised is returned by Forget if this agent has not agreed to that bootstrap attempt.
+	ErrNotPromised = errors.New("this agent has not agreed to a bootstrap attempt with that id")
 	// ErrBelongs: Forget was called, but this agent belongs to a cluster already.
 	ErrBelongs = errors.New("already belongs to a cluster")
-	// ErrFounderLives: Forget was called, but this agent is the founder itself, or it
-	// heard from the founder a moment ago.
+	// ErrFounderLives is returned by Forget if the founder (the bootstrapping agent) is this agent, or
+	// was heard from recently.
 	ErrFounderLives = errors.New("the founder is still running")
-	// ErrNotFounder: Founded was called on an agent that is not the founder.
-	ErrNotFounder = errors.New("not the founder")
+	// ErrNotFounder is returned by Founded on an agent that did not bootstrap the cluster.
+	ErrNotFounder = errors.New("this agent did not bootstrap the cluster")
 )
 
 // Kind says what the agent must do after Run.
@@ -43,8 +42,8 @@ const (
 	// Found: bootstrap Raft with exactly Decision.Members, then call Founded. If Raft
 	// has state already, only call Founded.
 	Found Kind = iota + 1
-	// Start: start Raft for this cluster id only, with the state in its directory. At
-	// the first start there is none.
+	// Start: start Raft for this cluster id only, with the stored Raft state (empty at the first
+	// start).
 	Start
 	// Follow: the agent belongs to the cluster, but it is no member of Raft. It forwards
 	// requests until the leader makes it a standby.
@@ -67,12 +66,11 @@ func (k Kind) String() string {
 type Decision struct {
 	Kind      Kind
 	ClusterID string
-	// Members are the members of Raft, for Found and Start, as they were when this agent
-	// became one of them. Members is empty if the agent starts for a list that the operator
-	// made it forget.
+	// Members is Raft's configuration at the time when this agent joined it, for Found and Start. It is
+	// empty if the operator had canceled this agent's part in the bootstrap (Forget).
 	Members []Member
-	// Added: the agent was not on the first list, or was removed and came back. So the
-	// leader of a cluster that existed already has made it a member.
+	// Added is true if the leader of an existing cluster made this agent a Raft member: the agent was
+	// not one of the first voters, or was removed and added again.
 	Added bool
 }
 
@@ -80,12 +78,10 @@ type Decision struct {
 type Bootstrap struct {
 	cfg Config
 	log *slog.Logger
-	// wake wakes Run or Watch after the record has changed. One waiting signal is
-	// enough, so it has room for one.
+	// wake wakes Run or Watch after the record has changed. Its capacity is 1, so signals coalesce.
 	wake chan struct{}
 
-	// writing is held while the record is changed, until the change is saved. A
-	// goroutine that needs both locks must take writing before mu.
+	// writing is held from changing the record until it is saved. Lock order: writing before mu.
 	writing writing
 
 	// mu guards the following fields. It is never held during a save. To change rec and
@@ -95,11 +91,10 @@ type Bootstrap struct {
 	rec record
 	// err is set when a save fails, and then never changes again.
 	err error
-	// rival is a founder with a lower name, which this agent has heard of since it made
-	// its own list.
+	// rival is an agent with a lower name that is also trying to bootstrap a cluster. It is reset for
+	// each new attempt of this agent.
 	rival string
-	// founderSeen is when this agent last heard from the founder that it is promised
-	// to.
+	// founderSeen is when this agent last heard from the agent whose bootstrap it has agreed to.
 	founderSeen time.Time
 	// began is when Run was called.
 	began time.Time
@@ -112,12 +107,11 @@ type Bootstrap struct {
 	// last changed.
 	candidatesKey   string
 	candidatesSince time.Time
-	// notBefore is the earliest time at which this agent may make a list again.
+	// notBefore is the earliest time for this agent's next bootstrap attempt.
 	notBefore time.Time
-	// leftOut maps the id of a server to the time until which it is left out of new
-	// lists.
+	// leftOut holds, by server id, until when a server is excluded from new bootstrap attempts.
 	leftOut map[string]time.Time
-	// attempt belongs to the open list of this agent.
+	// attempt has the timers of this agent's current bootstrap attempt.
 	attempt attempt
 	// logged is the last log line about what this agent waits for, and loggedAt is when it
 	// was logged.
@@ -152,9 +146,8 @@ func New(cfg Config) (*Bootstrap, error) {
 	}, nil
 }
 
-// Run takes part in the first start and returns when there is a decision. If there was
-// one before, it returns at once. It returns the error of ctx, or ErrStore; after
-// ErrStore the agent must stop.
+// Run takes part in bootstrap until this agent belongs to a cluster, and returns at once if it
+// already does. The error is that of ctx, or ErrStore, after which the agent must stop.
 func (b *Bootstrap) Run(ctx context.Context) (Decision, error) {
 	b.mu.Lock()
 	b.began = time.Now()
@@ -182,8 +175,7 @@ func (b *Bootstrap) Run(ctx context.Context) (Decision, error) {
 	}
 }
 
-// step does the next thing that the record requires. It returns how long Run should
-// wait if nothing else happens.
+// step performs the next bootstrap step, and returns how long Run should wait if nothing changes.
 func (b *Bootstrap) step(ctx context.Context, rec record, v snapshot) time.Duration {
 	switch {
 	case rec.openList() != nil:
@@ -225,9 +217,8 @@ func (b *Bootstrap) current() (record, error) {
 	return b.rec, b.err
 }
 
-// update changes the record and saves it. change gets a copy of the record. It returns
-// false if the change is no longer possible, and then nothing is saved. No other
-// goroutine sees the change before it is on disk.
+// update calls change on a copy of the record and saves the copy, unless change returns false.
+// Other goroutines see the change only after it is on disk.
 func (b *Bootstrap) update(change func(*record) bool) (bool, error) {
 	b.writing.lock()
 	defer b.writing.unlock()
@@ -294,14 +285,13 @@ func (b *Bootstrap) pause(ctx context.Context, wait time.Duration, changed <-cha
 func (b *Bootstrap) jitter(most time.Duration) time.Duration {
 	var r [8]byte
 	if _, err := io.ReadFull(b.cfg.Rand, r[:]); err != nil {
-		// The random delay only saves time, so a failure is no reason to stop.
+		// Jitter is only an optimization, so ignore the error.
 		return most / 2
 	}
 	return time.Duration(binary.BigEndian.Uint64(r[:]) % uint64(max(most, 1)))
 }
 
-// mayWarn reports whether the warning with this name should be logged now. It then returns
-// false until warnInterval is over.
+// mayWarn rate-limits warnings: it returns true at most once per warnInterval for each name.
 func (b *Bootstrap) mayWarn(name string) bool {
 	if last, ok := b.warnedAt[name]; ok && time.Since(last) < warnInterval {
 		return false
@@ -310,14 +300,14 @@ func (b *Bootstrap) mayWarn(name string) bool {
 	return true
 }
 
-// Forget ends this agent's promise to a list. The operator uses it when the founder of
-// the list will never return with its data.
+// Forget cancels this agent's agreement to a bootstrap attempt. The operator uses it when the
+// founder (the bootstrapping agent) will never return with its data.
 //
-// The founder may return all the same, and it may have completed the list. If this
-// agent is still free then, it joins that cluster.
+// If the founder returns after all and has completed the bootstrap, this agent still joins that
+// cluster, unless it has agreed to or joined another one.
 //
-// Forget returns ErrNotPromised, ErrBelongs or ErrFounderLives, and has then changed
-// nothing, or ErrStore.
+// Forget returns ErrStore if the save fails. ErrNotPromised, ErrBelongs and ErrFounderLives mean
+// that nothing was changed.
 func (b *Bootstrap) Forget(clusterID string) error {
 	b.writing.lock()
 	defer b.writing.unlock()
@@ -327,10 +317,10 @@ func (b *Bootstrap) Forget(clusterID string) error {
 	case !b.rec.promisedTo(clusterID):
 		return fmt.Errorf("forget %s: %w", clusterID, ErrNotPromised)
 	case b.rec.Own != nil:
-		return fmt.Errorf("forget %s: %w: it is this agent", clusterID, ErrFounderLives)
+		return fmt.Errorf("forget %s: %w: this agent is the founder", clusterID, ErrFounderLives)
 	}
 	if seen := b.Status().FounderHeard; !seen.IsZero() && time.Since(seen) < warnInterval {
-		return fmt.Errorf("forget %s: %w: heard from at %s", clusterID, ErrFounderLives, seen)
+		return fmt.Errorf("forget %s: %w: it was last heard from at %s", clusterID, ErrFounderLives, seen)
 	}
 	_, err := b.updateLocked(func(r *record) bool {
 		r.Promise = nil
@@ -344,9 +334,8 @@ func (b *Bootstrap) Forget(clusterID string) error {
 	return err
 }
 
-// joinCluster records that this agent belongs to a cluster that is known to exist. If the
-// agent is promised to a list, only the cluster of that list is possible. If it is
-// free, any cluster is.
+// joinCluster records that this agent belongs to an existing cluster. An agent that has agreed to a
+// bootstrap attempt can join only that attempt's cluster.
 func (b *Bootstrap) joinCluster(clusterID string) bool {
 	done, _ := b.update(func(r *record) bool { return join(r, clusterID) })
 	return done
@@ -361,10 +350,9 @@ func join(r *record, clusterID string) bool {
 	return true
 }
 
-// Founded must be called on the founder as soon as its Raft has stored the list on
-// disk. From then on Run returns Start, Watch tells the other agents to start, and the
-// cluster id may be published. It is safe to call Founded again. It returns
-// ErrNotFounder or ErrStore.
+// Founded must be called on the bootstrapping agent once Raft has stored the first voters on disk.
+// From then on Run returns Start, Watch tells the other agents to start, and the cluster id may be
+// published. Founded is idempotent. Its errors are ErrNotFounder and ErrStore.
 func (b *Bootstrap) Founded() error {
 	b.writing.lock()
 	defer b.writing.unlock()
@@ -390,17 +378,16 @@ func (b *Bootstrap) FirstVoters() int {
 	return len(b.rec.Promise.Members)
 }
 
-// ClusterID returns the id that the agent publishes by gossip: that of the cluster it
-// belongs to, or "" if there is none. The cluster of a founder exists only after
-// Founded was called.
+// ClusterID returns this agent's cluster id for gossip, or "" if there is none. On the
+// bootstrapping agent, it is "" until Founded is called.
 func (b *Bootstrap) ClusterID() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.rec.published()
 }
 
-// belongs reports whether this agent can never again become a founder or make a
-// promise, because it belongs to a cluster.
+// belongs reports whether this agent belongs to a cluster. If so, it never takes part in a
+// bootstrap again.
 func (r *record) belongs() bool {
 	return r.Cluster != ""
 }

@@ -21,45 +21,43 @@ const (
 
 const (
 	askTimeout = 2 * time.Second // for the answer to one question
-	// roundPause is the interval between rounds in which a founder asks for promises,
-	// and between two polls of the founder by an agent that has promised.
+	// roundPause is the retry interval during bootstrap: for asking the first voters to
+	// agree, and for polling the founder (the bootstrapping agent) afterwards.
 	roundPause = time.Second
-	// promiseTimeout is how long a founder waits for missing promises before it abandons its
-	// list. Until then it also blocks the agents that have promised. Up to half of this
-	// time is added at random.
+	// promiseTimeout is how long a bootstrap attempt waits for all first voters to agree.
+	// Agents that have agreed are blocked meanwhile. Up to 50% of jitter is added.
 	promiseTimeout = 10 * time.Second
-	// leaveOutTime is how long a founder that has abandoned a list leaves out the agents
-	// that did not promise. If too few other agents are left, it waits until this time
-	// is over.
+	// leaveOutTime is how long agents that did not agree to a bootstrap attempt are excluded
+	// from the next attempts. If too few agents remain, the next attempt waits for this time.
 	leaveOutTime = 15 * time.Second
-	// warnInterval is the interval between warnings about the same problem that a person
-	// must solve.
+	// warnInterval is the interval between repeated warnings about a problem that needs an
+	// operator.
 	warnInterval = 10 * time.Second
 )
 
 // Member is an entry of the gossip view. It is only a hint: no lasting decision is
 // based on it alone.
 type Member struct {
-	// Name decides who becomes the founder: the lowest one does. Names should be unique
-	// in the pool. If several living agents have the same name, only the first one in
-	// the view can be listed.
+	// Name should be unique in the gossip pool. The agent with the lowest name bootstraps the
+	// cluster. Of live agents with the same name, only the first in the view can be a first
+	// voter.
 	Name string
 	// Address is the address of its peer port.
 	Address string
-	// GossipAddress is the ip:port of its gossip; empty if that is not known.
+	// GossipAddress is the agent's ip:port for gossip, or empty if unknown.
 	GossipAddress string
 	// ServerID is the random id that is stored in its data directory.
 	ServerID string
-	// ClusterID is the cluster that it says it belongs to; empty if there is none.
+	// ClusterID is the cluster id that the agent publishes, or empty if there is none.
 	ClusterID string
-	// Forwarder: the agent is configured never to vote, so no founder lists it.
+	// Forwarder is true if the agent is configured never to vote.
 	Forwarder bool
 	// NoRaft: the agent says that it runs no Raft server now. Agents of 0.2.0 never say so.
 	NoRaft bool
 	// Dead: gossip does not reach the agent any more.
 	Dead bool
-	// Incarnation is a random number that the agent draws at each start. So a restart
-	// counts as a change of the view.
+	// Incarnation is a random number that the agent generates at each start, so that a
+	// restart changes the view.
 	Incarnation uint64
 }
 
@@ -80,8 +78,8 @@ type View interface {
 type Store interface {
 	// Load returns nil for a key that was never saved.
 	Load(key string) ([]byte, error)
-	// Save is atomic. When it returns nil, the value is safely on disk. After an error,
-	// nobody knows what is on disk, so Bootstrap never calls Load or Save again.
+	// Save is atomic, and the value is durable when it returns nil. After an error the state
+	// on disk is unknown, so Bootstrap never calls Load or Save again.
 	Save(key string, value []byte) error
 }
 
@@ -94,18 +92,18 @@ type Asker interface {
 
 // Config is the configuration of a Bootstrap. Start from DefaultConfig.
 type Config struct {
-	// Name, Address (of the peer port) and ServerID are those of this agent. The name
-	// must not change during a first start.
+	// Name, Address (of the peer port) and ServerID identify this agent. The name must not
+	// change during bootstrap.
 	Name, Address, ServerID string
 	// Expect is the number of voters that the cluster starts with: 1, 3 or 5. It must
 	// be the same on every agent. Danger: with 1, this agent makes a cluster alone,
 	// unless it sees one already.
 	Expect int
-	// Initial, if not empty, has the names of exactly those agents that may be on the
-	// first list. Their number is Expect. Initial must be the same on every agent.
+	// Initial, if not empty, names the cluster's first voters. It must have Expect names, and
+	// be the same on every agent.
 	Initial []string
-	// Forwarder: this agent never becomes a founder and never promises. It only joins a
-	// cluster that exists.
+	// Forwarder is true if this agent takes no part in bootstrap, and only joins an existing
+	// cluster.
 	Forwarder bool
 
 	View  View
@@ -117,16 +115,15 @@ type Config struct {
 	// complete is false until every target was tried once. Strangers is called from any
 	// goroutine and must not block. If it is nil, there are none.
 	//
-	// While there is a stranger, this agent starts no cluster and promises nothing.
-	// Otherwise the hosts of a first start could make two clusters, if half of them have
-	// another key file.
+	// While there is such a target, this agent takes no part in bootstrap. Otherwise new
+	// hosts with two different key files could form two clusters.
 	Strangers func() (found []string, complete bool)
 	// Rand is the source of cluster ids and of random delays. In production it must be
 	// cryptographic. Only the goroutine that runs Run or Watch reads it.
 	Rand io.Reader
 
-	// Still is how long the set of candidates must be stable before this agent
-	// becomes a founder. The default is 3 s.
+	// Still is how long the set of eligible agents must be stable before this agent tries to
+	// bootstrap a cluster. The default is 3 s.
 	Still time.Duration
 }
 
@@ -145,10 +142,10 @@ func (c Config) Validate() error {
 	bad(!fits(c.Address, addressBytesMax), "address must have 1 to %d bytes", addressBytesMax)
 	bad(!fits(c.ServerID, nameBytesMax), "server id must have 1 to %d bytes", nameBytesMax)
 	bad(c.Expect != 1 && c.Expect != 3 && c.Expect != 5, "expect is %d: it must be 1, 3 or 5", c.Expect)
-	bad(len(c.Initial) > 0 && len(c.Initial) != c.Expect, "expect says %d, and initial names %d", c.Expect, len(c.Initial))
+	bad(len(c.Initial) > 0 && len(c.Initial) != c.Expect, "expect is %d, but the number of initial names is %d: they must be equal", c.Expect, len(c.Initial))
 	for i, name := range c.Initial {
 		bad(!fits(name, nameBytesMax), "initial name %q must have 1 to %d bytes", name, nameBytesMax)
-		bad(slices.Contains(c.Initial[:i], name), "initial names %q twice", name)
+		bad(slices.Contains(c.Initial[:i], name), "initial contains the name %q twice", name)
 	}
 	bad(c.View == nil || c.Store == nil || c.Ask == nil || c.Log == nil || c.Rand == nil,
 		"View, Store, Ask, Log and Rand must not be nil")

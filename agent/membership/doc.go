@@ -1,7 +1,7 @@
-// Package membership decides to which cluster an agent belongs, and whether it may vote
-// there. [Bootstrap] does that at the agent's first start. [Twins] makes sure that no two
-// agents vote as the same Raft server, because one runs on a copy of the other's data.
-// [Peers] finds the cluster again when the hosts in --join are gone.
+// Package membership decides which cluster an agent belongs to, and whether it may vote
+// there. [Bootstrap] decides at the agent's first start. [Twins] keeps two agents with
+// copies of one data directory from voting as the same Raft server. [Peers] finds the
+// cluster again when the hosts in --join are gone.
 //
 // # The first start
 //
@@ -20,24 +20,22 @@
 // In the end the list is either completed or abandoned, and neither can be undone. Until
 // then the list is open.
 //
-// # Promises
+// # Guarantees
 //
-//   - No agent is ever in two clusters. A cluster has the promises of all its listed
-//     agents, and a promise ends in only two ways. Either its founder says that the list
-//     is abandoned, which the founder has saved on disk before. Or the operator ends the
-//     promise (Forget).
-//   - So two clusters need at least twice as many new agents as expected. With --expect
-//     5, nine new agents never make two clusters.
-//   - An agent neither founds nor promises while one of its own join targets answers, but
-//     shares no key with it, and before it has tried all of them once. So a first start in
-//     which half of the agents have another key file does not make two clusters, if every
-//     agent has some agents of both halves as join targets. A cluster that exists is not
-//     affected, and can be joined.
+//   - No agent is ever in two clusters. A cluster needs the promises of all its listed
+//     agents, and a promise ends in only two ways: the founder durably abandons the list,
+//     or the operator cancels the promise (Forget).
+//   - Forming two clusters takes at least twice as many new agents as expected. With
+//     --expect 5, nine new agents never form two clusters.
+//   - An agent takes no part in bootstrap until it has tried all its join targets, or
+//     while one of them answers but shares no key with it. So two groups with different
+//     key files do not form two clusters, if every agent has join targets in both groups.
+//     An existing cluster can still be joined.
 //   - What an Answer says is on disk before Answer returns it.
 //   - All agents belong to one cluster soon after all of them are up and see each
 //     other.
 //
-// # Not promised
+// # Limits
 //
 //   - If a founder died, the agents that are promised to it wait without end, and log
 //     warnings. Only the founder knows whether it completed its list. Forget is for a
@@ -46,13 +44,13 @@
 //   - If there are twice as many agents as expected, and the network separates them
 //     before their first start, they make two clusters. Config.Initial rules that out.
 //     If two cluster ids are in one view, this is reported but not repaired.
-//   - A new agent that sees a cluster and another one that was made from it (package
-//     agent/recovery) joins the later one, but only if the earlier one is lost.
+//   - A new agent that sees both a cluster and one recovered from it (package
+//     agent/recovery) joins the recovered one, but only if the original is lost.
 //   - If a data directory is copied, or restored from a backup, promises can be broken.
 //     All agents must have the same Expect and Initial. An agent with Expect 1 makes a
 //     cluster alone.
-//   - Gossip is never the only reason for a lasting decision. The agent that it names
-//     is asked directly, and the answer contains the agent's server id.
+//   - No permanent decision rests on gossip alone. The agent concerned is asked directly,
+//     and its answer contains its server id.
 //
 // # Lifecycle
 //

@@ -5,8 +5,7 @@ import "sync"
 // askedAtOnce limits how many agents are asked at the same time.
 const askedAtOnce = 64
 
-// Each calls f for all items, for several at the same time, and waits. The results are in the
-// order of the items.
+// Each calls f for all items concurrently, and returns the results in the order of the items.
 func Each[T, R any](items []T, f func(T) R) []R {
 	results := make([]R, len(items))
 	room := make(chan struct{}, askedAtOnce)

@@ -12,8 +12,9 @@ import (
 // joinExisting joins the cluster in the view, after one of its members has confirmed that
 // it exists. The view may be out of date, and joining a cluster cannot be undone.
 //
-// If the cluster has no leader, it may have been given up for another one (package
-// agent/recovery), which this agent will see in a moment. So it waits a little.
+// Just after this agent's start, joinExisting does not join a leaderless cluster: a
+// recovered cluster (package agent/recovery) may have replaced it, and not show in gossip
+// yet.
 func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapshot) {
 	b.setDoing("found a cluster, and asks its members about it:", clusterID)
 	if time.Since(b.began) < b.cfg.Still && !b.hasLeader(ctx, clusterID, v) {
@@ -28,15 +29,15 @@ func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapsh
 	}
 }
 
-// hasLeader asks the agents of the cluster that may run Raft whether they reach a leader.
+// hasLeader reports whether any of the cluster's possible Raft members reaches a leader.
 func (b *Bootstrap) hasLeader(ctx context.Context, clusterID string, v snapshot) bool {
 	members := slices.DeleteFunc(slices.Clone(v.members), func(m Member) bool { return m.ClusterID != clusterID || b.isSelf(m) || !m.MayRunRaft() })
 	members = members[:min(len(members), askedAtOnce)]
 	return slices.Contains(Each(members, func(m Member) leaderState { return b.askForLeader(ctx, m) }), works)
 }
 
-// clusterExists asks the agents that say they belong to the cluster, one after another,
-// until one of them confirms it.
+// clusterExists asks the agents that publish this cluster id, one by one, until one
+// confirms it.
 func (b *Bootstrap) clusterExists(ctx context.Context, clusterID string, v snapshot) bool {
 	for _, p := range v.membersOf(clusterID) {
 		if b.isSelf(Member{Name: p.Name, ServerID: p.ServerID, Address: p.Address}) {
@@ -53,10 +54,9 @@ func (b *Bootstrap) clusterExists(ctx context.Context, clusterID string, v snaps
 	return false
 }
 
-// awaitFounder does the next step of an agent that is promised to the list of another
-// agent. The message that the list was completed or abandoned may be lost, or the founder
-// may be dead. So the agent asks the founder what became of the list. If the founder does
-// not answer, it asks the members of the cluster.
+// awaitFounder polls the founder (the bootstrapping agent) for the outcome of the attempt
+// that this agent has agreed to, because the founder's notice may be lost. If the founder
+// does not answer, awaitFounder asks the agents that publish the new cluster's id.
 func (b *Bootstrap) awaitFounder(ctx context.Context, l *list, v snapshot) time.Duration {
 	b.setDoing("waiting for the agent that starts the cluster:", l.Founder)
 	pause := roundPause + b.jitter(roundPause)
@@ -78,7 +78,8 @@ func (b *Bootstrap) awaitFounder(ctx context.Context, l *list, v snapshot) time.
 	return pause
 }
 
-// founderAnswered acts on the founder's answer.
+// founderAnswered joins the cluster if the bootstrap is complete, and frees this agent if
+// it was abandoned.
 func (b *Bootstrap) founderAnswered(l *list, a *linkpb.FoundingAnswer) {
 	b.noteFounder()
 	switch a.GetStanding() {
@@ -91,8 +92,8 @@ func (b *Bootstrap) founderAnswered(l *list, a *linkpb.FoundingAnswer) {
 	}
 }
 
-// warnSilentFounder logs a warning, because the agent cannot solve this problem without a
-// person.
+// warnSilentFounder warns that the bootstrapping agent does not answer, which only an
+// operator can fix.
 func (b *Bootstrap) warnSilentFounder(l *list, founder peer, err error) {
 	since := b.founderSilentSince()
 	if time.Since(since) < warnInterval || !b.mayWarn("silent") {
@@ -106,8 +107,8 @@ func (b *Bootstrap) warnSilentFounder(l *list, founder peer, err error) {
 		"list", l.ClusterID, "since", since, "error", err, "hint", hint)
 }
 
-// founderSilentSince returns since when this agent has not heard from the founder. If it
-// has not heard from it since Run was called, the result is the time of that call.
+// founderSilentSince returns when this agent last heard from the bootstrapping agent, or
+// when Run was called, whichever is later.
 func (b *Bootstrap) founderSilentSince() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -7,17 +7,18 @@ import (
 	"time"
 )
 
-// attempt is what a founder remembers about its open list. A restart loses it, and also
-// the promises that were counted; the founder then asks for them again.
+// attempt is the in-memory state of this agent's bootstrap attempt. After a restart, the
+// timers start over and the first voters are asked again.
 type attempt struct {
 	clusterID string
-	// giveUp is when the founder stops waiting for missing promises. yield is when it
-	// gives way to a founder with a lower name; zero means that there is none.
+	// giveUp is the deadline for all first voters to agree. yield is when this agent backs
+	// off for a competing agent with a lower name, or zero if there is none.
 	giveUp, yield time.Time
 }
 
-// findCluster does the next step of an agent that has made no promise. It joins a cluster
-// that it sees, makes a list, or waits until an agent with a lower name makes one.
+// findCluster is the step for an agent that has agreed to no bootstrap attempt. It joins
+// a cluster that gossip shows, starts an attempt, or waits for an agent with a lower name
+// to start one.
 func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
 	if copies := v.copiedServers(); len(copies) > 0 && b.mayWarn("copied") {
 		b.log.Error("two agents have one server id: a data directory was copied; empty one of them", "servers", strings.Join(copies, " "))
@@ -30,18 +31,17 @@ func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
 			b.joinExisting(ctx, v.clusters[0], v)
 		}
 	default:
-		// The agent would have to guess which one is right. reportClusters logs an error
-		// about it.
+		// With several clusters in view, join none. reportClusters logs the error.
 		b.setDoing("sees more than one cluster, and joins none of them:", v.clusters...)
 	}
 	return roundPause
 }
 
-// settling is the status of an agent that is about to become the founder.
+// settling is the status of an agent that is about to bootstrap a cluster.
 const settling = "waiting for the list of agents to settle"
 
-// makeList makes a list if it is this agent's turn. Otherwise it returns how long to
-// wait before it looks again.
+// makeList starts a bootstrap attempt by saving a list of first voters, if this agent has
+// the lowest eligible name. It returns how long to wait before the next step.
 func (b *Bootstrap) makeList(v snapshot) time.Duration {
 	if len(v.strangers) > 0 {
 		of := v.strangers[:1]
@@ -76,7 +76,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		if r.Cluster != "" || r.Promise != nil {
 			return false
 		}
-		// The list and the founder's own promise are saved in one write.
+		// Save the list of first voters and this agent's own agreement to it in one write.
 		r.Own, r.Promise = own, own
 		return true
 	})
@@ -86,17 +86,17 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 	return 0
 }
 
-// choice has the members of a new list, or the reason why there is none.
+// choice is a list of first voters, or the reason why none can be chosen yet.
 type choice struct {
 	list []peer
 	why  string
-	// why is the reason, and of names the agents concerned. Status shows detail between them.
+	// Status shows why, then detail, then the agents named in the field of.
 	detail string
 	of     []string
 	wait   time.Duration
 }
 
-// chooseMembers chooses the agents for a list: this agent and the others with the lowest
+// chooseMembers chooses the first voters: this agent and the others with the lowest
 // names.
 func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 	if b.cfg.Forwarder {
@@ -128,12 +128,11 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 	return choice{list: list}
 }
 
-// askForPromises does the next step of a founder: it asks all listed agents for their
-// promises, once.
+// askForPromises asks all listed agents, once, to agree to be the new cluster's first
+// voters.
 //
-// Promises are not added up over several rounds; all agents must say yes in the same
-// round. If all agents are well, this costs nothing. And it makes sure that a promise
-// does not count any more after the operator made its agent forget it.
+// All must agree in the same round. Earlier rounds do not count, because the operator may
+// have canceled an agreement since (Forget). With healthy agents this costs nothing.
 func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) time.Duration {
 	if b.attempt.clusterID != l.ClusterID {
 		b.noteRival("")
@@ -160,9 +159,8 @@ func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) tim
 	return b.keepOrAbandon(ctx, l, v, t)
 }
 
-// reasonToAbandon says why a list must be abandoned even if all agents promise, or "" if
-// it need not be. For example, the list may be from before a restart, and the
-// configuration has changed since.
+// reasonToAbandon returns why a bootstrap attempt must be abandoned even if all agents
+// agree, or "". For example, this agent may have restarted with another configuration.
 func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 	self := l.byName(b.cfg.Name)
 	switch {
@@ -181,13 +179,14 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 	return ""
 }
 
-// promises is the result of one round of questions.
+// promises is the result of one round of asking the first voters to agree.
 type promises struct {
 	yes int
-	// without has the agents that did not promise. why has their reasons, for people.
+	// without has the agents that did not agree, and why has their reasons as text.
 	without []peer
 	why     []string
-	// rival is a founder with a lower name that one of the agents is promised to.
+	// rival is a competing bootstrapping agent with a lower name, which a listed agent has
+	// agreed to.
 	rival string
 	// cluster is the id of a cluster that one of the agents knows of.
 	cluster string
@@ -229,8 +228,8 @@ func refusal(r reply) string {
 	return "it may not vote, or has another --expect or --initial"
 }
 
-// keepOrAbandon decides what happens to a list after a round in which promises were
-// missing. The founder keeps it for another round, or abandons it.
+// keepOrAbandon retries or abandons a bootstrap attempt after a round in which not all
+// agents agreed.
 func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t promises) time.Duration {
 	b.setDoing("starting the cluster, but not all agents have agreed:", t.why...)
 	now := time.Now()
@@ -239,8 +238,8 @@ func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t pr
 	}
 	switch {
 	case t.cluster != "":
-		// This agent does not see the members of that cluster at the moment. It must
-		// wait before it tries again.
+		// A listed agent knows of a cluster that gossip does not show here yet. Back off before
+		// the next attempt.
 		b.abandon(ctx, l, v, "a listed agent knows a cluster")
 		b.notBefore = time.Now().Add(leaveOutTime)
 		return 0
@@ -261,14 +260,14 @@ func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t pr
 	return wait
 }
 
-// hasRival reports whether this agent has heard of a founder with a lower name.
+// hasRival reports whether an agent with a lower name is known to be bootstrapping too.
 func (b *Bootstrap) hasRival(heard string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return heard != "" || b.rival != ""
 }
 
-// complete turns the list into the cluster. After this write, nothing can undo it.
+// complete commits the bootstrap attempt by saving its cluster id. This cannot be undone.
 func (b *Bootstrap) complete(ctx context.Context, l *list) {
 	v := b.readView()
 	if why := b.reasonToAbandon(l, v); why != "" {
@@ -287,9 +286,9 @@ func (b *Bootstrap) complete(ctx context.Context, l *list) {
 	}
 }
 
-// abandon gives up the list and ends the promises to it. The order matters: first the
-// decision is saved, then the agents are told. As soon as one agent is free to promise
-// something else, the list must never come back, not even after a crash of the founder.
+// abandon ends the bootstrap attempt. It saves the decision before it tells the listed
+// agents: once they are free to agree to another attempt, this one must never resume,
+// even after a crash.
 func (b *Bootstrap) abandon(ctx context.Context, l *list, v snapshot, why string, leaveOut ...peer) {
 	done, err := b.update(func(r *record) bool {
 		if r.openList() == nil || r.Own.ClusterID != l.ClusterID {
@@ -309,8 +308,8 @@ func (b *Bootstrap) abandon(ctx context.Context, l *list, v snapshot, why string
 	b.tellAbandoned(ctx, l, v)
 }
 
-// tellAbandoned tells the listed agents once that the list is abandoned. An agent that
-// does not get this message finds out by itself, because it keeps asking the founder.
+// tellAbandoned tells the listed agents once that the bootstrap attempt is abandoned. An
+// agent that misses the message finds out by polling.
 func (b *Bootstrap) tellAbandoned(ctx context.Context, l *list, v snapshot) {
 	for _, r := range b.askAll(ctx, v.addressed(l.without(b.cfg.ServerID)), abandonMessage(l.ClusterID)) {
 		if r.err != nil || r.answer == nil {

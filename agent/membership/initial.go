@@ -12,8 +12,8 @@ import (
 // The result is empty if the list is empty, if it has the agent's name, or if it has no
 // similar name.
 //
-// Similar names are never treated as equal. b1 could also be b1.example.org, and if a
-// list fits more agents than it names, they could make two clusters.
+// Similar names never match: b1 could also mean b1.example.org, and if --initial matched
+// extra agents, they could form two clusters.
 func Misnamed(name string, initial []string) string {
 	if slices.Contains(initial, name) {
 		return ""
@@ -41,8 +41,8 @@ func plainHost(name string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.TrimSpace(name), "."))
 }
 
-// misnamed returns such an explanation forevery agent in the view to which it applies,
-// this one included.
+// misnamed returns the distinct results of Misnamed for this agent and all others in the
+// view.
 func (b *Bootstrap) misnamed(v snapshot) (why []string) {
 	for _, m := range append([]Member{{Name: b.cfg.Name, Forwarder: b.cfg.Forwarder}}, v.members...) {
 		if text := Misnamed(m.Name, b.cfg.Initial); text != "" && !m.Forwarder && !slices.Contains(why, "("+text+")") {

@@ -8,23 +8,23 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// leaderlessMin is how long the agents of a cluster must have reached no leader before a new
-// agent takes the cluster for lost. An election takes much less.
+// leaderlessMin is how long a cluster must be leaderless before a new agent considers it lost.
+// An election takes much less.
 const leaderlessMin = 20 * time.Second
 
 // leaderState is an agent's answer to the question whether it reaches a leader.
 type leaderState int
 
 const (
-	unknown leaderState = iota // no answer, or it had a leader a moment ago
-	works                      // it reaches a leader
-	lost                       // it has reached none for leaderlessMin
+	unknown leaderState = iota // no answer, or the agent had a leader recently
+	works                      // the agent reaches a leader
+	lost                       // the agent has reached no leader for leaderlessMin
 )
 
-// earlierLost reports whether the clusters from which the given one was made are lost, as far
-// as they are in the view. If one of them works, the recovery was a mistake. If a new agent then
-// joined the recovered cluster, its processes could get locks that others hold in the old one.
-// So if the agent cannot find out, it joins none of them, and says so.
+// earlierLost reports whether all clusters in view from which clusterID was recovered are lost.
+// If one still has a leader, the recovery was a mistake, and joining the recovered cluster could
+// grant locks that are held in the old one. If unsure, earlierLost returns false and sets the
+// status.
 func (b *Bootstrap) earlierLost(ctx context.Context, clusterID string, v snapshot) bool {
 	var unsure []string
 	earlier := slices.DeleteFunc(slices.Clone(v.members), func(m Member) bool {

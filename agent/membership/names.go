@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// overlapMax is how long an agent that has ended may still seem to be alive. If two agents with
-// one name are seen for longer than this, two hosts have that name.
+// overlapMax is how long gossip may still show an exited agent as alive. If two agents share a
+// name for longer, two hosts have that name.
 const overlapMax = time.Minute
 
-// Names watches which agent has which name. A recreated pod has an empty disk and a new
-// address, but the old name. So the name can prove that the old agent is gone. It proves nothing
-// if two hosts have one name by mistake, for example because a machine was cloned. Names
-// remembers that, also for the time when one of the two is down.
+// Names tracks agent names in gossip, to detect replaced agents: a recreated pod has its old
+// name, but a new server id and address. A name that two hosts share by mistake, as after
+// cloning, is no evidence of replacement. Names remembers such duplicates even while one host is
+// down.
 type Names struct {
 	view View
 	mu   sync.Mutex // guards seen
@@ -27,13 +27,13 @@ type named struct {
 	shared bool      // two hosts have this name
 }
 
-// living says how many living agents have a name. If it is one, server is its Raft server.
+// living counts the live agents with one name. If there is exactly one, server is its server id.
 type living struct {
 	agents int
 	server string
 }
 
-// NewNames makes a Names. It knows nothing before Watch runs.
+// NewNames returns a Names, which is empty until Watch runs.
 func NewNames(view View) *Names { return &Names{view: view} }
 
 // Watch watches the names until ctx ends.
@@ -53,7 +53,7 @@ func (n *Names) look(members []Member) {
 	now := make(map[string]living)
 	for _, m := range members {
 		x := now[m.Name]
-		if !m.Dead && m.ServerID != "" { // an agent that starts says its server id later
+		if !m.Dead && m.ServerID != "" { // a starting agent has not published its server id yet
 			x.agents++
 			x.server = m.ServerID
 		}

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// peersKey is the key of the remembered agents in the store.
+	// peersKey is the store's key for the saved addresses of other agents.
 	peersKey = "peers"
 	// peersMax is how many agents are remembered: all voters and standbys, and at least seven others.
 	peersMax = 16
 	// saveInterval is the shortest time between two writes.
 	saveInterval = time.Second
-	// votersAge is the shortest time between two questions for the list of voters.
+	// votersAge is the minimum interval between requests for the list of voters.
 	votersAge = 30 * time.Second
-	// searchInterval is the interval between attempts to find the remembered agents.
+	// searchInterval is the interval between attempts to rejoin through the saved addresses.
 	searchInterval = 2 * time.Second
 )
 
@@ -44,7 +44,7 @@ type PeersConfig struct {
 	Network Asker
 	Gossip  interface {
 		View
-		// Join makes one gossip pool of this agent's and that of the agent at a gossip address.
+		// Join merges this agent's gossip pool with the pool of the agent at gossipAddress.
 		Join(ctx context.Context, gossipAddress string) error
 	}
 	Store Store
@@ -65,7 +65,7 @@ type Peers struct {
 	unsaved     bool // the last write failed
 }
 
-// remembered is another agent, as it is stored. Both addresses have the same host.
+// remembered is the stored form of another agent. Address and Gossip have the same host.
 type remembered struct {
 	ServerID string `json:"server_id"`
 	Address  string `json:"address"`
@@ -106,8 +106,8 @@ func (p *Peers) list() []remembered {
 	return p.known
 }
 
-// Addresses returns the peer addresses of the remembered agents. Anybody may have such an
-// address today, so the caller must check who answers.
+// Addresses returns the saved peer addresses. Addresses can be reused, so the caller must check
+// which agent answers.
 func (p *Peers) Addresses() (addresses []string) {
 	for _, r := range p.list() {
 		addresses = append(addresses, r.Address)
@@ -147,15 +147,15 @@ func (p *Peers) Remember(ctx context.Context) error {
 	return nil
 }
 
-// choose returns the agents to remember: the voters, then the living agents whose server ids
-// follow this agent's, then those that were remembered before. So the agents of a large cluster
-// form a ring, and an absent agent is dropped only when the list is full.
+// choose returns the agents whose addresses to save, by priority: voters, live agents whose
+// server ids follow this agent's (so a large cluster forms a ring), then agents saved earlier. An
+// absent agent is dropped only when the list is full.
 func (p *Peers) choose(ctx context.Context) []remembered {
 	var next []remembered
 	unlisted := len(p.voters) == 0 // there may be a voter that is not in p.voters
 	for _, m := range p.living() {
-		// The peer address may be a name, and another host may get that name. Search asks one port
-		// and joins the other, so both have to be on one host.
+		// Use the gossip IP for both addresses: Search checks the peer port and then joins the gossip
+		// port, and a host name could point to another host by then.
 		host, _, err := net.SplitHostPort(m.GossipAddress)
 		_, port, _ := net.SplitHostPort(m.Address)
 		if err == nil && m.ServerID != "" && p.ours(m.ClusterID) {
@@ -181,7 +181,7 @@ func (p *Peers) choose(ctx context.Context) []remembered {
 		}
 	}
 	if len(p.voters) == 0 && len(known) > 0 {
-		return known // the voters are among them, and must not lose their places
+		return known // the voters are unknown now, so keep the saved list, which has them
 	}
 	slices.SortStableFunc(next, func(a, b remembered) int {
 		return trueFirst(slices.Contains(p.voters, a.ServerID), slices.Contains(p.voters, b.ServerID))
@@ -217,8 +217,9 @@ func (p *Peers) save(next []remembered) {
 	p.unsaved = err != nil
 }
 
-// Search joins the remembered agents that are not in view, until ctx ends. It is idle while this
-// agent reaches a leader and gossip shows that leader: if all agents do, they are in one pool.
+// Search joins the saved agents that gossip does not show, until ctx ends. It is idle while this
+// agent reaches a leader that gossip shows too: agents that all see the leader share one gossip
+// pool.
 func (p *Peers) Search(ctx context.Context) error {
 	var seen string             // the leader that was last found in the gossip view
 	var changed <-chan struct{} // closed when that view is out of date
@@ -247,16 +248,16 @@ func (p *Peers) sees(leader string) bool {
 	return leader == p.cfg.ServerID || leader != "" && slices.ContainsFunc(p.living(), func(m Member) bool { return m.ServerID == leader })
 }
 
-// join joins one agent, and reports whether it did. The address may belong to another cluster
-// with the same key by now. Gossip would merge the two pools for good, and new hosts would join
-// neither cluster. So the agent is first asked to which cluster it belongs.
+// join joins a saved agent's gossip pool, and reports whether it did. It checks the agent's
+// cluster id first, because another cluster with the same key may have reused the address. Gossip
+// would merge the two pools permanently, and new hosts would join neither cluster.
 func (p *Peers) join(ctx context.Context, r remembered) bool {
 	if slices.ContainsFunc(p.cfg.Gossip.Members(), func(m Member) bool { return !m.Dead && m.GossipAddress == r.Gossip }) {
 		return false
 	}
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	// This answer names the cluster even while the agent waits before it starts Raft.
+	// Use Inquire, whose answer has the cluster id even while the agent is waiting to start Raft.
 	a, err := p.cfg.Network.Ask(asking, r.Address, &linkpb.Question{
 		From: p.cfg.Name, Question: &linkpb.Question_Founding{Founding: inquireMessage(p.cfg.ClusterID(), "")},
 	})

@@ -3,13 +3,12 @@ package membership
 // This file has the part of the record that changes after the first start: the leader may
 // make any agent of the cluster a member of Raft, and remove it again.
 
-// JoinRaft records that this agent runs a Raft server from now on, because the leader has
-// made it a member. members are all members of Raft now, this agent included, and voters is the
-// target number of voters. It also marks the data directory for a cluster version; see
-// Mark.
+// JoinRaft records that the leader has made this agent a Raft member. members is Raft's current
+// configuration, including this agent, and voters is the target number of voters. mark is the
+// cluster version that the data directory requires from now on (see Mark).
 //
-// Call it before the server starts. The leader may make this agent a voter soon after that,
-// and then the agent has to vote after a restart, when there may be no leader to ask.
+// Call JoinRaft before the server starts. The agent may soon become a voter, and must then vote
+// after a restart even if there is no leader to ask.
 func (b *Bootstrap) JoinRaft(mark uint32, members []Member, voters int) error {
 	peers := make([]peer, len(members))
 	for i, m := range members {
@@ -34,9 +33,9 @@ func (b *Bootstrap) LeaveRaft() error {
 	return err
 }
 
-// Mark records that the data directory needs a program that knows this cluster version. An
-// older program would ignore commands of that version, and so have another state than the
-// other replicas. It refuses to start on a marked directory.
+// Mark records that the data directory requires this cluster version. Older binaries then
+// refuse to start, because they would ignore that version's commands and diverge from the other
+// replicas.
 func (b *Bootstrap) Mark(version uint32) error {
 	_, err := b.update(func(r *record) bool {
 		if r.Version >= int(version) {
@@ -48,25 +47,25 @@ func (b *Bootstrap) Mark(version uint32) error {
 	return err
 }
 
-// Marked returns the cluster version for which the data directory is marked.
+// Marked returns the cluster version that the data directory requires.
 func (b *Bootstrap) Marked() uint32 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return uint32(b.rec.Version)
 }
 
-// VersionFirst returns the highest cluster version that is known to every program that has
-// used the data directory. 0 means that one of them was too old to write this down.
+// VersionFirst returns the highest cluster version supported by every binary that has used the
+// data directory. It is 0 if one of them predates this field.
 func (b *Bootstrap) VersionFirst() uint32 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.rec.VersionFirst
 }
 
-// Members returns the members of Raft when this agent became one of them. They may have
-// changed since. It is empty if this agent is no member.
+// Members returns Raft's configuration at the time when this agent joined it, which may be out
+// of date. It is empty if this agent is not a member.
 func (b *Bootstrap) Members() []Member {
-	rec, _ := b.current() // a save that failed has changed nothing in it
+	rec, _ := b.current() // the record stays valid after a failed save
 	d, _ := decision(rec)
 	return d.Members
 }

@@ -12,58 +12,57 @@ import (
 // recordKey is the key of the record in the store.
 const recordKey = "bootstrap"
 
-// forgottenMax is the highest number of forgotten promises that are remembered.
+// forgottenMax limits the length of record.Forgotten.
 const forgottenMax = 8
 
-// record is everything that must survive a restart. It is always saved as a whole, so
-// that each step is a single write. For example, a founder's list and its own promise
-// to this list are saved together, so a crash cannot happen between them.
+// record is the bootstrap state that must survive a restart. It is saved as a whole, so
+// each step is one atomic write.
 type record struct {
-	// Version is the lowest cluster version that a program must know to use this data
-	// directory. Older programs refuse to start. See Mark.
+	// Version is the cluster version that a binary must support to use this data directory.
+	// Older binaries refuse to start. See Mark.
 	Version int `json:"version"`
-	// VersionFirst is the highest cluster version that is known to every program that has
-	// used the data directory. An older program that does not know this field drops it.
+	// VersionFirst is the highest cluster version supported by every binary that has used the
+	// data directory. A binary that predates this field drops it.
 	VersionFirst uint32 `json:"version_first,omitempty"`
-	// ServerID is the server that the record belongs to. It shows if only a part of a
-	// data directory was copied.
+	// ServerID must match the server-id file. A mismatch reveals a partly copied data
+	// directory.
 	ServerID string `json:"server_id"`
-	// Cluster is the cluster that this agent belongs to. It is never cleared: an agent
-	// that has ever belonged to a cluster is never eligible again.
+	// Cluster is the id of this agent's cluster. It is never cleared, so the agent never takes
+	// part in another bootstrap.
 	Cluster string `json:"cluster,omitempty"`
-	// Listed: this agent runs a Raft server. It does if it is on the first list of its
-	// cluster, or if the leader has made it a member later. See JoinRaft and LeaveRaft.
+	// Listed is true if this agent runs a Raft server, as one of the first voters or because
+	// the leader added it. See JoinRaft and LeaveRaft.
 	Listed bool `json:"listed,omitempty"`
-	// Members are the members of Raft when the leader made this agent one of them. It is
-	// empty for an agent that has only been a member since the first start.
+	// Members is Raft's configuration at the time when the leader added this agent. It is
+	// empty if the agent has been a member ever since bootstrap.
 	Members []peer `json:"members,omitempty"`
-	// Voters is the target number of voters at that time. 0: the leader did not say.
+	// Voters is the target number of voters when the leader added this agent, or 0 if unknown.
 	Voters int `json:"voters,omitempty"`
-	// Own is the list that this agent has made as founder. If its id is the same as
-	// Cluster, the list is complete; otherwise the agent still asks for promises. Every
-	// other list that this agent has ever made is abandoned.
+	// Own is the bootstrap attempt that this agent has started. It is complete if its id
+	// equals Cluster, and otherwise still open. All earlier attempts of this agent are
+	// abandoned.
 	Own *list `json:"own,omitempty"`
-	// Founded: this agent is the founder, and its Raft has stored the list on disk.
+	// Founded is true if this agent bootstrapped the cluster, and Raft has stored the first
+	// voters.
 	Founded bool `json:"founded,omitempty"`
-	// Told is true once all other agents on the list have acknowledged that they should start.
+	// Told is true once all other first voters have acknowledged the message to start Raft.
 	Told bool `json:"told,omitempty"`
-	// Promise is the one list that this agent is promised to. A founder is promised to
-	// its own list.
+	// Promise is the only bootstrap attempt that this agent has agreed to, possibly its own.
 	Promise *list `json:"promise,omitempty"`
-	// Forgotten has the cluster ids of promises that the operator ended with Forget.
-	// Such a list may turn out to be complete. If this agent is still free then, it
-	// starts Raft for that cluster anyway.
+	// Forgotten has the cluster ids of bootstrap attempts that the operator canceled here with
+	// Forget. If one turns out to be complete, this agent still joins it (see mayStart).
 	Forgotten []string `json:"forgotten,omitempty"`
 }
 
-// list is a founder's list of agents for the first start.
+// list is one bootstrap attempt: the proposed cluster id, the proposing agent, and the
+// first voters.
 type list struct {
 	ClusterID string `json:"cluster_id"`
 	Founder   string `json:"founder"`
 	Members   []peer `json:"members"`
 }
 
-// peer is one agent of a list.
+// peer identifies a Raft member, or a proposed one.
 type peer struct {
 	Name     string `json:"name"`
 	ServerID string `json:"server_id"`
@@ -94,13 +93,13 @@ func decodeRecord(data []byte, serverID string) (record, error) {
 		return record{}, fmt.Errorf("%w: %s has the invalid version %d", ErrRecord, recordKey, rec.Version)
 	}
 	if rec.ServerID != serverID {
-		return record{}, fmt.Errorf("%w: %s belongs to server %s, but %s has %s", ErrRecord, recordKey, rec.ServerID, serverIDKey, serverID)
+		return record{}, fmt.Errorf("%w: file %s belongs to server %s, but file %s has the id %s", ErrRecord, recordKey, rec.ServerID, serverIDKey, serverID)
 	}
 	rec.VersionFirst = min(rec.VersionFirst, command.VersionNewest)
 	return rec, nil
 }
 
-// openList returns the list for which this agent still asks for promises, or nil.
+// openList returns this agent's own unfinished bootstrap attempt, or nil.
 func (r *record) openList() *list {
 	if r.Cluster != "" {
 		return nil
@@ -111,8 +110,8 @@ func (r *record) openList() *list {
 // founder reports whether this agent founded the cluster that it belongs to.
 func (r *record) founder() bool { return r.Own != nil && r.Own.ClusterID == r.Cluster }
 
-// published returns the cluster id that other agents may know. A founder's cluster does
-// not exist until its Raft has stored the list, so until then the result is "".
+// published returns the cluster id that other agents may see. On the bootstrapping agent,
+// it is "" until Raft has stored the first voters.
 func (r *record) published() string {
 	if r.founder() && !r.Founded {
 		return ""
@@ -120,12 +119,12 @@ func (r *record) published() string {
 	return r.Cluster
 }
 
-// promisedTo reports whether the agent is promised to the list with this id.
+// promisedTo reports whether the agent has agreed to the bootstrap attempt with this id.
 func (r *record) promisedTo(id string) bool { return r.Promise != nil && r.Promise.ClusterID == id }
 
-// mayStart reports whether the agent may start Raft for a completed list. It may if it
-// is promised to this list. It also may if the operator made it forget that promise and
-// it has not promised anything since.
+// mayStart reports whether the agent may start Raft as a first voter of this cluster. It
+// must have agreed to that bootstrap. An agreement canceled by Forget counts too, unless
+// the agent has agreed to another attempt.
 func (r *record) mayStart(id string) bool {
 	return r.promisedTo(id) || r.Promise == nil && slices.Contains(r.Forgotten, id)
 }

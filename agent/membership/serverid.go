@@ -9,31 +9,28 @@ import (
 // serverIDKey is the key of the server id in the store.
 const serverIDKey = "server-id"
 
-// sharedKey is the key of a server id that another agent has as well: see
-// shareServerID.
+// sharedKey is the store's key for a server id found to be a duplicate. See shareServerID.
 const sharedKey = "shared-server-id"
 
-// idBytes is the number of random bytes in an id. It is so large that no id is ever
-// drawn twice.
+// idBytes is the number of random bytes in an id: enough to rule out collisions.
 const idBytes = 16
 
-// NewID draws a random id for a server or a cluster, of 32 hexadecimal digits. The source of
-// randomness must be cryptographic. An error comes from that source.
+// NewID generates a random server or cluster id of 32 hexadecimal digits. rand must be
+// cryptographic, and is the only source of errors.
 func NewID(rand io.Reader) (string, error) {
 	var id [idBytes]byte
 	if _, err := io.ReadFull(rand, id[:]); err != nil {
-		return "", fmt.Errorf("draw id: %w", err)
+		return "", fmt.Errorf("generate a random id: %w", err)
 	}
 	return hex.EncodeToString(id[:]), nil
 }
 
-// Files returns the keys that the store of a member has.
+// Files returns the store keys that hold an agent's identity.
 func Files() []string { return []string{serverIDKey, recordKey} }
 
-// LoadServerID returns the server id of a data directory. An empty directory means a
-// new server, so a new id is drawn and saved before it is returned. shareServerID can
-// be another reason for a new id. After an error nothing was started, and it is safe to
-// try again after a restart.
+// LoadServerID returns the server id of a data directory. It generates and saves a new id if
+// the directory is empty, or if the id is a duplicate (see shareServerID). After an error,
+// it is safe to retry at the next start.
 func LoadServerID(store Store, rand io.Reader) (string, error) {
 	data, err := store.Load(serverIDKey)
 	if err != nil {
@@ -67,16 +64,15 @@ func LoadServerID(store Store, rand io.Reader) (string, error) {
 	return id, nil
 }
 
-// shareServerID records that another agent has the same server id, because both
-// machines were made from one image. At its next start this agent draws a new id,
-// unless it has made a promise with the old id by then. If it has made one already,
-// shareServerID records nothing and returns false.
+// shareServerID records that another agent has the same server id, as when two machines come
+// from one image. This agent then gets a new id at its next start, unless it has a bootstrap
+// record by then. If it already has one, shareServerID saves nothing and returns false.
 func shareServerID(store Store, id string) (bool, error) {
 	if rec, err := store.Load(recordKey); err != nil || rec != nil {
 		return false, err
 	}
 	if err := store.Save(sharedKey, []byte(id)); err != nil {
-		return false, fmt.Errorf("save that the server id is shared: %w", err)
+		return false, fmt.Errorf("record that the server id is a duplicate: %w", err)
 	}
 	return true, nil
 }

@@ -9,18 +9,17 @@ import (
 	"time"
 )
 
-// snapshot is what this agent sees when it looks at the view once.
+// snapshot is the gossip view at one moment.
 type snapshot struct {
 	members []Member
-	// clusters has the cluster ids that other agents in the view say they belong to, except
-	// those of lost clusters from which another one in the view was made. They are
-	// sorted.
+	// clusters has the sorted cluster ids that other agents publish. A cluster is left out if
+	// one recovered from it is also in view.
 	clusters []string
-	// candidates has the agents that a founder may list, as far as the view shows,
-	// sorted by name. This agent is one of them if it may be listed.
+	// candidates has the agents eligible to be first voters, possibly including this one,
+	// sorted by name.
 	candidates []peer
-	// strangers has the join targets that answer, but do not belong to this cluster.
-	// untried: there may be more, because not all targets were tried yet.
+	// strangers has the join targets that answer, but share no key with this agent. untried
+	// is true until every target has been tried.
 	strangers []string
 	untried   bool
 }
@@ -48,16 +47,15 @@ func (b *Bootstrap) readView() snapshot {
 		}
 	}
 	v.clusters = b.clustersOf(v.members)
-	// A name can be on a list only once. If several agents have the same name, only the
-	// first is taken, because each of them would answer questions that are meant for
-	// the other. No agent lists another one that has its own name.
+	// Take only the first agent with each name, counting this agent first. Agents with the
+	// same name would answer requests meant for each other.
 	taken := map[string]bool{b.cfg.Name: true}
 	if b.allowed(b.cfg.Name) && !b.cfg.Forwarder {
 		v.candidates = append(v.candidates, b.self())
 	}
 	for _, m := range v.members {
-		// If two names have the same server id, a data directory was copied. A promise
-		// of either agent is then worth nothing.
+		// Skip agents with a duplicate server id: their data directory was copied, so what they
+		// agree to cannot be trusted.
 		alone := servers[m.ServerID] == 1 && m.ServerID != b.cfg.ServerID
 		if taken[m.Name] || m.ClusterID != "" || m.Forwarder || !b.allowed(m.Name) || !alone || !valid(m) {
 			continue
@@ -80,13 +78,12 @@ func (b *Bootstrap) clustersOf(members []Member) []string {
 	return withoutLost(slices.Sorted(maps.Keys(clusters)))
 }
 
-// isSelf reports whether a member is this agent. The view may still have old
-// information about this agent: from before it published its server id, or from before
-// its disk was emptied. So a member with this agent's name is this agent if it has no
-// server id yet, or if it has the same address.
+// isSelf reports whether a gossip member is this agent. The entry may be stale, from
+// before this agent published its server id or its disk was emptied. So the name must
+// match, and either the server id is equal or empty, or the address is equal.
 //
-// Another agent that uses the same name has another address. It must not be overlooked,
-// since it may belong to a cluster.
+// The name alone is not enough: another agent with the same name may belong to a cluster,
+// and must not be overlooked.
 func (b *Bootstrap) isSelf(m Member) bool {
 	return m.Name == b.cfg.Name && (m.ServerID == "" || m.ServerID == b.cfg.ServerID || m.Address == b.cfg.Address)
 }
@@ -99,8 +96,7 @@ func (b *Bootstrap) self() peer {
 	return peer{Name: b.cfg.Name, ServerID: b.cfg.ServerID, Address: b.cfg.Address}
 }
 
-// allowed reports whether the operator allows an agent with this name on the first
-// list.
+// allowed reports whether --initial allows this name as one of the first voters.
 func (b *Bootstrap) allowed(name string) bool {
 	return len(b.cfg.Initial) == 0 || slices.Contains(b.cfg.Initial, name)
 }
@@ -143,8 +139,8 @@ func (v snapshot) membersOf(clusterID string) []peer {
 	return found
 }
 
-// atCurrentAddress returns the peer with its current address. Agents can move, but a list
-// keeps the addresses that it was made with.
+// atCurrentAddress returns the peer with its address from gossip, since the stored one
+// may be stale.
 func (v snapshot) atCurrentAddress(p peer) peer {
 	for _, m := range v.members {
 		if m.ServerID == p.ServerID && m.Name == p.Name && valid(m) {

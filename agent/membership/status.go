@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// Status describes the first start, for people.
+// Status describes the progress of bootstrap, for display.
 type Status struct {
 	// ClusterID is the cluster that this agent belongs to; empty if there is none yet.
 	ClusterID string
-	// Founder and List name the list that this agent has made or is promised to: its
-	// founder, and the id that its cluster has or will have. Forget needs this id. Both
-	// stay set after the agent has joined the cluster.
+	// Founder and List identify the bootstrap attempt that this agent started or agreed to: the
+	// bootstrapping agent's name, and the proposed cluster id, which Forget takes. Both stay set
+	// after the agent has joined the cluster.
 	Founder, List string
-	// FounderHeard is when this agent last heard from the founder. Zero means never
-	// since the start.
+	// FounderHeard is when this process last heard from the bootstrapping agent, or zero if never.
 	FounderHeard time.Time
 	// Doing says what the agent is doing or waiting for. Of completes it with agent names or reasons.
 	Doing string
 	Of    []string
-	// Clusters has all cluster ids in the view, and that of this agent. If there is
-	// more than one, a person must solve it.
+	// Clusters has all cluster ids in the view, including this agent's. More than one needs an
+	// operator.
 	Clusters []string
 	// Err: the record could not be saved. The agent must be restarted.
 	Err error
@@ -29,8 +28,7 @@ type Status struct {
 // note is Run's current status.
 type note struct {
 	doing string
-	// detail continues the text of doing. It is separate because it has numbers, which
-	// change often.
+	// detail is appended to doing. It is separate because its numbers change often.
 	detail   string
 	of       []string
 	clusters []string
@@ -65,7 +63,7 @@ func (b *Bootstrap) setDoing(doing string, of ...string) {
 	b.note.doing, b.note.detail, b.note.of = doing, "", of
 }
 
-// setDetail adds a text to that of the last setDoing.
+// setDetail sets the text that follows the current status (see setDoing).
 func (b *Bootstrap) setDetail(detail string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

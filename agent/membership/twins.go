@@ -19,26 +19,25 @@ import (
 // two voters where there is only one. To prevent this, the agent that starts second waits
 // until the other one has ended. Both report the problem.
 
-// ErrTwin: two agents run as the same Raft server, and this one stops. It can be started
-// again: it then waits until the other one has ended.
+// ErrTwin means that this agent stops because another one runs as the same Raft server. After a
+// restart, it waits until the other agent has exited.
 var ErrTwin = errors.New("another agent runs on a copy of this data directory")
 
-// ErrSharedID: this agent does not belong to a cluster yet, and another agent has the same
-// server id. This happens if two machines were made from one image. The agent draws a new
-// id at its next start.
+// ErrSharedID means that another agent has the same server id, as when two machines come from
+// one image. This agent belongs to no cluster yet, and gets a new id at its next start.
 var ErrSharedID = errors.New("another agent has the same server id; this one gets a new id when it is started again")
 
 const (
-	// twinInterval is how often an agent looks for a twin.
+	// twinInterval is how often an agent looks for a twin: another agent with the same server id.
 	twinInterval = 2 * time.Second
-	// twinTimeout limits a question to an agent that may be a twin.
+	// twinTimeout limits one request to an agent that may have the same server id.
 	twinTimeout = time.Second
-	// viewTimeout limits how long a starting voter waits until gossip shows other agents.
-	// They would know about a twin.
+	// viewTimeout is how long a starting voter waits for gossip, which may reveal a duplicate server
+	// id.
 	viewTimeout = time.Second
-	// twinAge is how long Address keeps reporting a twin after it was last seen.
+	// twinAge is how long Address keeps reporting a duplicate agent after it was last seen.
 	twinAge = 3 * twinInterval
-	// twinLogInterval is the interval between log lines about a twin.
+	// twinLogInterval is the interval between log lines about a duplicate agent.
 	twinLogInterval = time.Minute
 )
 
@@ -57,8 +56,8 @@ type TwinsConfig struct {
 	Network Asker
 	Gossip  interface {
 		View
-		// Claims returns the peer addresses of other agents that say they are that Raft
-		// server. These are hints: an earlier run of this same agent may be among them.
+		// Claims returns the peer addresses of other agents that publish this server id. They are only
+		// hints, and may include an earlier run of this agent.
 		Claims(serverID string) []string
 	}
 	Store Store
@@ -81,8 +80,7 @@ type Twins struct {
 // NewTwins makes a Twins. It starts nothing.
 func NewTwins(cfg TwinsConfig) *Twins { return &Twins{cfg: cfg} }
 
-// Address returns the address where a twin was seen a moment ago. It is empty if there was
-// none.
+// Address returns where another agent with this server id was seen recently, or "".
 func (t *Twins) Address() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,15 +90,15 @@ func (t *Twins) Address() string {
 	return t.address
 }
 
-// Heard handles the identity that another agent sends while it looks for its own twin. If both
-// have the same server id, they are twins.
+// Heard handles another agent's check for duplicates, and records that agent if it has this
+// server id.
 func (t *Twins) Heard(other *linkpb.Twin) {
 	if other != nil && other.ServerId == t.cfg.ServerID && other.Incarnation != t.cfg.Incarnation {
 		t.note(other.Address)
 	}
 }
 
-// note remembers where a twin is. It writes to the log at most once in each twinLogInterval.
+// note records the address of a duplicate agent, and logs it at most once per twinLogInterval.
 func (t *Twins) note(address string) {
 	t.mu.Lock()
 	log := time.Since(t.logged) >= twinLogInterval
@@ -115,8 +113,8 @@ func (t *Twins) note(address string) {
 	}
 }
 
-// AwaitNone returns when no other agent answers as this server, or when ctx ends. See Look
-// for members.
+// AwaitNone blocks until no other agent answers as this server, or ctx ends. members is as for
+// Look.
 func (t *Twins) AwaitNone(ctx context.Context, members []Member) error {
 	for {
 		if t.Look(ctx, members) == "" {
@@ -136,8 +134,8 @@ func (t *Twins) Look(ctx context.Context, members []Member) string {
 	if len(members) > 1 {
 		t.awaitView(ctx)
 	}
-	// A twin that runs no Raft server was copied before this agent became a member. A voter must not
-	// wait for it.
+	// Ignore a duplicate that runs no Raft server: it was copied before this agent became a member,
+	// and must not block a voter.
 	if address, _ := t.find(ctx, t.cfg.Gossip.Claims(t.cfg.ServerID), true); address != "" {
 		return address
 	}
@@ -168,9 +166,9 @@ func (t *Twins) awaitView(ctx context.Context) {
 	}
 }
 
-// find asks at each address whether another agent answers as this server. It returns the
-// address and the incarnation of the first one that does. If raft is true, only agents count
-// that run a Raft server. An earlier run of this agent cannot answer, because it has ended.
+// find returns the address and incarnation of the first other agent in places that answers as
+// this server. If raft is true, that agent must also run a Raft server. Asking directly rules
+// out stale entries for an earlier run of this agent.
 func (t *Twins) find(ctx context.Context, places []string, raft bool) (address string, incarnation uint64) {
 	slices.Sort(places)
 	for _, place := range slices.Compact(places) {
@@ -182,8 +180,7 @@ func (t *Twins) find(ctx context.Context, places []string, raft bool) (address s
 			Twin: &linkpb.Twin{ServerId: t.cfg.ServerID, Incarnation: t.cfg.Incarnation, Address: t.cfg.Address},
 		}}})
 		cancel()
-		// With the same incarnation it is this agent itself, reached at another of its
-		// addresses.
+		// The same incarnation means that this agent has reached itself at another address.
 		if err == nil && r.ServerId == t.cfg.ServerID && r.Incarnation != t.cfg.Incarnation {
 			t.note(place)
 			if raft && !r.GetTerm().GetMember() {
@@ -195,9 +192,9 @@ func (t *Twins) find(ctx context.Context, places []string, raft bool) (address s
 	return "", 0
 }
 
-// Watch looks for a twin that could not be found at the start. Either the network was cut
-// then, or both agents are new and their machines were made from one image. It returns an
-// error if this agent has to stop, and nil when ctx has ended.
+// Watch looks for agents with this server id that the check at startup missed: behind a network
+// partition, or new agents cloned from one image. It returns an error if this agent must stop,
+// and nil when ctx ends.
 func (t *Twins) Watch(ctx context.Context) error {
 	for {
 		select {

@@ -6,17 +6,15 @@ import (
 	"time"
 )
 
-// logEvery is how long the agent waits before it logs the same line again about what it
-// waits for.
+// logEvery is the interval between repeats of an unchanged "waiting" log line.
 const logEvery = 30 * time.Second
 
-// logWaiting logs what this agent waits for. It does so when that has changed, or the
-// candidates in the view have, and otherwise once in logEvery, because an agent that
-// waits forever must not be silent. Run calls logWaiting at least once in warnInterval, so a
-// repeated line is late by no more than that.
+// logWaiting logs what this agent waits for: whenever the reason or the candidates change,
+// and otherwise once per logEvery. Run calls it at least once per warnInterval, which bounds
+// the delay.
 //
-// The reasons why single peers have not promised are not compared. They change all the
-// time, and that is not worth a new line.
+// A change in an individual peer's reason for refusing causes no new line, because those
+// reasons change constantly.
 func (b *Bootstrap) logWaiting(v snapshot) {
 	b.mu.Lock()
 	n, decided := b.note, b.rec.Cluster != ""

@@ -7,15 +7,13 @@ import (
 	"time"
 )
 
-// startPauseMax is the longest pause between two attempts of the founder to tell the
-// others that they should start. The pause grows with each attempt. The others also ask
-// by themselves.
+// startPauseMax caps the backoff between attempts to tell the first voters to start Raft.
+// They also poll.
 const startPauseMax = 30 * time.Second
 
-// Watch does the rest of the work after Run has returned a decision. If this agent is
-// the founder, it tells the other listed agents to start, until all have acknowledged
-// it; this is then saved. On every agent, Watch logs an error if more than one cluster
-// id is in the view.
+// Watch continues after Run has returned. On the bootstrapping agent, it tells the other
+// first voters to start Raft until all have acknowledged, and records that. On every
+// agent, it logs an error if gossip shows more than one cluster id.
 //
 // It returns the error of ctx when ctx ends, or ErrStore, after which the agent must
 // stop.
@@ -75,7 +73,8 @@ func (b *Bootstrap) tellToStart(ctx context.Context, l *list, v snapshot, acknow
 // reportClusters logs an error if there is more than one cluster in the gossip pool. own
 // is this agent's cluster, or empty. It reports whether there is more than one.
 func (b *Bootstrap) reportClusters(v snapshot, own string) bool {
-	// Agents of a lost cluster from which this one was made wait for an administrator.
+	// Ignore clusters from which this one was recovered: their agents are waiting for an
+	// administrator.
 	ids := slices.DeleteFunc(slices.Clone(v.clusters), func(id string) bool { return Descends(own, id) })
 	if own != "" && !slices.Contains(ids, own) {
 		ids = append(slices.Clone(ids), own)

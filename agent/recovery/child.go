@@ -12,15 +12,15 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// watchInterval is how often an agent without a leader looks for a child of its cluster.
+// watchInterval is how often a leaderless agent looks for a cluster recovered from its own.
 const watchInterval = 2 * time.Second
 
-// ErrHeldBack: a voter has started its Raft server, and learns only then of a child of its
-// cluster. Its supervisor starts the agent again, and then it waits.
+// ErrHeldBack stops a voter that learns, after starting Raft, that a recovered cluster has replaced
+// its own. When restarted, the agent waits without starting Raft.
 var ErrHeldBack = errors.New("the voters of this cluster were lost, and another cluster was made from its state")
 
-// Doing describes a decision that an administrator must make, or what this agent waits for. It is
-// empty if there is nothing.
+// Doing returns a status text: what this agent waits for, or what an administrator must decide. It
+// is empty if there is nothing to report.
 func (r *Recovery) Doing() string {
 	if r.record().Wait > 0 {
 		return "waits until the last lease of the cluster that was given up has ended"
@@ -41,9 +41,9 @@ func (r *Recovery) Doing() string {
 		"first stop all agents of the new cluster: see \"If the recovery was a mistake\" in recover.md"
 }
 
-// AwaitMayVote returns when this agent's Raft server may start, or when ctx ends. While the
-// agent knows of a child of its cluster, the server has to wait: together with other voters
-// that come back, it could make the old cluster work again beside the new one.
+// AwaitMayVote blocks until this agent's Raft server may start, or ctx ends. The server must wait
+// while a cluster recovered from this one is known: returning voters could otherwise revive the old
+// cluster and cause a split brain.
 func (r *Recovery) AwaitMayVote(ctx context.Context) error {
 	if err := r.awaitLastLease(ctx); err != nil {
 		return err
@@ -61,9 +61,8 @@ func (r *Recovery) AwaitMayVote(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// awaitLastLease returns when the last lease of the cluster that was given up for this one has
-// ended. If the agent is started again meanwhile, the wait starts over, because no clock shows
-// how long the agent was down.
+// awaitLastLease blocks until all leases of the replaced cluster have expired. A restart repeats
+// the whole wait, because no clock shows how long the agent was down.
 func (r *Recovery) awaitLastLease(ctx context.Context) error {
 	wait := r.record().Wait
 	if wait == 0 {
@@ -78,8 +77,8 @@ func (r *Recovery) awaitLastLease(ctx context.Context) error {
 	return r.update(func(rec *record) error { rec.Wait = 0; return nil })
 }
 
-// Watch looks for a child of this agent's cluster while no leader is reached. It returns an
-// error if the agent has to stop, and nil when ctx has ended.
+// Watch looks for a cluster recovered from this agent's own, while no leader is reachable. It
+// returns an error if the agent must stop, and nil when ctx ends.
 func (r *Recovery) Watch(ctx context.Context) error {
 	r.mu.Lock()
 	r.reached = r.cfg.Clock()
@@ -100,9 +99,9 @@ func (r *Recovery) Watch(ctx context.Context) error {
 	}
 }
 
-// CheckVote returns an error if this agent's Raft server runs and has to wait, because there is a
-// child of its cluster. Call it as soon as the server has started: an election takes a second or
-// more. Watch repeats it.
+// CheckVote returns ErrHeldBack if this agent runs Raft although a recovered cluster has replaced
+// its own. Call it right after the server starts, to be ahead of an election, which takes at least
+// a second. Watch repeats the check.
 func (r *Recovery) CheckVote(ctx context.Context) error {
 	child := r.findChild()
 	if r.hadLeader() || r.cfg.Raft.Node() == nil {
@@ -117,10 +116,9 @@ func (r *Recovery) CheckVote(ctx context.Context) error {
 	return fmt.Errorf("%w: cluster %s", ErrHeldBack, child)
 }
 
-// askMembers asks the other members of Raft, and the remembered agents, whether they belong to a
-// child by now. It returns the child, or "". Gossip alone would be too late if the lost hosts come
-// back together and have only each other as join targets: they would elect a leader before they see
-// any other host.
+// askMembers asks the other Raft members and the saved peers whether they have joined a cluster
+// recovered from this one, and returns its id or "". Gossip can be too slow: lost hosts that return
+// together and list only each other in --join would elect a leader first.
 func (r *Recovery) askMembers(ctx context.Context) (child string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -139,7 +137,7 @@ func (r *Recovery) askMembers(ctx context.Context) (child string) {
 	return child
 }
 
-// memberPlaces returns where the other members of Raft may be.
+// memberPlaces returns the possible addresses of the other Raft members.
 func (r *Recovery) memberPlaces() (places []string) {
 	for _, s := range r.cfg.Raft.Servers() {
 		if string(s.ID) != r.cfg.ServerID {
@@ -149,7 +147,7 @@ func (r *Recovery) memberPlaces() (places []string) {
 	return places
 }
 
-// knownChild returns the child of this agent's cluster that the agent knows of, or "".
+// knownChild returns the saved id of the cluster recovered from this agent's own, or "".
 func (r *Recovery) knownChild() string {
 	rec := r.record()
 	if rec.Next != nil {
@@ -158,8 +156,8 @@ func (r *Recovery) knownChild() string {
 	return rec.Child
 }
 
-// findChild returns the child of this agent's cluster, or "". If it sees one for the first
-// time, it saves that: after the next start, the child may be out of view for a while.
+// findChild returns the id of a cluster recovered from this agent's own, or "". It saves a newly
+// seen id, because gossip may not show that cluster right after a restart.
 func (r *Recovery) findChild() string {
 	if child := r.knownChild(); child != "" {
 		return child
@@ -179,9 +177,9 @@ func (r *Recovery) noteChild(child string) {
 	r.cfg.Log.Error("the voters of this cluster were lost, and another cluster was made from its state: see raftlock status", key.Cluster, child)
 }
 
-// forgetChild clears the child that findChild saved. The agent reaches a leader of its own cluster, so
-// the recovery was a mistake. Otherwise the voters would wait for an administrator after the
-// next power cut, even if the child is long gone.
+// forgetChild clears the saved id of the recovered cluster, once this agent's own cluster has a
+// leader again. A stale id would make the voters wait for an administrator after the next power
+// cut.
 func (r *Recovery) forgetChild() {
 	child := r.record().Child
 	if child == "" {
@@ -194,14 +192,15 @@ func (r *Recovery) forgetChild() {
 	r.cfg.Log.Info("this cluster has a leader again: ignoring the cluster that was recovered from it", key.Cluster, child)
 }
 
-// isChild reports whether a cluster was made from this agent's one. Those that the administrator
-// has disowned do not count, nor does the one that this agent has not made yet.
+// isChild reports whether a cluster was recovered from this agent's own. It ignores clusters that
+// the administrator has disowned, and this agent's own unfinished recovery.
 func (r *Recovery) isChild(clusterID string) bool {
 	own, rec := r.cfg.ClusterID(), r.record()
 	return own != "" && membership.Descends(clusterID, own) && clusterID != rec.Begun && !slices.Contains(rec.Disowned, clusterID)
 }
 
-// childrenInView returns the children of this agent's cluster that gossip shows, sorted.
+// childrenInView returns the sorted ids of the clusters in gossip that were recovered from this
+// one.
 func (r *Recovery) childrenInView() (children []string) {
 	for _, m := range r.cfg.Gossip.Members() {
 		if r.isChild(m.ClusterID) {
@@ -212,8 +211,8 @@ func (r *Recovery) childrenInView() (children []string) {
 	return slices.Compact(children)
 }
 
-// hasLeader asks the other agents of this agent's cluster whether one of them reaches a
-// leader. Then the cluster is not lost, and this agent's vote does no harm.
+// hasLeader reports whether another agent of this cluster reaches a leader. If so, the cluster is
+// not lost, and this agent may safely vote.
 func (r *Recovery) hasLeader(ctx context.Context) bool {
 	own := r.cfg.ClusterID()
 	return slices.ContainsFunc(r.askAll(ctx, append(r.places(own), r.memberPlaces()...), survey()), func(a answer) bool {

@@ -11,27 +11,27 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// Follow takes this agent into a cluster that was recovered from its own. clusterID may be
-// empty if there is only one. Before Follow returns the cluster's id, this agent begins to
-// stop, and has to be started again. If the error is a Refusal, nothing was changed.
+// Follow moves this agent to a cluster recovered from its own, and returns that cluster's id.
+// clusterID may be empty if there is only one. On success the agent begins to stop, and must be
+// restarted. A Refusal means that nothing was changed.
 func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error) {
 	own, rec := r.cfg.ClusterID(), r.record()
 	switch {
 	case own == "":
-		return "", refuse("this agent belongs to no cluster yet, and joins the one that it finds by itself")
+		return "", refuse("this agent belongs to no cluster yet: it joins one automatically as soon as it finds one")
 	case r.cfg.Reached():
-		return "", refuse("the cluster of this host works, so there is nothing to follow")
+		return "", refuse("the cluster of this host works, so there is no need to switch to a recovered one")
 	case rec.Next != nil && (clusterID == "" || clusterID == rec.Next.ClusterID):
 		return rec.Next.ClusterID, nil
 	}
 	children := r.childrenInView()
 	if n := len(rec.Disowned); len(children) == 0 && n > 0 {
-		children = rec.Disowned[n-1:] // disown was the wrong command
+		children = rec.Disowned[n-1:] // let the administrator undo the last disown
 	}
 	if clusterID == "" {
 		switch len(children) {
 		case 0:
-			return "", refuse("this host sees no cluster that was made from its own one: start an agent of it, or look at the network")
+			return "", refuse("this host sees no cluster that was made from its own by a recovery: start an agent of the recovered cluster, or check the network")
 		case 1:
 			clusterID = children[0]
 		default:
@@ -47,28 +47,28 @@ func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error)
 	return clusterID, r.follow(own, clusterID, false, true)
 }
 
-// follow decides that this agent belongs to the child from its next start on, and stops the
-// agent. It does nothing if that was decided before. If givenUp is true, the agent follows even
-// if the parent has a leader. If byAdmin is true, it follows even if the child was disowned here.
+// follow records that this agent joins the recovered cluster (child) at its next start, and stops
+// the agent. It is idempotent. givenUp forces the switch even if the old cluster (parent) has a
+// leader, and byAdmin even if child was disowned here.
 func (r *Recovery) follow(parent, child string, givenUp, byAdmin bool) error {
 	own := r.cfg.ClusterID()
 	if child != "" && own == child {
 		return nil
 	}
 	if own != parent || !membership.Descends(child, own) || len(child) > idBytesMax {
-		return refuse("it belongs to another cluster")
+		return refuse("the agent belongs to another cluster")
 	}
 	if !givenUp && r.cfg.Reached() {
-		return refuse("it reaches a leader of the old cluster")
+		return refuse("the agent still reaches a leader of the old cluster")
 	}
 	err := r.update(func(rec *record) error {
 		switch {
 		case rec.Next != nil && rec.Next.ClusterID == child:
 			return nil
 		case rec.Next != nil:
-			return refuse("it changes to cluster %s already", rec.Next.ClusterID)
+			return refuse("the agent is already switching to cluster %s", rec.Next.ClusterID)
 		case slices.Contains(rec.Disowned, child) && !byAdmin:
-			return refuse("an administrator has disowned the new cluster there")
+			return refuse("an administrator has disowned the new cluster on that host")
 		}
 		server, err := membership.NewID(r.cfg.Rand)
 		if err != nil {
@@ -88,15 +88,15 @@ func (r *Recovery) follow(parent, child string, givenUp, byAdmin bool) error {
 // idBytesMax limits the id of a cluster, as gossip does.
 const idBytesMax = 64
 
-// Disown tells this agent to ignore the child that it knows of, and to vote in its own
-// cluster again. It returns the child. If the error is a Refusal, nothing was changed.
+// Disown makes this agent ignore the recovered cluster and vote in its own cluster again. It
+// returns the recovered cluster's id. A Refusal means that nothing was changed.
 func (r *Recovery) Disown() (child string, err error) {
 	if rec := r.record(); rec.Child == "" && len(rec.Disowned) > 0 {
-		return rec.Disowned[len(rec.Disowned)-1], nil // it was done before
+		return rec.Disowned[len(rec.Disowned)-1], nil // already disowned
 	}
 	err = r.update(func(rec *record) error {
 		if rec.Child == "" {
-			return refuse("this host is not held back: it knows of no cluster that was recovered from its own")
+			return refuse("nothing to disown: this host knows of no cluster that was recovered from its own")
 		}
 		child = rec.Child
 		rec.Child, rec.Disowned = "", append(slices.Clone(rec.Disowned), child)

@@ -20,18 +20,17 @@ type Disk interface {
 	NewRaft(directory string) (*hraft.Stores, error)
 }
 
-// The names of Raft's directory, and of the file that marks the data directory of an agent
-// that runs or ran Raft.
+// RaftDir holds Raft's files. MemberFile exists if the agent has ever run Raft.
 const (
 	RaftDir    = "raft"
 	MemberFile = "member"
 )
 
 const (
-	// newRaftDir has the Raft files of a new cluster until Finish puts them in their place.
+	// newRaftDir holds a new cluster's Raft files until Finish renames it to RaftDir.
 	newRaftDir = "raft-new"
-	// oldPrefix and the id of a cluster are the name of the directory in which Finish keeps
-	// what the agent had in that cluster. The directory is a whole data directory.
+	// oldPrefix plus a cluster id names the directory to which Finish moves the old cluster's
+	// files. It is a complete data directory.
 	oldPrefix = "old-"
 	recordKey = "recovery"
 	// recordVersion must be raised with every change of the format that an older program
@@ -39,35 +38,34 @@ const (
 	recordVersion = 1
 )
 
-// record is what an agent knows of recoveries. It is saved as a whole.
+// record is an agent's persistent recovery state. It is saved as a whole.
 type record struct {
 	Version int `json:"version"`
-	// Child is the cluster that was made from the state of this agent's one. While it is
-	// set, this agent starts no Raft server, unless its own cluster has a leader. It is
-	// forgotten when the agent reaches that leader.
+	// Child is the id of a cluster recovered from this agent's own. While it is set, the agent
+	// starts Raft only if its own cluster has a leader. Reaching that leader clears it.
 	Child string `json:"child,omitempty"`
-	// Disowned are children that the administrator has told this agent to ignore.
+	// Disowned has the recovered clusters that the administrator has told this agent to ignore.
 	Disowned []string `json:"disowned,omitempty"`
 	// Begun is the id of a new cluster that this agent has told the others to join, but has not
 	// joined itself yet. After a crash, the next recovery here reuses the id, so that the others
 	// find the cluster.
 	Begun string `json:"begun,omitempty"`
-	// Wait is how long after its start this agent has to wait until its Raft server may
-	// begin a new cluster. Then the last lease of the old one has surely ended.
+	// Wait is how long to delay Raft after the agent starts, so that all leases of the old
+	// cluster expire first.
 	Wait time.Duration `json:"wait,omitempty"`
-	// Next, if not nil, is what this agent becomes at its next start.
+	// Next, if not nil, is the identity that this agent takes at its next start.
 	Next *next `json:"next,omitempty"`
 }
 
 // mayChange returns an error if a change of identity is already pending.
 func (r *record) mayChange() error {
 	if r.Next != nil {
-		return refuse("this host changes to cluster %s already: start its agent again", r.Next.ClusterID)
+		return refuse("this host is already switching to cluster %s: start its agent again", r.Next.ClusterID)
 	}
 	return nil
 }
 
-// next is the journal of a change of identity.
+// next records the progress of a change of identity, so that it can resume after a crash.
 type next struct {
 	membership.Identity
 	// Parent is the cluster that the agent leaves.
@@ -101,9 +99,8 @@ func (r record) save(store membership.Store) error {
 	return store.Save(recordKey, data)
 }
 
-// Finish gives an agent its new identity, if that was decided before its last stop. Call it
-// at each start, before anything else reads the data directory. If it was cut off, it goes
-// on where it was.
+// Finish completes a pending switch to a new cluster, and resumes if it was interrupted.
+// Call it at each start, before anything else reads the data directory.
 func Finish(disk Disk) error {
 	rec, err := load(disk)
 	if err != nil || rec.Next == nil {
@@ -124,14 +121,14 @@ func Finish(disk Disk) error {
 		}
 	}
 	if err := membership.Become(disk, n.Identity); err != nil {
-		return fmt.Errorf("change to the new cluster: %w", err)
+		return fmt.Errorf("save this agent's identity in the new cluster: %w", err)
 	}
 	if n.Member {
 		if err := disk.Move(newRaftDir, RaftDir); err != nil {
 			return fmt.Errorf("move the new cluster's Raft files into place: %w", err)
 		}
 		if err := disk.Save(MemberFile, []byte("ran Raft: the other files must be there\n")); err != nil {
-			return fmt.Errorf("mark the new cluster: %w", err)
+			return fmt.Errorf("write the new cluster's Raft member file: %w", err)
 		}
 	}
 	if err := (record{Version: recordVersion, Wait: n.Wait}).save(disk); err != nil {

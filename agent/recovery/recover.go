@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// tellTries is how many times an agent is told to follow. The agent restarts when it follows, so
-	// its answer can be lost. After tellPause it is back and can answer again.
+	// tellTries is how many times an agent is told to switch clusters. Switching restarts the agent, so
+	// its answer can be lost. tellPause is the delay between tries, long enough for the restart.
 	tellTries = 3
 	tellPause = 3 * time.Second
-	// usualTTL is the longest TTL that our own programs choose by themselves. The lost
-	// cluster may have had sessions that the recovered state does not know.
+	// usualTTL is the longest default TTL in RaftLock's own clients. Recovery waits at least this long,
+	// because the lost cluster may have had sessions that the recovered state lacks.
 	usualTTL = 30 * time.Second
 )
 
-// indexJump is how far the index of the log jumps. Clients see it in answers, so it should
-// not fall, although the lost voters have decided more than the recovered state has.
+// indexJump is added to the log index in a recovery. Clients see the index, so it should not go
+// backwards, even if the lost voters committed more entries than the recovered state has.
 const indexJump = 1 << 20
 
 // AboveMax is the highest value of Options.Above. It leaves more than 2^40 tokens below 2^53.
@@ -34,13 +34,14 @@ const AboveMax = 9_000_000_000_000_000
 
 // Options say how to recover a cluster, or to restore a backup.
 type Options struct {
-	// Empty: begin without locks, because no agent has a copy any more. Restore ignores it.
+	// Empty starts the new cluster without locks, for when no agent has a copy of the state. Restore
+	// ignores it.
 	Empty bool
-	// Now: do not wait until the last lease of the lost cluster has ended. Danger: a lock
-	// that was granted just before the loss can be granted again while its holder works.
+	// Now skips the wait for the lost cluster's leases to expire. Danger: a lock can then be granted
+	// again while its holder is still working.
 	Now bool
-	// Above is a token that the new cluster's tokens must exceed, at most AboveMax. It is for
-	// tokens of which neither the state nor an agent in reach knows.
+	// Above is a token that the new cluster's tokens must exceed, at most AboveMax. It covers tokens
+	// that neither the state nor a reachable agent knows of.
 	Above uint64
 }
 
@@ -48,20 +49,19 @@ type Options struct {
 type Result struct {
 	// ClusterID is the new cluster.
 	ClusterID string
-	// TokensAbove is the number after which its tokens begin.
+	// TokensAbove is lower than every token of the new cluster.
 	TokensAbove uint64
-	// Followers are the agents in reach that follow into it. LeftBehind has the others, by
-	// name, with the reason.
+	// Followers are the reachable agents that switch to the new cluster. LeftBehind maps the names of
+	// the other reachable agents to the reason why they do not.
 	Followers  []string
 	LeftBehind map[string]string
-	// LeaseLeft is how long the new cluster waits until it begins. It is 0 after Recover,
-	// which waits before it makes the cluster.
+	// LeaseLeft is how long the new cluster waits for old leases to expire before it starts. It is 0
+	// after Recover, which has already waited.
 	LeaseLeft time.Duration
 }
 
-// Look says what is left of this agent's cluster, and changes nothing. If the cluster cannot
-// be recovered here with these options, the error is a Refusal. The report is complete then
-// too.
+// Look is a dry run of Recover: it reports what is left of this agent's cluster. If Recover would
+// refuse, the error is a Refusal, and the report is still complete.
 func (r *Recovery) Look(ctx context.Context, o Options) (*Report, error) {
 	report, _, err := r.prepare(ctx, o)
 	return report, err
@@ -94,11 +94,11 @@ func (r *Recovery) prepare(ctx context.Context, o Options) (*Report, *fsm.State,
 	return report, state, nil
 }
 
-// leaseLeft returns how long a lease of the lost cluster may still run: the longest TTL that an
-// agent in reach knows of. A lease ends at 1.01 TTL (design section 5).
+// leaseLeft returns how long a lease of the lost cluster may still run: 1.01 times the longest TTL
+// that any reachable agent knows of (design section 5).
 //
-// It counts from now, even if no agent in reach has had a leader for long. They may all have been
-// cut off, while the others had a leader until a moment ago.
+// The time counts from now, however long the reachable agents have been leaderless: they may have
+// been partitioned from a leader that worked until a moment ago.
 func (r *Report) leaseLeft(state *fsm.State) time.Duration {
 	return lasts(max(usualTTL, time.Duration(state.LongestTTL()), r.longestTTL))
 }
@@ -106,9 +106,9 @@ func (r *Report) leaseLeft(state *fsm.State) time.Duration {
 // lasts returns how long a lease with this TTL may run.
 func lasts(ttl time.Duration) time.Duration { return ttl + ttl/100 }
 
-// Recover makes a new cluster from the state of this one, whose voters are lost. It first
-// waits for the last lease, unless o says otherwise. Before it returns a Result, this agent
-// begins to stop, and has to be started again.
+// Recover creates a new cluster from this agent's state, after the old cluster's voters were lost.
+// It first waits for the old leases to expire, unless o.Now is set. On success the agent begins to
+// stop, and must be restarted.
 //
 // If there is an error, this agent stays in its cluster, and Recover may be repeated. The error
 // is a Refusal, that of ctx, or comes from the disk.
@@ -118,7 +118,8 @@ func (r *Recovery) Recover(ctx context.Context, o Options) (*Result, error) {
 		if err := r.await(ctx, report.LeaseLeft); err != nil {
 			return nil, err
 		}
-		// Voters may have come back meanwhile. If they had a leader for a moment, it has renewed leases.
+		// Check again after the wait. If the log has advanced, voters returned and a leader may have
+		// renewed leases, so the wait starts over.
 		before := state.Index()
 		report, state, err = r.prepare(ctx, o)
 		waited = err == nil && state.Index() == before
@@ -143,7 +144,7 @@ func (r *Recovery) await(ctx context.Context, left time.Duration) error {
 		case <-over:
 			return nil
 		case <-r.changed:
-			// This host may follow another one, which makes a new cluster. Then its agent stops.
+			// Stop waiting if another host's recovery has switched this agent to a new cluster.
 			if rec := r.record(); rec.Next != nil {
 				return rec.mayChange()
 			}
@@ -151,15 +152,14 @@ func (r *Recovery) await(ctx context.Context, left time.Duration) error {
 	}
 }
 
-// change makes a new cluster with a state, and takes this agent and the others in reach into
-// it. The new cluster waits for report.LeaseLeft before it begins.
+// change creates a new cluster from state, and switches this agent and all reachable ones to it.
+// The new cluster waits for report.LeaseLeft before it starts.
 //
-// This agent comes last, and the new cluster has no other voter. So if the agent is killed on
-// the way, the new cluster does not begin beside the old one: the agent is still in the old
-// one, and the command has to be repeated.
+// This agent, the new cluster's only voter, switches last. A crash midway therefore cannot cause a
+// split brain: the agent stays in the old cluster, and the command must be repeated.
 func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State) (*Result, error) {
 	if !r.begins.CompareAndSwap(false, true) {
-		return nil, refuse("another command makes a new cluster on this host already")
+		return nil, refuse("another recovery or restore is already running on this host")
 	}
 	defer r.begins.Store(false)
 	if err := r.giveWay(ctx, report); err != nil {
@@ -172,19 +172,20 @@ func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State)
 	r.cfg.Log.Warn("replacing this cluster with a recovered one", key.Cluster, to.ClusterID, "parent", report.ClusterID,
 		"missing", report.Missing)
 	if !report.givenUp {
-		// Old voters may come back while the others are told. This agent must not help them to
-		// elect a leader: what that one decides would be forgotten.
+		// Stop Raft first, so that this agent cannot help returning voters elect a leader. That leader's
+		// commits would be missing from the new cluster.
 		if err := r.cfg.Raft.Stop(); err != nil {
 			r.cfg.Log.Warn("cannot stop the old cluster's Raft server", "error", err)
 		}
 	}
 	result := &Result{ClusterID: to.ClusterID, TokensAbove: token, LeftBehind: make(map[string]string)}
 	r.tell(context.WithoutCancel(ctx), report, result, true)
-	// Most voters have to follow. Otherwise the old cluster could go on beside the new one.
+	// Abort if half of the voters or more stay behind: the old cluster could keep running beside the
+	// new one.
 	if stay := report.votersAmong(result.LeftBehind); len(stay) > 0 && 2*len(stay) >= report.Voters {
-		err := refuse("these voters do not follow, and would go on with the old cluster: %s. Look at raftlock status there, and run the command again", strings.Join(stay, ", "))
+		err := refuse("these voters do not follow into the new cluster, and would keep the old one running: %s. Check raftlock status on them, and run the command again", strings.Join(stay, ", "))
 		if !report.givenUp {
-			r.cfg.Stop(err) // its Raft server has ended, and without it this agent has no copy of the state
+			r.cfg.Stop(err) // Raft was stopped above, and a retry needs it to read the state
 		}
 		return nil, err
 	}
@@ -199,7 +200,7 @@ func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State)
 		return nil
 	})
 	if err != nil {
-		r.cfg.Stop(err) // its Raft server may have ended
+		r.cfg.Stop(err) // Raft may have been stopped above
 		return nil, err
 	}
 	result.LeaseLeft = report.LeaseLeft
@@ -207,18 +208,18 @@ func (r *Recovery) change(ctx context.Context, report *Report, state *fsm.State)
 	return result, nil
 }
 
-// giveWay returns nil when no other agent in reach makes a new cluster. There may be only one.
+// giveWay prevents concurrent recoveries. It returns nil once no other reachable agent is creating
+// a new cluster.
 //
-// This agent has already announced its own attempt. So of two agents that reach each other, the
-// one that asks last always learns of the other. If both do, the one with the lower name waits
-// until the other has backed off.
-// Agents whose program is too old to say it (Old) cannot make a new cluster.
+// Each agent announces its attempt before it asks, so of two competing agents at least one sees the
+// other. If both do, the one with the higher name backs off. Agents too old to announce an attempt
+// (Old) cannot recover.
 func (r *Recovery) giveWay(ctx context.Context, report *Report) error {
 	others := slices.DeleteFunc(slices.Clone(report.Agents), func(a Agent) bool { return a.Here || a.Old })
 	for try := 1; ; try++ {
 		idle := membership.Each(others, func(to Agent) bool {
 			a, err := r.ask(ctx, to.Address, survey())
-			// An agent that is silent or has left the cluster may have begun a new one a moment ago.
+			// An agent that does not answer, or has left the cluster, may have just started a recovery itself.
 			return err == nil && a.ClusterId == report.ClusterID && !a.GetRecovery().GetBegins() && !r.isChild(a.GetRecovery().GetChild())
 		})
 		i := slices.Index(idle, false)
@@ -226,7 +227,7 @@ func (r *Recovery) giveWay(ctx context.Context, report *Report) error {
 			return nil
 		}
 		if name := others[i].Name; name < r.cfg.Name || try == tellTries {
-			return refuse("%s seems to make a new cluster at the same time, and there may be only one: "+
+			return refuse("%s seems to be creating a new cluster at the same time, and only one agent may do so: "+
 				"look at raftlock status in a minute, and run the command again if nothing has changed", name)
 		}
 		select {
@@ -257,7 +258,7 @@ func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, tok
 		token = view.Token()
 		stores, err := r.cfg.Disk.NewRaft(newRaftDir)
 		if err != nil {
-			return fmt.Errorf("make the files of the new cluster: %w", err)
+			return fmt.Errorf("create the new cluster's Raft files: %w", err)
 		}
 		last := state.Index()
 		if best := report.Best(); best != nil {
@@ -265,7 +266,7 @@ func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, tok
 		}
 		err = stores.Begin(consensus.ServerID(server), r.cfg.Address, last+indexJump, view.Snapshot)
 		if err = errors.Join(err, stores.Close()); err != nil {
-			return fmt.Errorf("write the files of the new cluster: %w", err)
+			return fmt.Errorf("write the new cluster's Raft files: %w", err)
 		}
 		to = &next{Parent: report.ClusterID, Identity: membership.Identity{
 			ServerID: server, ClusterID: rec.Begun, Member: true, Version: view.Version(),
@@ -275,8 +276,8 @@ func (r *Recovery) prepareChild(report *Report, state *fsm.State) (to *next, tok
 	return to, token, err
 }
 
-// tell tells the other voters in reach, or all other agents that are no voters, to follow into
-// the new cluster. It notes in result who does.
+// tell asks the other reachable agents to switch to the new cluster: the voters if voters is true,
+// otherwise the rest. It records each outcome in result.
 func (r *Recovery) tell(ctx context.Context, report *Report, result *Result, voters bool) {
 	others := slices.DeleteFunc(slices.Clone(report.Agents), func(a Agent) bool { return a.Here || a.Voter != voters })
 	follow := &linkpb.Follow{Parent: report.ClusterID, Child: result.ClusterID, GivenUp: report.givenUp}
@@ -290,15 +291,15 @@ func (r *Recovery) tell(ctx context.Context, report *Report, result *Result, vot
 	}
 }
 
-// waitFor makes the new cluster wait for the leases that an agent knows of now. The old cluster may have
-// worked until its voters followed, and granted a lock with a longer TTL.
+// waitFor extends LeaseLeft to cover the longest TTL in an agent's answer. The old cluster may have
+// granted a longer lease just before its voters switched.
 func (r *Report) waitFor(a *linkpb.RecoveryAnswer) {
 	if r.LeaseLeft > 0 {
 		r.LeaseLeft = max(r.LeaseLeft, lasts(time.Duration(a.GetLongestTtlNanos())))
 	}
 }
 
-// tellOne tells one agent to follow. If the agent does not, the answer says why.
+// tellOne asks one agent to switch to the new cluster. On failure, the answer has the reason.
 func (r *Recovery) tellOne(ctx context.Context, to Agent, f *linkpb.Follow) *linkpb.RecoveryAnswer {
 	if to.Old {
 		return &linkpb.RecoveryAnswer{Detail: "it runs an older version: install this one there, then run raftlock admin follow"}

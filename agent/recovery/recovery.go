@@ -13,14 +13,14 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// ErrStartAgain ends an agent that gets another identity. Its supervisor has to start it
-// again.
+// ErrStartAgain stops an agent that is switching to a new cluster. Its supervisor must restart
+// it.
 var ErrStartAgain = errors.New("this host changes to the recovered cluster: start the agent again")
 
 // Config is what New needs. All fields are required.
 type Config struct {
 	membership.Self
-	// Expect is how many voters a new cluster gets if nobody knows how many the old one had.
+	// Expect is the new cluster's number of voters if the old cluster's is unknown.
 	Expect int
 	// Forwarder: this agent is configured never to vote.
 	Forwarder bool
@@ -36,8 +36,8 @@ type Config struct {
 	// Strangers returns the join targets that answer, but share no key with this agent, with
 	// the reasons. Nil: there are none.
 	Strangers func() (found []string, complete bool)
-	// Remembered returns the peer addresses at which other agents were seen, also before this
-	// agent's start.
+	// Remembered returns the saved peer addresses of other agents, including those from earlier
+	// runs.
 	Remembered func() []string
 
 	Network membership.Asker
@@ -67,7 +67,7 @@ type Raft interface {
 	Node() *consensus.Node
 	// Servers returns the Raft configuration. It is empty if the server does not run.
 	Servers() []consensus.Server
-	// Term returns what this agent answers when others ask who leads.
+	// Term returns this server's term and leader, as reported to other agents.
 	Term() *linkpb.TermAnswer
 	// Stop ends the server, if it runs.
 	Stop() error
@@ -76,12 +76,12 @@ type Raft interface {
 // Recovery runs one agent's side of a recovery. See the package comment.
 type Recovery struct {
 	cfg Config
-	// writing is held while the record is changed, until the change is saved. It is a
-	// channel, as in package membership: a save can take long. It is locked before mu.
+	// writing is a lock held from changing the record until it is saved. It is a channel because a
+	// save can be slow (see package membership). Lock order: writing before mu.
 	writing chan struct{}
 	changed chan struct{} // signals that the record has changed
-	waits   atomic.Bool   // Recover waits for the last lease
-	begins  atomic.Bool   // this agent makes a new cluster now, and says so to others who ask
+	waits   atomic.Bool   // Recover is waiting for the old leases to expire
+	begins  atomic.Bool   // this agent is creating a new cluster; reported in surveys
 
 	mu  sync.Mutex // guards the rest; never held during a save
 	rec record
@@ -128,7 +128,7 @@ func (r *Recovery) record() record {
 	return r.rec
 }
 
-// noteReach looks whether this agent reaches a leader, and remembers it.
+// noteReach reports whether this agent reaches a leader, and if so records the time.
 func (r *Recovery) noteReach() (reaches bool) {
 	reaches = r.cfg.Reached()
 	r.mu.Lock()

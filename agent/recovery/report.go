@@ -26,22 +26,22 @@ type Report struct {
 	Agents []Agent
 	// Missing has the voters that do not answer: their names, or else their addresses.
 	Missing []string
-	// Voters is how many voters the cluster has. 0: no agent in reach knows.
+	// Voters is the cluster's number of voters, or 0 if no reachable agent knows it.
 	Voters int
 	// LeaseLeft is how long a lease of the cluster may still run.
 	LeaseLeft time.Duration
-	// LocksHeld is how many locks are held in the cluster that a Restore is to give up.
+	// LocksHeld is how many locks are held in the cluster that Restore would replace.
 	LocksHeld int
-	// LastNumber is the highest token or attachment that the administrator or an agent in reach
-	// knows of, in whatever cluster.
+	// LastNumber is the highest token or attachment number, of any cluster, known to the administrator
+	// or a reachable agent.
 	LastNumber uint64
 
 	child     string // a cluster that was recovered from this one; empty: none is known
-	begins    string // an agent that makes a new cluster, or waits until it may begin it; empty: none
+	begins    string // an agent that is creating a new cluster, or waiting to start it; empty: none
 	forwarder bool   // this agent is configured never to vote
-	givenUp   bool   // the cluster is given up for a backup, though it may work
+	givenUp   bool   // a restore replaces the cluster, even if it still works
 	stranger  string // a join target with another key than this agent, and the reason; empty: none
-	// longestTTL is the longest TTL that an agent in reach knows of.
+	// longestTTL is the longest TTL that any reachable agent knows of.
 	longestTTL time.Duration
 }
 
@@ -50,7 +50,7 @@ type Agent struct {
 	Name, ServerID, Address string
 	// Here is true for this agent itself.
 	Here bool
-	// Voter: it votes in the lost cluster.
+	// Voter is true if the agent is a voter of the lost cluster.
 	Voter bool
 	// Last is the last log entry that the agent knows to be committed. Zero: it has no
 	// copy of the state.
@@ -86,8 +86,7 @@ func (r *Report) sort() {
 	slices.Sort(r.Missing)
 }
 
-// refusal returns why the cluster must not be recovered by this agent, or nil. empty says that
-// the new cluster is to begin without locks, and not with this agent's copy.
+// refusal returns why this agent must not recover the cluster, or nil. empty is Options.Empty.
 func (r *Report) refusal(empty bool) error {
 	if r.ClusterID == "" {
 		return refuse("this agent belongs to no cluster yet, so there is nothing to recover: raftlock status says what it waits for")
@@ -107,7 +106,7 @@ func (r *Report) refusal(empty bool) error {
 		return refuse("this cluster was recovered already, as cluster %s: to take this host into it, run raftlock admin follow", r.child)
 	}
 	if r.begins != "" {
-		return refuse("%s begins a new cluster already, and perhaps waits for the last lease of the old one: raftlock status says so there", r.begins)
+		return refuse("%s is already creating a new cluster, and may be waiting for the old leases to expire: check raftlock status there", r.begins)
 	}
 	if r.stranger != "" {
 		return r.refusalOfKey()
@@ -135,22 +134,22 @@ func (r *Report) refusal(empty bool) error {
 	case best.Here:
 		return nil
 	case r.here().Last.Index == 0:
-		return refuse("this host has no copy of the state, and %s has: run raftlock admin recover there", best.Name)
+		return refuse("this host has no copy of the state, and %s has one: run raftlock admin recover there", best.Name)
 	case r.here().Last.Index == best.Last.Index:
-		return refuse("%s has the same state and comes first by name, so that only one host can begin: run raftlock admin recover there", best.Name)
+		return refuse("%s has the same state and comes first by name, which decides the tie: run raftlock admin recover there", best.Name)
 	default:
 		return refuse("%s has a newer copy of the state (up to entry %d, this host up to %d): run raftlock admin recover there",
 			best.Name, best.Last.Index, r.here().Last.Index)
 	}
 }
 
-// refusalOfKey says that this host has another key than the rest of its cluster. To this host,
-// the whole cluster seems to be lost.
+// refusalOfKey returns the error for a host that shares no key with a join target. To such a host,
+// a working cluster looks lost.
 func (r *Report) refusalOfKey() error {
 	return refuse("this host cannot tell whether its cluster works, because it shares no key with a join target. Fix the key file, or remove the target from --join: %s", r.stranger)
 }
 
-// votersAmong returns the voters in reach that are among the agents with these names, with the
+// votersAmong returns "name (reason)" for each reachable voter in names, which maps names to
 // reasons.
 func (r *Report) votersAmong(names map[string]string) (voters []string) {
 	for _, a := range r.Agents {

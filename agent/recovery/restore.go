@@ -13,8 +13,8 @@ import (
 // program knows.
 var ErrBackup = fsm.ErrSnapshot
 
-// LookToRestore says what a Restore would give up, and changes nothing. If a backup cannot be
-// restored here, the error is a Refusal. The report is complete then too.
+// LookToRestore is a dry run of Restore: it reports what would be lost. If Restore would
+// refuse, the error is a Refusal, and the report is still complete.
 func (r *Recovery) LookToRestore(ctx context.Context, o Options) (*Report, error) {
 	report := r.lookEverywhere(ctx)
 	if err := ctx.Err(); err != nil {
@@ -39,20 +39,19 @@ func (r *Recovery) LookToRestore(ctx context.Context, o Options) (*Report, error
 	return report, nil
 }
 
-// Restore makes a new cluster from a backup, and gives up the present one, whether it works or
-// not. On new hosts the agents have usually founded a cluster by themselves before anybody
-// restores a backup.
+// Restore replaces the current cluster, working or not, with a new one created from a backup.
+// (On new hosts, the agents have usually formed an empty cluster before the restore.)
 //
-// The new cluster does not begin before the last lease of the present one has ended, unless
-// o says Now. Before Restore returns a Result, this agent begins to stop, and has to be
-// started again. If there is an error, this agent stays in its cluster, and Restore may be
-// repeated. The error is a Refusal, wraps ErrBackup, or comes from the disk.
+// The new cluster starts only after the current one's leases have expired, unless o.Now is
+// set. On success the agent begins to stop, and must be restarted. After an error, the agent
+// stays in its cluster, and Restore may be retried. The error is a Refusal, wraps ErrBackup,
+// or comes from the disk.
 func (r *Recovery) Restore(ctx context.Context, backup io.Reader, o Options) (*Result, error) {
 	state, err := fsm.Restore(backup)
 	if err != nil {
 		return nil, err
 	}
-	if v := state.Version(); v > command.VersionNewest { // this agent could not start with it, and the present cluster would be gone
+	if v := state.Version(); v > command.VersionNewest { // refuse now: the restored cluster could not start, and the current one would be gone
 		return nil, fmt.Errorf("%w: it needs a later version of RaftLock (cluster version %d, this agent knows %d)", ErrBackup, v, command.VersionNewest)
 	}
 	report, err := r.LookToRestore(ctx, o)
@@ -65,9 +64,9 @@ func (r *Recovery) Restore(ctx context.Context, backup io.Reader, o Options) (*R
 	return r.change(ctx, report, state)
 }
 
-// refusalToRestore returns why no backup can be restored here, or nil. If the cluster works,
-// all its voters have to follow into the new one. Otherwise those that stay could go on with
-// the old one.
+// refusalToRestore returns why no backup can be restored here, or nil. If the current cluster
+// works, all its voters must be able to switch, or they could keep it running beside the new
+// one.
 func (r *Report) refusalToRestore() error {
 	if r.ClusterID == "" {
 		return refuse("this agent belongs to no cluster yet, and a backup can be restored as soon as it does: raftlock status says what it waits for")
@@ -82,7 +81,7 @@ func (r *Report) refusalToRestore() error {
 		return r.refusalOfKey()
 	}
 	if best := r.Best(); best != nil && r.here().Last.Index == 0 {
-		// The new cluster could begin while a long lease of the present one runs.
+		// Without the state, this host cannot know how long to wait for the current leases to expire.
 		return refuse("this host does not know the locks of the present cluster, and %s does: run the command there", best.Name)
 	}
 	works, voters := false, 0

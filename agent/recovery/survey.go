@@ -16,20 +16,19 @@ import (
 // askTimeout limits one question to another agent.
 const askTimeout = 2 * time.Second
 
-// answer is what an agent answered, and where.
+// answer is an agent's reply, with the agent's address.
 type answer struct {
 	*linkpb.Answer
 	address string
 }
 
-// term returns the part about Raft, which older versions send too.
+// term returns the Raft status in the reply, which older versions send too.
 func (a answer) term() *linkpb.TermAnswer { return cmp.Or(a.GetRecovery().GetTerm(), a.GetTerm()) }
 
 // leads reports whether the agent leads, or reaches a leader of its cluster.
 func (a answer) leads() bool { return a.GetRecovery().GetLeader() || a.term().GetLeading() }
 
-// askAll asks the agents at these addresses, each once, and returns the answers that came.
-// A server that answered at several addresses counts once, and this agent not at all.
+// askAll asks each address once, and returns one reply per server, leaving out this agent's own.
 func (r *Recovery) askAll(ctx context.Context, places []string, q *linkpb.Recovery) []answer {
 	places = slices.Compact(slices.Sorted(slices.Values(places)))
 	got := membership.Each(places, func(place string) answer {
@@ -49,7 +48,8 @@ func (r *Recovery) askAll(ctx context.Context, places []string, q *linkpb.Recove
 	})
 }
 
-// ask asks one agent. If its program is too old for the question, it is asked who leads.
+// ask sends q to one agent. If the agent's version does not support q, ask falls back to a Term
+// request.
 func (r *Recovery) ask(ctx context.Context, place string, q *linkpb.Recovery) (*linkpb.Answer, error) {
 	once := func(q *linkpb.Question) (*linkpb.Answer, error) {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -63,7 +63,7 @@ func (r *Recovery) ask(ctx context.Context, place string, q *linkpb.Recovery) (*
 	return a, err
 }
 
-// survey returns the question what is left of an agent's cluster.
+// survey returns a request for an agent's view of its cluster: leader, log position and leases.
 func survey() *linkpb.Recovery {
 	return &linkpb.Recovery{Recovery: &linkpb.Recovery_Survey{Survey: &linkpb.Survey{}}}
 }
@@ -88,7 +88,7 @@ func (r *Recovery) lookEverywhere(ctx context.Context) *Report {
 	}
 	members := r.cfg.Gossip.Members()
 	var voters []consensus.Server
-	places := r.cfg.Remembered() // gossip may not have found them yet, or its port may be blocked
+	places := r.cfg.Remembered() // saved peers too: gossip may be slow or blocked
 	for _, m := range members {
 		places = append(places, m.Address)
 	}
@@ -104,12 +104,12 @@ func (r *Recovery) lookEverywhere(ctx context.Context) *Report {
 	for _, a := range answers {
 		found := a.GetRecovery()
 		report.LastNumber = max(report.LastNumber, found.GetLastNumber())
-		for _, child := range []string{found.GetChild(), a.ClusterId} { // it may know one, or belong to one already
+		for _, child := range []string{found.GetChild(), a.ClusterId} { // the agent may know of a recovered cluster, or have joined one
 			if report.child == "" && r.isChild(child) {
 				report.child = child
 			}
 		}
-		if a.ClusterId == report.ClusterID || a.ClusterId == "" { // an agent that waits for the last lease does not name its cluster
+		if a.ClusterId == report.ClusterID || a.ClusterId == "" { // an agent waiting for old leases to expire reports no cluster id
 			report.longestTTL = max(report.longestTTL, time.Duration(found.GetLongestTtlNanos()))
 			if found.GetBegins() {
 				report.begins = a.Agent
@@ -169,7 +169,8 @@ func (r *Recovery) answerHere() *linkpb.Answer {
 	out := &linkpb.RecoveryAnswer{Child: r.knownChild(), Leader: r.cfg.Reached(), Term: r.cfg.Raft.Term()}
 	out.Begins = r.begins.Load() || r.record().Wait > 0
 	out.LeaderlessNanos = uint64(r.leaderless())
-	// Every agent knows locks of its own host. And a lease of the cluster before this one may still run.
+	// Even without a replica, an agent knows its own host's leases, and its remaining wait for those of
+	// a replaced cluster.
 	out.LongestTtlNanos = uint64(max(r.cfg.LeaseLeft(), r.record().Wait))
 	if node := r.cfg.Raft.Node(); node != nil {
 		last := node.Committed()

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry"
 )
 
-// Term says in which term this server is, and who leads as far as it knows. If the server
-// does not run, the answer says that this agent is no Raft member.
+// Term returns this server's term and the leader that it knows. If the server is not running, the
+// answer has Member set to false.
 func (s *Server) Term() *linkpb.TermAnswer {
 	s.mu.Lock()
 	node, leading := s.node, s.leading != nil
@@ -31,8 +31,9 @@ func (s *Server) Term() *linkpb.TermAnswer {
 	}
 }
 
-// AnswerTerm answers agents that ask for the term. Before an election it also says where
-// this server's log ends, and whether its vote counts. A leader may ask to which voters it cannot connect.
+// AnswerTerm handles another agent's Term request. If q.Election is set, it adds this server's last
+// log entry and, for a candidate, whether its log is verified. If q.Connect is set, it adds the
+// voters to which this server cannot connect.
 func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAnswer {
 	var unreachable []string
 	if q.GetConnect() { // this takes a while, so the term is read afterwards
@@ -57,8 +58,9 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 	return out
 }
 
-// memories translates a voter's answer to whether it has verified its log. A value from a newer
-// version must count as unverified, so check that the key exists: the zero value is MemoryWhole.
+// memories maps the wire values for whether a voter has verified its log. Callers must check that
+// the key exists: a value from a newer version must count as unverified, but the zero value means
+// verified.
 var memories = map[linkpb.Memory]consensus.Memory{
 	linkpb.Memory_MEMORY_WHOLE:      consensus.MemoryWhole,
 	linkpb.Memory_MEMORY_DOUBTED:    consensus.MemoryDoubted,

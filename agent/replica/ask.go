@@ -21,8 +21,8 @@ func (s *Server) AskTerm(ctx context.Context, server consensus.ServerID, address
 	return t.GetTerm(), err
 }
 
-// AskVoter implements consensus.Asker. It asks a voter's agent for what a candidate must know before an election:
-// where the voter's log ends, and whether its vote counts.
+// AskVoter implements consensus.Asker. It asks a voter for its last log entry, and whether its log
+// may have lost entries, in which case its vote is ignored.
 func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, address string, candidate *consensus.LogEnd) (consensus.Voter, error) {
 	q := &linkpb.Term{Election: true}
 	if candidate != nil {
@@ -44,9 +44,8 @@ func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, addres
 	}, nil
 }
 
-// askVoter asks a server at the address that gossip has now, and at the one in Raft's
-// configuration. Another server may use such an address today. So an answer counts
-// only if it comes from the server and the cluster that were asked.
+// askVoter asks a server at both its gossip address and its address in Raft's configuration.
+// Addresses can be reused, so an answer counts only if its server id and cluster id match.
 func (s *Server) askVoter(ctx context.Context, server consensus.ServerID, address string, q *linkpb.Term) (*linkpb.TermAnswer, error) {
 	places := membership.Addresses(s.cfg.Gossip, string(server), address)
 	if len(places) == 1 { // the usual case, and on the path of every leadership check
@@ -96,8 +95,8 @@ func (s *Server) askVoterAt(ctx context.Context, server consensus.ServerID, addr
 // lostPause is the delay between probes of a lost leader's address.
 const lostPause = 20 * time.Millisecond
 
-// LeaderLost is called when this agent's link to a leader has broken. If the leader's process has
-// ended, this server need not wait for its heartbeats.
+// LeaderLost is called when this agent's connection to the leader breaks. If the leader's process
+// has exited, an election can start without waiting for the heartbeat timeout.
 func (s *Server) LeaderLost(serverID, address string) {
 	if serverID != string(s.cfg.Consensus.ServerID) {
 		s.backOff.end()
@@ -109,8 +108,8 @@ func (s *Server) LeaderLost(serverID, address string) {
 	}
 }
 
-// hasEnded waits until an address refuses connections, or until somebody answers there. It reports
-// whether the process of the leader that was there has certainly ended, or does not lead any more.
+// hasEnded probes the leader's address until the connection is refused or an agent answers. It
+// reports whether the leader has certainly exited or stepped down.
 func (s *Server) hasEnded(ctx context.Context, leader, address string, term uint64) bool {
 	q := &linkpb.Question{From: s.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}}
 	for {
@@ -118,8 +117,7 @@ func (s *Server) hasEnded(ctx context.Context, leader, address string, term uint
 			return true
 		}
 		if r, err := s.cfg.Network.Ask(ctx, address, q); err == nil {
-			// A new process of the same server may have started. It has the old one's term, and
-			// knows no leader.
+			// A restarted leader has the same server id and term, but no longer names itself as leader.
 			t := r.GetTerm()
 			return r.ServerId == leader && (!t.GetMember() || t.Term == term && t.LeaderId != leader)
 		}
@@ -140,18 +138,18 @@ const (
 	// viewTimeout is how long a server that seems to be the only voter waits for gossip to show
 	// other agents.
 	viewTimeout = time.Second
-	// outgrownTimeout limits the questions to them.
+	// outgrownTimeout limits the requests that outgrown sends.
 	outgrownTimeout = time.Second
 )
 
-// outgrown implements consensus.Config.Outgrown. It asks the members that are known, and the
-// agents that may vote as far as gossip knows.
+// outgrown implements consensus.Config.Outgrown: it reports whether another voter has a newer log
+// than end. It asks the known members, and the possible voters in gossip.
 func (s *Server) outgrown(known []consensus.Server, end consensus.LogEnd) bool {
 	var places []string
 	for _, m := range known {
 		places = append(places, membership.Addresses(s.cfg.Gossip, string(m.ID), m.Address)...)
 	}
-	alone := func() bool { // gossip shows this agent from the beginning
+	alone := func() bool { // gossip always lists this agent itself
 		return !slices.ContainsFunc(s.cfg.Places(), func(place string) bool { return place != s.cfg.Consensus.Address })
 	}
 	for began := time.Now(); s.cfg.Joins && alone() && time.Since(began) < viewTimeout; {
@@ -159,7 +157,7 @@ func (s *Server) outgrown(known []consensus.Server, end consensus.LogEnd) bool {
 	}
 	places = append(places, s.cfg.Places()...)
 	slices.Sort(places)
-	ctx, cancel := context.WithTimeout(context.Background(), outgrownTimeout) // consensus starts, and has no context
+	ctx, cancel := context.WithTimeout(context.Background(), outgrownTimeout) // the caller, consensus.Open, has no context
 	defer cancel()
 	return slices.Contains(membership.Each(slices.Compact(places), func(place string) bool {
 		r, err := s.cfg.Network.Ask(ctx, place, &linkpb.Question{

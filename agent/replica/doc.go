@@ -1,14 +1,12 @@
 // Package replica runs this agent's Raft server, if the agent is a member of its cluster's
 // Raft group. The server has a copy (a replica) of the state of all locks.
 //
-// A [Server] can be started and stopped while the rest of the agent goes on. The agent's
-// sessions and its link to the leader do not depend on it. It may be started again on the
-// same stores; it then catches up with the others, and votes again. [Switch] does that, as
-// the leader says.
+// A [Server] can be started and stopped without affecting the agent's sessions or its
+// connection to the leader. When restarted on the same stores, it catches up and votes
+// again. [Switch] starts and stops it on the leader's instructions.
 //
-// While the server leads, it has a leader.Leader, which does the leader's work. The server
-// also answers what other agents ask about it, and asks the other voters what consensus
-// wants to know of them.
+// While the server leads, it runs a leader.Leader. It also answers other agents' requests
+// for its Raft status, and queries the other voters on behalf of package consensus.
 //
 // Goroutines: those of consensus, and those of the leaderships. Stop waits for all of them.
 package replica

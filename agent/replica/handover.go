@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// A transfer fails if the chosen voter stops at the same time. Then another one is
-	// chosen.
+	// handOverTries limits the attempts to transfer leadership. An attempt fails if the chosen
+	// voter is stopping too.
 	handOverTries = 4
 	// After a transfer has failed, Raft needs a moment before it accepts the next
 	// one.
@@ -26,8 +26,8 @@ const (
 // errNoSuccessor: this agent leads, but no other voter answers.
 var errNoSuccessor = errors.New("no other voter answers")
 
-// HandOver gives leadership to another voter, if this agent has it. Then nobody has
-// to wait for an election when this agent stops. Meanwhile this agent keeps serving.
+// HandOver transfers leadership to another voter, if this agent leads, so that stopping the
+// agent causes no election timeout. The agent keeps serving meanwhile.
 //
 // HandOver chooses the new leader itself. Raft would choose the server with the
 // longest log, even if that server has been down for a minute. A transfer to such a
@@ -68,7 +68,8 @@ func (s *Server) successor(ctx context.Context, node *consensus.Node) *consensus
 	servers = slices.DeleteFunc(servers, func(m consensus.Server) bool {
 		return !m.Voter || m.ID == s.cfg.Consensus.ServerID || node.Silent(m.ID)
 	})
-	// A voter without a link may be unable to connect to anybody, and would then lose the election.
+	// Prefer voters whose agents are connected to this leader. Any other may be unable to open
+	// connections, and would lose the election.
 	if l, links := node.Leadership(), s.Leader(); l != nil && links != nil {
 		if unlinked := s.unlinked(l, links, servers); len(unlinked) < len(servers) {
 			servers = slices.DeleteFunc(servers, func(m consensus.Server) bool { return slices.Contains(unlinked, m) })
@@ -78,7 +79,7 @@ func (s *Server) successor(ctx context.Context, node *consensus.Node) *consensus
 	defer cancel()
 	type answer struct {
 		*consensus.Server
-		applied uint64 // 0: it did not answer
+		applied uint64 // 0: no answer
 	}
 	answers := make(chan answer, len(servers))
 	var asking sync.WaitGroup
@@ -100,9 +101,8 @@ func (s *Server) successor(ctx context.Context, node *consensus.Node) *consensus
 	return best.Server
 }
 
-// appliedAt asks a server how far it has applied the log; 0 means that it did not
-// answer. To find out, it reads some lock from that server's replica, because every
-// release of RaftLock includes the log index in such an answer.
+// appliedAt returns a server's applied index, or 0 if it does not answer. It uses a stale read
+// of a dummy lock, because every release includes the index in that answer.
 func (s *Server) appliedAt(ctx context.Context, m consensus.Server) uint64 {
 	for _, at := range membership.Addresses(s.cfg.Gossip, string(m.ID), m.Address) {
 		r, err := s.cfg.Network.Ask(ctx, at, &linkpb.Question{

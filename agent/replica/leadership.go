@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// leading is the work of a leader, which ends when its server is deposed.
+// leading holds the components that run only while this server is the leader.
 type leading struct {
 	*leader.Leader
 	manager     *roles.Manager
@@ -54,8 +54,8 @@ func (l *leading) Deposed() {
 	s.cfg.Consensus.Log.Info("stopped serving as leader", "term", l.Term())
 }
 
-// Leader returns the part that does the leader's work. It is nil if this server does not
-// lead, or has not applied its Establish command yet.
+// Leader returns the running leader.Leader, or nil if this server does not lead or has not yet
+// applied its Establish command.
 func (s *Server) Leader() *leader.Leader {
 	if l := s.leadingNow(); l != nil {
 		return l.Leader

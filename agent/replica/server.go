@@ -17,8 +17,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// ErrRunning means that the server was started although it runs, or although its last
-// Stop did not succeed.
+// ErrRunning is returned by Start if the server is already running, or its last Stop timed out.
 var ErrRunning = errors.New("the Raft server still runs")
 
 // Config is what New needs. All fields are required, except Tracer.
@@ -32,16 +31,16 @@ type Config struct {
 
 	Network Network
 	Gossip  membership.Locator
-	// Places returns the addresses where a voter may be, as far as gossip knows.
+	// Places returns the addresses of possible voters, according to gossip.
 	Places func() []string
 	Link   Link
 	// NameOf returns the name of the agent that has a Raft server, or "" if it is not known.
 	NameOf func(serverID string) string
-	// Alone returns for how long the agent with this server has been the only one with its
-	// name. It returns 0 if two hosts have the name.
+	// Alone returns how long this server's agent has been the only live agent with its name, or 0 if
+	// two hosts share the name.
 	Alone func(name, serverID string) time.Duration
-	// ReplaceAfter is how long a voter must be away before the leader lets another agent take
-	// its place; 0: it never does.
+	// ReplaceAfter is how long a voter must be unreachable before the leader replaces it. 0 means
+	// never.
 	ReplaceAfter time.Duration
 	// ReplaceSooner is true if the operator has not set ReplaceAfter. See roles.Situation.
 	ReplaceSooner bool
@@ -82,9 +81,8 @@ type Server struct {
 	cfg     Config
 	changes *watch.Replica
 
-	// changing is a lock that is held while the server starts or stops. It guards the next two
-	// fields. It is a channel because that can take long. (While a goroutine waits for a mutex, the
-	// clock of synctest stands still.)
+	// changing is a lock held while the server starts or stops. It guards stores and opened. It is a
+	// channel because synctest's clock does not advance while a goroutine waits for a mutex.
 	changing chan struct{}
 	stores   *hraft.Stores   // nil: the server does not run
 	opened   *consensus.Node // nil: the server does not run
@@ -96,7 +94,7 @@ type Server struct {
 	leading   *leading        // nil: the server does not lead
 
 	backOff backOff
-	deposed sync.WaitGroup // counts the goroutines of leaderships, also of those that have ended
+	deposed sync.WaitGroup // counts the goroutines started for current and past terms as leader
 }
 
 // New makes a Server. It starts nothing.
@@ -107,19 +105,16 @@ func New(cfg Config) *Server {
 // Start opens the stores and starts the server, as a member of the given cluster. If the
 // stores are empty, the server waits until a leader brings it the log.
 //
-// A starting server treats its log as verified only after a leader has brought it up to date,
-// because its disk may have been restored from a backup meanwhile. So what the leader said
-// before the start is forgotten.
+// Start discards the leader's last reported index. The disk may have been restored from a backup,
+// so the log counts as verified only after it has caught up with a fresh report.
 func (s *Server) Start(clusterID string) error { return s.start(clusterID, true, nil) }
 
-// StartFirst is Start for a server that is on the first list of its cluster. If its stores
-// are empty, it was never started before, so it has nothing that it could have forgotten. It
-// waits until it is founded (Found), or until the founder's server brings it the log.
+// StartFirst is Start for one of the cluster's first voters. Empty stores then mean a first start,
+// not lost data. The server waits for Found, or for the log from the bootstrapping agent.
 func (s *Server) StartFirst(clusterID string) error { return s.start(clusterID, false, nil) }
 
-// start starts the server. added says whether a leader has added it to a cluster that existed
-// already. If record is not nil, start calls it after the stores were opened and before Raft
-// uses them. If record fails, the server does not start.
+// start starts the server. added is true if a leader added it to an existing cluster. record, if
+// not nil, runs after the stores are opened and before Raft uses them; its error aborts the start.
 func (s *Server) start(clusterID string, added bool, record func() error) error {
 	s.changing <- struct{}{}
 	defer func() { <-s.changing }()
@@ -152,18 +147,16 @@ func (s *Server) start(clusterID string, added bool, record func() error) error 
 	return nil
 }
 
-// Stop ends the server and closes its stores. For the rest of the agent, the server does not
-// run any more as soon as Stop begins. Stop does not hand leadership over: HandOver does. If
-// the server does not run, Stop does nothing. If Raft does not end in time
-// (consensus.ErrCloseTimeout), the stores stay open, because Raft may still write to them,
-// and the server cannot be started again.
+// Stop shuts the server down, if it is running, and closes its stores. Node returns nil as soon as
+// Stop begins. Stop does not transfer leadership; HandOver does. After consensus.ErrCloseTimeout
+// the stores stay open, because Raft may still write to them, and the server cannot be restarted.
 func (s *Server) Stop() error {
 	s.changing <- struct{}{}
 	defer func() { <-s.changing }()
 	if s.opened == nil {
 		return nil
 	}
-	s.set(s.cluster(), nil) // Raft still asks other voters while it ends
+	s.set(s.cluster(), nil) // keep the cluster id: Raft still queries other voters during shutdown
 	err := s.opened.Close()
 	s.deposed.Wait()
 	if errors.Is(err, consensus.ErrCloseTimeout) {
@@ -192,8 +185,7 @@ func (s *Server) set(clusterID string, node *consensus.Node) {
 	s.clusterID, s.node = clusterID, node
 }
 
-// Found gives the list of the first members to a server whose stores are empty. A server
-// that already has state keeps its own list.
+// Found bootstraps Raft with the first voters. It does nothing if the server already has state.
 func (s *Server) Found(members []membership.Member) error {
 	node := s.Node()
 	if node.HasState() {
@@ -219,9 +211,8 @@ func (s *Server) Node() *consensus.Node {
 // Replica returns this server's copy of the state, for reads that may be out of date. It is
 // nil if there is none.
 //
-// If a leader has made the server start, its copy counts only once it has caught up. Until
-// then it may be empty, or from the time when the server was removed. Other agents have a
-// better copy, or there would have been no leader.
+// A server that a leader has just added returns nil until it has caught up, because its state may
+// be empty or stale. Since there was a leader, other agents have a better copy.
 func (s *Server) Replica() *consensus.Node {
 	s.mu.Lock()
 	node, joins := s.node, s.joins

@@ -10,8 +10,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry"
 )
 
-// behindMax is how many log entries a voter may lack and still count as caught up. The
-// newest entries are always still on their way to the voters: some hundred at full load.
+// behindMax is how many log entries a voter may lag and still count as caught up. At full
+// load, a few hundred entries are always in flight.
 const behindMax = 1000
 
 // Behind returns how many log entries this voter lacks, compared with what the leader had
@@ -50,9 +50,8 @@ func (s *Server) Role() string {
 	return roleOf(s.cfg.Consensus.ServerID, servers)
 }
 
-// roleOf returns the role of a server that runs. A server that was removed from the
-// configuration is a forwarder. A server that knows no members yet is about to become one,
-// so it is a standby.
+// roleOf returns the role of a running server: forwarder if it was removed from the
+// configuration, and standby if it has not received a configuration yet.
 func roleOf(self raft.ServerID, servers []consensus.Server) string {
 	i := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == self })
 	switch {
@@ -96,7 +95,7 @@ func serversOf(node *consensus.Node) []consensus.Server {
 	return list
 }
 
-// Members returns the Raft configuration as other agents get it.
+// Members returns the Raft configuration in the form sent to other agents.
 func (s *Server) Members() *linkpb.MembersAnswer {
 	out := &linkpb.MembersAnswer{}
 	node := s.Node()

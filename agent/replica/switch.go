@@ -17,12 +17,11 @@ import (
 )
 
 const (
-	// removedAfter is how long one leader must say that this server is no member before the
-	// server is stopped. A shorter time could stop a server that is needed: the change may
-	// not be committed yet, and the next leader may not know of it.
+	// removedAfter is how long one leader must keep reporting this server as removed before it is
+	// stopped. Until the removal is committed, the next leader may still need the server.
 	removedAfter = 30 * time.Second
-	// retryAfter is the time until the next attempt to start the server. It doubles with each
-	// attempt that fails, up to retryAfterMax.
+	// retryAfter is the initial backoff after the server fails to start. It doubles up to
+	// retryAfterMax.
 	retryAfter    = time.Second
 	retryAfterMax = time.Minute
 )
@@ -41,9 +40,10 @@ type SwitchConfig struct {
 	Members func(ctx context.Context) (members []membership.Member, voters int, err error)
 	Twins   Twins
 	Record  Record
-	// TryDisk reports whether the disk that has the record has room for a Raft server too.
+	// TryDisk returns an error if the data directory's disk has no room for a Raft server.
 	TryDisk func() error
-	// Marked is called when the data directory has a new mark, for which the leader waits.
+	// Marked is called after the data directory's required cluster version was raised. The leader
+	// waits to hear of that.
 	Marked func()
 	// Switched is called after the server was started or stopped.
 	Switched func()
@@ -65,28 +65,27 @@ type Record interface {
 	Marked() uint32
 }
 
-// Switch starts and stops this agent's Raft server while the agent runs. The leader decides
-// which servers are members, and says so in its answers to heartbeats. The agent's sessions do
-// not notice. If the server cannot start, for example because the disk is full, the agent goes
-// on without it, and Switch tries again later.
+// Switch starts and stops this agent's Raft server, without affecting sessions. The leader's
+// heartbeat answers say whether the server is a member. If the server cannot start, for example
+// on a full disk, the agent runs without it and Switch retries.
 //
-// A server that is stopped keeps its files and its id. It may be started again at any time,
-// and is then like a server that was cut off from the others for a while.
+// A stopped server keeps its files and its id. When restarted, it catches up as after a network
+// partition.
 type Switch struct {
 	cfg    SwitchConfig
 	server switched
-	wake   chan struct{} // capacity 1: signals that there is something new
+	wake   chan struct{} // capacity 1: signals a new heartbeat answer
 
 	// Only Run uses these.
 	next  time.Time     // the next attempt is not made before this time
-	pause time.Duration // the time from the next attempt that fails to the one after it
+	pause time.Duration // the backoff after the next failure
 	left  bool          // the record says that this agent is no member
 
 	mu   sync.Mutex         // guards the rest
 	said *linkpb.BeatAnswer // the newest answer to a heartbeat; nil: none has come yet
-	term uint64             // the term of the leader that sent it
-	// removed is since when this leader has been saying that the server is no member. Zero:
-	// its last answer did not say that.
+	term uint64             // the leader's term in that answer
+	// removed is when the current leader began to report this server as removed, or zero if it does
+	// not.
 	removed time.Time
 	problem string // why the server does not run although it should; empty: nothing is wrong
 }
@@ -131,8 +130,8 @@ func (w *Switch) Problem() string {
 	return w.problem
 }
 
-// Run does what the leader says until ctx ends. It looks again at each answer to a heartbeat,
-// so it does nothing while there is no leader. It returns an error if the agent must stop.
+// Run starts or stops the server after each heartbeat answer, until ctx ends. Without a leader
+// it does nothing. It returns an error if the agent must stop.
 func (w *Switch) Run(ctx context.Context) error {
 	for {
 		select {
@@ -184,10 +183,10 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 		return nil
 	}
 	for _, m := range members {
-		// The leader adds a server at the address that its agent gives. So this agent runs on
-		// a copy of the member's data, and the member may only be restarting.
+		// Our server id at another address means that our data directory is a copy. Do not start: the
+		// original may only be restarting.
 		if m.ServerID == w.cfg.Self.ServerID && m.Address != w.cfg.Self.Address {
-			w.retry(fmt.Errorf("%w: the member is the one at %s", membership.ErrTwin, m.Address))
+			w.retry(fmt.Errorf("%w: Raft's configuration has this server id at %s", membership.ErrTwin, m.Address))
 			return nil
 		}
 	}
@@ -200,7 +199,7 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 	}
 	var unsaved error
 	err = w.server.start(w.cfg.ClusterID(), true, func() error {
-		if err := w.cfg.TryDisk(); err != nil { // if the record failed, the whole agent would have to stop
+		if err := w.cfg.TryDisk(); err != nil { // check first: a failed JoinRaft stops the whole agent
 			return err
 		}
 		w.left = false
@@ -228,7 +227,7 @@ func (w *Switch) retry(why error) {
 	w.cfg.Log.Error("the leader has made this agent a member of Raft, but its server cannot start", key.Error, why)
 }
 
-// succeeded is called after an attempt that did not fail.
+// succeeded resets the backoff and clears the reported problem.
 func (w *Switch) succeeded() {
 	w.next, w.pause = time.Time{}, retryAfter
 	w.setProblem("")
@@ -240,9 +239,9 @@ func (w *Switch) setProblem(problem string) {
 	w.problem = problem
 }
 
-// mark marks the data directory for a cluster version. If this program does not know the
-// version, or the disk is full, the mark stays as it is, and the leader sees that. A voter can
-// go on with a full disk for a while, and must not end because an upgrade is finished.
+// mark records that the data directory requires a cluster version. It does nothing if this
+// binary does not support the version or the disk is full, and the leader keeps seeing the old
+// value. A voter can run on a full disk for a while, so finishing an upgrade must not stop it.
 func (w *Switch) mark(version uint32) error {
 	if version > command.VersionNewest || version <= w.cfg.Record.Marked() {
 		return nil
@@ -258,13 +257,12 @@ func (w *Switch) mark(version uint32) error {
 	return nil
 }
 
-// journalVersion is the cluster version for which a data directory must be marked before its
-// server uses a journal. Programs that know only older versions would not look for entries
-// there, and so forget some that they had confirmed.
+// journalVersion is the cluster version that a data directory must require before the journal
+// is used. Older binaries do not read the journal, and would lose acknowledged entries.
 const journalVersion = 2
 
-// useJournal makes the server use a journal, if the data directory is marked for that. If this
-// fails, for example because the disk is full, the server goes on without it.
+// useJournal enables the journal once the data directory requires journalVersion. If that
+// fails, for example on a full disk, the server runs without a journal.
 func (w *Switch) useJournal() {
 	if w.cfg.Record.Marked() < journalVersion {
 		return
@@ -289,8 +287,9 @@ func (w *Switch) stop() error {
 	return nil
 }
 
-// leave records that this agent is no member. If the disk is full, this waits: a voter may have
-// been removed for that very reason, and its agent is to go on as a forwarder.
+// leave records that this agent is no longer a Raft member. On a full disk it retries later
+// instead of failing: that may be why the voter was removed, and its agent must keep running as
+// a forwarder.
 func (w *Switch) leave() error {
 	w.succeeded()
 	if err := w.cfg.TryDisk(); err != nil {

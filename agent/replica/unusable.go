@@ -14,23 +14,24 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Raft's connections go from the leader to the followers, and links go the other way. So a firewall
-// can make a leader useless while Raft sees no problem. Such a leader has to step down by itself.
+// A leader must step down if a firewall cuts it off from the agents. Raft may not notice, because
+// Raft connects from the leader to the followers, while agents connect to the leader.
 //
-// It does so only when attempts to connect fail. A host's kernel accepts connections however busy
-// the agent is, so overload is never taken for a firewall.
+// The leader steps down only if TCP connects fail. The kernel accepts connections however busy the
+// agent is, so overload is never mistaken for a firewall.
 
 const (
-	// useCheckEvery is how often a leader looks at the links of the voters.
+	// useCheckEvery is how often a leader checks that the voters' agents are connected to it.
 	useCheckEvery = 100 * time.Millisecond
-	// linkWithin is how long voters get to make their links to a new leader.
+	// linkWithin is how long the voters' agents get to connect to a new leader.
 	linkWithin = 400 * time.Millisecond
-	// linkSilentAfter is how long a link counts without a heartbeat. An idle agent sends one every 1.1 s.
+	// linkSilentAfter is how long an agent counts as connected after its last heartbeat. An idle agent
+	// sends one every 1.1 s.
 	linkSilentAfter = 1300 * time.Millisecond
 	// connectPause is the minimum time between two rounds of attempts to connect.
 	connectPause = time.Second
-	// After a server has given up leading, it waits before it does so again: from backOffMin,
-	// doubled each time, up to backOffMax. A link to another leader ends that.
+	// The backoff before a server may step down again doubles from backOffMin to backOffMax. It is
+	// reset after the agent has been connected to another leader.
 	backOffMin = 5 * time.Second
 	backOffMax = time.Minute
 )
@@ -60,8 +61,8 @@ func (b *backOff) end() {
 	b.pause, b.until = 0, 0
 }
 
-// leaveIfUnusable gives the leadership up if the other agents cannot use it. It returns after that, so
-// there is one transfer at most (hashicorp/raft#696), or when ctx ends.
+// leaveIfUnusable steps down if the other agents cannot use this leader. It returns after one
+// attempt, because a second transfer is unsafe (hashicorp/raft#696), or when ctx ends.
 func (s *Server) leaveIfUnusable(ctx context.Context, l *consensus.Leadership, links *leader.Leader) {
 	log := s.cfg.Consensus.Log.With("term", l.Term(), "address", s.cfg.Consensus.Address)
 	for wait := linkWithin; sleep(ctx, wait); {
@@ -81,7 +82,8 @@ func (s *Server) leaveIfUnusable(ctx context.Context, l *consensus.Leadership, l
 				return
 			}
 		}
-		// A leader that cannot ask the voters renews no lease. It cannot reach a successor either.
+		// Resign if most voters are unreachable: this leader can neither renew leases nor transfer
+		// leadership.
 		if l.ConfirmFails() {
 			wait = connectPause
 			if len(s.unreachable(ctx, others)) > len(others)/2 && ctx.Err() == nil && l.ConfirmFails() && l.Resign() {
@@ -97,7 +99,7 @@ func (s *Server) otherVoters(node *consensus.Node) []consensus.Server {
 	return slices.DeleteFunc(serversOf(node), func(m consensus.Server) bool { return !m.Voter || m.ID == s.cfg.Consensus.ServerID })
 }
 
-// unlinked returns those of the voters that answer Raft, but have no link on which heartbeats arrive.
+// unlinked returns the voters that answer Raft, but whose agents send this leader no heartbeats.
 func (s *Server) unlinked(l *consensus.Leadership, links *leader.Leader, voters []consensus.Server) []consensus.Server {
 	now := s.cfg.Clock()
 	agents := links.Agents()
@@ -108,9 +110,9 @@ func (s *Server) unlinked(l *consensus.Leadership, links *leader.Leader, voters 
 	})
 }
 
-// betterLeader asks the other voters to whom they cannot connect. If most of them have no link and
-// cannot connect to this leader, it returns the voter that connects best with the rest. It returns nil
-// if none connects with a majority, for example because the port is closed on every host.
+// betterLeader returns the best-connected voter, if most other voters send no heartbeats and cannot
+// connect to this leader. It returns nil otherwise, and also if no voter can connect to a majority,
+// as when the port is closed on every host.
 func (s *Server) betterLeader(ctx context.Context, l *consensus.Leadership, others, unlinked []consensus.Server) *consensus.Server {
 	answers := s.askToConnect(ctx, l.Term(), slices.DeleteFunc(slices.Clone(others), func(m consensus.Server) bool { return l.Contact(m.ID).Silence > 0 }))
 	fails := func(from, to consensus.ServerID) bool { return slices.Contains(answers[from], string(to)) }
@@ -123,7 +125,7 @@ func (s *Server) betterLeader(ctx context.Context, l *consensus.Leadership, othe
 	if blocked <= len(others)/2 {
 		return nil
 	}
-	peers := make(map[consensus.ServerID]int) // with how many voters each connects both ways, itself included
+	peers := make(map[consensus.ServerID]int) // per voter: how many voters it connects with in both directions, itself included
 	for a := range answers {
 		for b := range answers {
 			if !fails(a, b) && !fails(b, a) {
@@ -143,8 +145,8 @@ func (s *Server) betterLeader(ctx context.Context, l *consensus.Leadership, othe
 	return &best
 }
 
-// askToConnect returns, for each of the voters that answers, the ids of those to which it cannot connect.
-// Only answers in the given term count: if another leader was elected, a transfer would depose that one.
+// askToConnect maps each answering voter to the ids of the voters that it cannot connect to.
+// Answers from another term are ignored, because a transfer would depose a newer leader.
 func (s *Server) askToConnect(ctx context.Context, term uint64, voters []consensus.Server) map[consensus.ServerID][]string {
 	ctx, cancel := context.WithTimeout(ctx, 2*s.connectTimeout())
 	defer cancel()

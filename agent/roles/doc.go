@@ -5,7 +5,6 @@
 // agents that could become members, asks Next what to change, and makes that one change. It also
 // raises the cluster version, and handles administrators' requests (orders).
 //
-// Next is the decision: a pure function from what the leader knows to the one change that it
-// should make now. Outlook says for people what is going to happen. Neither knows Raft, a
-// clock or the network.
+// Next is a pure function from the leader's view of the cluster to the next change. Outlook
+// describes the coming changes as text. Neither uses Raft, a clock or the network.
 package roles

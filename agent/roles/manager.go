@@ -14,24 +14,25 @@ import (
 )
 
 const (
-	// lookEvery is the interval between looks at the members. Each look makes at most one
+	// lookEvery is the interval between checks of Raft's membership. Each check makes at most one
 	// change.
 	lookEvery = time.Second
-	// lookSoon is the time until the next look after a change. Some changes belong together:
-	// while a dead voter and the one that takes its place are both in the configuration, the cluster
-	// tolerates fewer failures.
+	// lookSoon is the delay before the next check after a change. It is short because a replacement
+	// takes two changes, and the cluster tolerates fewer failures between them.
 	lookSoon = 100 * time.Millisecond
-	// settleTime is how long a new leader makes no change, and decides nothing. Its followers
-	// need a moment to answer it, and the agents to make their links.
+	// settleTime is how long a new leader waits before any change, so that followers can answer and
+	// agents can connect.
 	settleTime = 3 * time.Second
-	// pauseMin: if two looks are further apart than this, this process was paused between them.
+	// pauseMin is the gap between two checks above which this process is assumed to have been
+	// paused.
 	pauseMin = 10 * time.Second
 	// stepTimeout limits one membership change.
 	stepTimeout = 5 * time.Second
-	// slowFor is how long an agent that was removed as a slow standby is the last choice.
+	// slowFor is how long an agent that was removed for lagging has the lowest priority as a new
+	// standby.
 	slowFor = time.Hour
-	// succeededAfter is how long a member must be silent, while another agent has its name, before
-	// it counts as lost. Any sooner, it may just be restarting.
+	// succeededAfter is how long a member must be unreachable, with another agent using its name,
+	// before it counts as lost and not just restarting.
 	succeededAfter = 2 * time.Minute
 	// retryAfter is the delay after a failed change.
 	retryAfter = 5 * time.Second
@@ -39,13 +40,12 @@ const (
 
 // ManagerConfig is what NewManager needs. All fields are required.
 type ManagerConfig struct {
-	// Self is the Raft server that leads: this one.
+	// Self is the id of this Raft server, the leader.
 	Self       consensus.ServerID
 	Leadership *consensus.Leadership
-	// Leader has the links from the agents.
+	// Leader provides the agents that are connected to this leader.
 	Leader *leader.Leader
-	// ReplaceAfter is how long a voter must be away before another one takes its place; 0:
-	// it is never replaced for that reason.
+	// ReplaceAfter is how long a voter must be unreachable before it is replaced. 0 means never.
 	ReplaceAfter time.Duration
 	// ReplaceSooner is true if the operator has not set ReplaceAfter. See Situation.
 	ReplaceSooner bool
@@ -55,20 +55,18 @@ type ManagerConfig struct {
 	Clock func() time.Duration
 	// NameOf returns the name of the agent that has a Raft server, or "" if it is not known.
 	NameOf func(consensus.ServerID) string
-	// Alone returns for how long the agent with this server has been the only one with its
-	// name. It returns 0 if two hosts have the name.
+	// Alone returns how long this server's agent has been the only live agent with its name, or 0 if
+	// two hosts share the name.
 	Alone func(name, server string) time.Duration
 	Log   *slog.Logger
 }
 
-// Manager makes the changes on which Next decides, one at a time. It works for one
-// leadership, and nothing that it knows outlives that leadership, apart from what is in the
-// log and in Raft's configuration.
+// Manager applies the membership changes that Next chooses, one at a time. It lives for one term
+// as leader. Only the log and Raft's configuration carry over to the next leader.
 type Manager struct {
 	cfg  ManagerConfig
-	wake chan struct{} // capacity 1: there is an order
-	// answers reports whether a member answers this leader now. The last look may be a second
-	// old.
+	wake chan struct{} // capacity 1: signals an administrator's request
+	// answers reports whether a member is reachable right now. The last survey may be a second old.
 	answers func(consensus.ServerID) bool
 
 	// Only Run uses these.
@@ -80,16 +78,16 @@ type Manager struct {
 	members    map[string]bool
 	unsure     bool
 	voters     int           // the target number of voters, if the state has none
-	oldUntil   time.Duration // when a member was last seen that knows no newer cluster version
+	oldUntil   time.Duration // the last time that some member supported no newer cluster version
 	handedOver bool          // this leader has tried to transfer leadership
-	deferring  bool          // newer commands wait for the version of a new cluster; see Begin
+	deferring  bool          // newer commands are deferred until a new cluster's version is raised; see Begin
 	names      map[consensus.ServerID]known
 	// behind holds, for each lagging member, the time when it began to lag.
 	behind map[string]time.Duration
 	slow   map[string]slowServer
-	// starting has the agents that wait to become ready, by incarnation, each with the index of the
-	// entry that the voters must confirm. awaited holds, for each voter that has not confirmed it,
-	// when the wait began.
+	// starting maps the incarnation of each agent that is not ready yet to a log index that the
+	// voters must replicate first. awaited maps each voter that lacks such an entry to when the wait
+	// began.
 	starting map[uint64]uint64
 	awaited  map[string]time.Duration
 
@@ -103,11 +101,11 @@ type Manager struct {
 // known is an agent's last reported name and zone. It is kept after the agent is gone.
 type known struct{ name, zone string }
 
-// slowServer is a standby that was removed although its agent ran. Until the
-// given time, other agents are tried first.
+// slowServer is a standby that was removed although its agent was running. Other agents are
+// preferred as standbys until the time in the field until.
 type slowServer struct{ behind, until time.Duration }
 
-// NewManager makes the manager of one leadership. It starts nothing.
+// NewManager returns the manager for one term as leader. It starts no goroutine.
 func NewManager(cfg ManagerConfig) *Manager {
 	now := cfg.Clock()
 	answers := func(id consensus.ServerID) bool {
@@ -120,7 +118,7 @@ func NewManager(cfg ManagerConfig) *Manager {
 	}
 }
 
-// Run looks at the members again and again, until ctx ends.
+// Run checks Raft's membership periodically until ctx ends.
 func (mgr *Manager) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -140,8 +138,8 @@ func (mgr *Manager) Run(ctx context.Context) {
 	}
 }
 
-// look looks at the members once, tells the agents which of them are members and which are
-// ready, and makes at most one change. It reports whether the next look should follow soon.
+// look checks Raft's membership once, tells the agents which of them are members and which are
+// ready, and makes at most one change. It reports whether the next check should follow soon.
 func (mgr *Manager) look(ctx context.Context) (soon bool) {
 	node := mgr.cfg.Leadership.Node()
 	servers, err := node.Servers()
@@ -173,9 +171,9 @@ func (mgr *Manager) readClock() time.Duration {
 	return now
 }
 
-// membersToAnnounce returns the server ids that the agents are told. An agent that is no
-// member stops its Raft server. So a server stays in this list until its removal is committed:
-// before that, the next leader may still need its vote.
+// membersToAnnounce returns the server ids to announce to the agents as Raft members. A server
+// stays listed until its removal is committed, because an unlisted agent stops Raft, and the
+// next leader may still need its vote.
 func (mgr *Manager) membersToAnnounce(servers []consensus.Server) map[string]bool {
 	members := make(map[string]bool, len(servers))
 	if mgr.unsure {
@@ -187,14 +185,14 @@ func (mgr *Manager) membersToAnnounce(servers []consensus.Server) map[string]boo
 	return members
 }
 
-// act makes the next change, if there is one: of the cluster's version, or of the members.
+// act raises the cluster version if that is due, and makes the next membership change, if any.
 func (mgr *Manager) act(ctx context.Context, servers []consensus.Server, s survey) (changed bool) {
 	leading := ctx
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	err := mgr.raise(ctx, s)
 	if mgr.unsure && err == nil {
-		_, err = mgr.cfg.Leadership.Configuration(ctx) // writes the list again, after the change
+		_, err = mgr.cfg.Leadership.Configuration(ctx) // commits the configuration again, which settles the failed change
 		mgr.unsure = err != nil
 	}
 	step, found := Next(s.Situation)
@@ -215,13 +213,13 @@ func (mgr *Manager) act(ctx context.Context, servers []consensus.Server, s surve
 	return found && err == nil
 }
 
-// carryOut makes one change of the members. If the members have changed since it was decided,
-// it does nothing, and the next look decides again.
+// carryOut applies one membership change. It does nothing if Raft's configuration has changed
+// since the step was chosen; the next check decides again.
 func (mgr *Manager) carryOut(ctx context.Context, servers []consensus.Server, step Step) error {
 	log := mgr.cfg.Log.With("change", step.Kind.String(), key.Agent, step.Server.Name, key.Node, step.Server.ID, key.Reason, step.Why)
 	id := consensus.ServerID(step.Server.ID)
 	if step.Kind == HandOver {
-		mgr.handedOver = true // a second attempt could stop this server for good (hashicorp/raft#696)
+		mgr.handedOver = true // a second transfer could block all commits (hashicorp/raft#696)
 		log.Info("changing Raft membership")
 		return mgr.cfg.Leadership.Node().Transfer(ctx, id, step.Server.Configured)
 	}

@@ -5,7 +5,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Describe adds to a list of the members what the last look found. It is for people.
+// Describe adds the results of the last membership check to a member list, for display.
 func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
 	mgr.mu.Lock()
 	s, failed := mgr.last, mgr.failed
@@ -24,7 +24,7 @@ func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
 		m.Stays = m.Voter && !s.Settling && has(later, Server{ID: m.ServerId})
 		describe(m, s.agents[m.ServerId].Agent)
 		for _, known := range s.Servers {
-			if known.ID == m.ServerId { // also if its agent has no link
+			if known.ID == m.ServerId { // even if its agent is not connected
 				m.Name, m.Zone = known.Name, known.Zone
 			}
 		}

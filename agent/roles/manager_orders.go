@@ -9,12 +9,12 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Order accepts an administrator's request. It returns at once; the next looks carry the
-// order out. If the leadership ends before that, the order is forgotten.
+// Order accepts an administrator's request and returns at once. Run carries it out later, unless
+// this server loses leadership first.
 func (mgr *Manager) Order(o *linkpb.Order) *linkpb.OrderAnswer {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
-	refusal := "this release does not know the order"
+	refusal := "the leader's release does not support this request"
 	switch o := o.GetOrder().(type) {
 	case *linkpb.Order_Remove:
 		refusal = mgr.remove(o.Remove)

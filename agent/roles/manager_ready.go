@@ -10,11 +10,13 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 )
 
-// A voter that was switched off a moment ago still counts as in contact. So the manager writes a log
-// entry after a starting agent has linked: a voter that confirms this entry has outlived the
-// agent's start, has a working disk, and knows the present members.
+// Before a starting agent becomes ready, the manager writes a log entry and waits for the voters to
+// replicate it. Recent contact is not enough, because a voter may just have been switched off. A
+// voter with the entry was alive after the agent's start, has a working disk, and knows the current
+// members.
 
-// unwritten is the index of an entry that is not written yet. No voter has it.
+// unwritten is the placeholder index of an entry that is not written yet. It exceeds every match
+// index.
 const unwritten = math.MaxUint64
 
 // noteStarting updates the list of the agents that wait to become ready.
@@ -32,9 +34,9 @@ func (mgr *Manager) noteStarting(agents []leader.Agent, now time.Duration) {
 	mgr.starting = starting
 }
 
-// noteAwaited finds out for how long each voter has kept a starting agent waiting.
+// noteAwaited sets Server.Awaited: how long each voter has delayed a starting agent's readiness.
 func (mgr *Manager) noteAwaited(servers []Server, now time.Duration) {
-	var oldest uint64 // 0: no agent waits for an entry that is written
+	var oldest uint64 // the lowest log index that a starting agent waits for; 0: none
 	for _, entry := range mgr.starting {
 		if entry != unwritten && (oldest == 0 || entry < oldest) {
 			oldest = entry
@@ -55,7 +57,8 @@ func (mgr *Manager) noteAwaited(servers []Server, now time.Duration) {
 	mgr.awaited = awaited
 }
 
-// awaits returns what each starting agent waits for, by its incarnation; "": it is ready.
+// awaits maps each starting agent's incarnation to what the agent waits for, or to "" if it is
+// ready.
 func (mgr *Manager) awaits(s survey) map[uint64]string {
 	if len(mgr.starting) == 0 {
 		return nil
@@ -69,15 +72,16 @@ func (mgr *Manager) awaits(s survey) map[uint64]string {
 	return out
 }
 
-// forgetEntries makes all starting agents wait for a new entry, because the members change.
+// forgetEntries makes all starting agents wait for a new log entry. It is called before a
+// membership change.
 func (mgr *Manager) forgetEntries() {
 	for incarnation := range mgr.starting {
 		mgr.starting[incarnation] = unwritten
 	}
 }
 
-// writeEntry writes one entry for all agents that wait and have none yet. It reports whether it
-// did. If it fails, the next look tries again.
+// writeEntry writes one log entry for all starting agents that still need one, and reports whether
+// it did. After a failure, the next check retries.
 func (mgr *Manager) writeEntry(ctx context.Context, awaits map[uint64]string) bool {
 	var waiting []uint64
 	for incarnation, entry := range mgr.starting {
@@ -94,8 +98,8 @@ func (mgr *Manager) writeEntry(ctx context.Context, awaits map[uint64]string) bo
 	if err != nil {
 		return false
 	}
-	// The entry is the unchanged list of members, which every release understands: AddNonvoter
-	// does not take a voter's vote away.
+	// Write the unchanged configuration as a no-op entry that every release understands. AddNonvoter
+	// does not demote an existing voter.
 	self := slices.IndexFunc(c.Servers, func(m consensus.Server) bool { return m.ID == mgr.cfg.Self })
 	if self < 0 || c.AddNonvoter(ctx, mgr.cfg.Self, c.Servers[self].Address) != nil {
 		return false

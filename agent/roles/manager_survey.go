@@ -12,34 +12,32 @@ import (
 )
 
 const (
-	// linkTime is how long a member that answers Raft may take to make its link to a new
-	// leader. Until then it counts as away, because the leader does not know yet where it is
-	// and whether it is leaving. After that it is assumed to run an older release, which does not
-	// report either.
+	// linkTime is how long a member's agent may take to connect to a new leader. Until then the member
+	// counts as away, because its address and drain status are unknown. After that, it is assumed to
+	// run an older release that does not report them.
 	linkTime = 15 * time.Second
-	// behindMax is how many log entries a server may lack and still count as caught up. The
-	// newest entries are always still on their way: some hundred at full load.
+	// behindMax is how many log entries a server may lag and still count as caught up. At full load, a
+	// few hundred entries are always in flight.
 	behindMax = 1000
 )
 
-// survey is what one look found.
+// survey is the result of one membership check.
 type survey struct {
 	Situation
 	links  []leader.Agent
 	agents map[string]linked // the agents in links that have a server id, by that id
-	// version is the cluster's version, and possible the one that it could have now. mark is
-	// the one for which members have to mark their data directories.
+	// version is the current cluster version, and possible the highest that all members support. mark
+	// is the version that members must record as required in their data directories.
 	version, possible, mark uint32
 	remark                  string // a status line about the version
 	votersWritten           bool   // the log has the target number of voters
 }
 
-// linked is the agent of a Raft server. If several agents say that they are the same server,
-// it is the one that sent the latest heartbeat.
+// linked is the connected agent of a Raft server. If several claim the same server id, it is the
+// one with the latest heartbeat.
 type linked struct {
 	leader.Agent
-	// twins: several agents say that they are this server, because one data directory was
-	// copied.
+	// twins is true if several agents claim this server id, because a data directory was copied.
 	twins bool
 }
 
@@ -51,7 +49,8 @@ func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
 			continue
 		}
 		other, ok := out[id]
-		// A restarted agent has two links for a moment. Only one of them has new heartbeats.
+		// A restarted agent briefly has two connections. Count them as two agents only if both have recent
+		// heartbeats.
 		twins := other.twins || ok && min(a.LastBeat, other.LastBeat) > now-leader.HeartbeatTimeout
 		if ok && other.LastBeat > a.LastBeat {
 			a = other.Agent
@@ -61,7 +60,7 @@ func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
 	return out
 }
 
-// survey finds out all that a decision depends on.
+// survey collects the input for Next.
 func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
@@ -94,7 +93,7 @@ func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey
 	return s
 }
 
-// remember keeps the names and zones of the members for the time when they are gone.
+// remember caches the members' names and zones, for use after their agents disconnect.
 func (mgr *Manager) remember(servers []consensus.Server, agents map[string]linked) {
 	names := make(map[consensus.ServerID]known, len(servers))
 	for _, m := range servers {
@@ -119,7 +118,7 @@ func (mgr *Manager) member(m consensus.Server, agents map[string]linked, now tim
 	if m.Voter {
 		x.Role = Voter
 	}
-	if linked && !a.twins { // of two twins, nobody knows which one is the member
+	if linked && !a.twins { // with a duplicate server id, the member's true address is unknown
 		x.Address = a.Server.Address
 	}
 	if m.ID == mgr.cfg.Self {
@@ -141,20 +140,20 @@ func (mgr *Manager) member(m consensus.Server, agents map[string]linked, now tim
 		mgr.behind[x.ID] = now
 	}
 	if slow := mgr.slow[x.ID]; !m.Voter && contact.Silence > 0 && now < slow.until {
-		x.Behind = slow.behind // it has failed as a standby before, so nobody should wait for it
+		x.Behind = slow.behind // this standby has failed before, so do not wait for it
 	}
 	if contact.Silence == 0 {
 		x.Has = contact.Has
-		delete(mgr.lost, m.ID) // it has returned
+		delete(mgr.lost, m.ID) // the server is reachable again
 	} else {
 		x.Lost = mgr.lost[m.ID] || !x.Running && (mgr.isTaken(m.Address, agents) || contact.Silence >= succeededAfter && mgr.isSucceeded(x, agents))
 	}
 	return x
 }
 
-// isTaken reports whether an agent that could become a member has a member's address. Then that member's
-// disk was wiped, or its host is gone and another host got its address. (Another member at the
-// address proves nothing, because living members can exchange their addresses.)
+// isTaken reports whether an eligible non-member now has a member's address, which means that the
+// member's disk was wiped or its host is gone. Another member at that address proves nothing,
+// because live members can swap addresses.
 func (mgr *Manager) isTaken(address string, agents map[string]linked) bool {
 	for id, a := range agents {
 		_, member := mgr.names[consensus.ServerID(id)]
@@ -165,9 +164,9 @@ func (mgr *Manager) isTaken(address string, agents map[string]linked) bool {
 	return false
 }
 
-// isSucceeded reports whether another agent has a member's name. Then the member's disk was wiped,
-// as in a recreated pod. Such a pod has a new address each time, so isTaken does not
-// notice it. If two hosts have one name by mistake, Alone says so.
+// isSucceeded reports whether another agent has taken over a member's name, which means that the
+// member's disk was wiped. This detects a recreated pod, whose new address isTaken misses. Alone
+// rules out two hosts that share a name by mistake.
 func (mgr *Manager) isSucceeded(m Server, agents map[string]linked) bool {
 	for id, a := range agents {
 		if id != m.ID && m.Name != "" && a.Name == m.Name && mgr.cfg.Alone(a.Name, id) >= succeededAfter {
@@ -177,8 +176,8 @@ func (mgr *Manager) isSucceeded(m Server, agents map[string]linked) bool {
 	return false
 }
 
-// mayJoin reports whether an agent may become a member. Its program must know all commands
-// of the cluster's version.
+// mayJoin reports whether an agent may become a member. Its binary must support the given cluster
+// version.
 func (a linked) mayJoin(version uint32) bool {
 	return !a.twins && !a.Server.Forwarder && a.Server.Version >= version
 }

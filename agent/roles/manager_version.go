@@ -14,26 +14,24 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// A newer cluster version allows new commands, and a program that does not know them can no
-// longer be a member. So there is no way back to an older release afterwards. That is why
-// the leader waits until it may raise the version, and then has every member mark its data
-// directory, so that an older program refuses to start there.
+// Raising the cluster version enables new commands, and rules out a rollback to an older release.
+// So the leader raises it only after a delay, and only after every member has *marked* its data
+// directory: recorded the version there, so that older binaries refuse to start.
 
-// raiseAfter is how long all members must have a link and know a newer version, under one
-// leader and without a break, before the cluster gets it. Until then people can go back to the
-// release that they had before.
+// raiseAfter is how long all members must be continuously connected to one leader and support a
+// newer cluster version before it is raised. Until then, operators can roll back.
 const raiseAfter = 24 * time.Hour
 
-// deferMax is how long newer commands wait for the version of a new cluster. It is reached only
-// if a member does not link to the leader, or cannot mark its data directory.
+// deferMax limits how long a new cluster defers commands that need a higher cluster version. It is
+// reached only if a member does not connect, or cannot record the version on disk.
 const deferMax = 10 * time.Second
 
 // Begin must be called before Run, and before any agent can propose a command. state is the
 // replicated state at the beginning of the leadership.
 //
-// A new cluster starts at the first version, and its leader needs a moment to raise it. Commands
-// of newer versions wait for that, so that the cluster can do everything from its first request
-// on. A cluster that has sessions is not new, and its holders must never be delayed.
+// A new cluster starts at the first cluster version. Commands that need a higher one are deferred
+// until the leader has raised it, so that every feature works from the first request. A cluster
+// with sessions is not new, and never defers commands.
 func (mgr *Manager) Begin(state *fsm.State) {
 	mgr.deferring = state.Version() < command.VersionNewest
 	state.Sessions(func(fsm.SessionInfo) bool {
@@ -45,13 +43,13 @@ func (mgr *Manager) Begin(state *fsm.State) {
 	}
 }
 
-// raiseEarly raises the version of a new cluster without waiting for settleTime. It resumes the
-// deferred commands when that is done, or when it turns out that it will not happen soon.
+// raiseEarly raises a new cluster's version without waiting for settleTime. It resumes the deferred
+// commands once the version is raised, or cannot be raised soon.
 func (mgr *Manager) raiseEarly(ctx context.Context, s survey, now time.Duration) {
 	if s.mayBeRaisedSoon() && now-mgr.since < deferMax {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		if mgr.raise(ctx, s) == nil { // act tries again, and reports the error
+		if mgr.raise(ctx, s) == nil { // after an error, act retries and reports it
 			return
 		}
 	}
@@ -59,11 +57,11 @@ func (mgr *Manager) raiseEarly(ctx context.Context, s survey, now time.Duration)
 	mgr.cfg.Leadership.Resume()
 }
 
-// mayBeRaisedSoon reports whether raise has something left to do that needs neither an
-// administrator nor raiseAfter, as far as the members have linked to the leader yet.
+// mayBeRaisedSoon reports whether raise still has work that needs neither an administrator nor
+// raiseAfter, judging by the members connected so far.
 func (s survey) mayBeRaisedSoon() bool {
 	if s.version >= versionVoters && !s.votersWritten {
-		return true // write the initial number first, so that it cannot overwrite an administrator's
+		return true // store the initial number of voters first, or it could overwrite an administrator's
 	}
 	for _, m := range s.Servers {
 		a, linked := s.agents[m.ID]
@@ -75,29 +73,29 @@ func (s survey) mayBeRaisedSoon() bool {
 	return s.version < command.VersionNewest
 }
 
-// planVersion finds out which version the cluster has and could have, and for which one the members
-// have to mark their data directories. s.Servers has only members. The caller holds mu.
+// planVersion sets s.possible, s.mark and s.remark. s.Servers must contain only Raft members. The
+// caller holds mu.
 func (mgr *Manager) planVersion(s *survey, now time.Duration) {
 	s.possible, s.mark = command.VersionNewest, s.version
 	first, marked := s.possible, s.version
 	for _, m := range s.Servers {
 		a := s.agents[m.ID]
-		s.possible = min(s.possible, a.Server.GetVersion()) // 0: it has no link
+		s.possible = min(s.possible, a.Server.GetVersion()) // 0 if the agent is not connected
 		first = min(first, a.Server.GetVersionFirst())
 		marked = max(marked, a.Marked)
 	}
 	if s.possible <= s.version {
 		s.possible, mgr.oldUntil = s.version, now
-		mgr.finish = false // the order has failed, and must not take effect days later
+		mgr.finish = false // a failed finish-upgrade must not take effect days later
 		return
 	}
 	if s.possible > mgr.last.possible && mgr.last.possible > s.version {
-		mgr.oldUntil = now // the time so far was for a lower version
+		mgr.oldUntil = now // restart the raiseAfter timer for the higher version
 	}
 	left := raiseAfter - (now - mgr.oldUntil)
-	// If a member has marked its data directory for a version, an earlier leader has decided on
-	// that one already. If all programs that ever used the members' directories know a version,
-	// it shuts none of them out. Neither is a reason for a higher version.
+	// Two versions need no delay: one that a member has already recorded on disk, since an earlier
+	// leader chose it, and one supported by every binary that ever used the members' data directories,
+	// since it prevents no rollback. Any higher version still has to wait.
 	s.mark = min(max(marked, first), s.possible)
 	if mgr.finish || left <= 0 {
 		s.mark = s.possible
@@ -111,9 +109,8 @@ func (mgr *Manager) planVersion(s *survey, now time.Duration) {
 	s.remark = fmt.Sprintf("all members know cluster version %d; the cluster gets it within %d hours, or with raftlock admin finish-upgrade", s.possible, left/time.Hour+1)
 }
 
-// raise raises the cluster's version as soon as all members have marked their data
-// directories. Then it writes down how many voters the cluster has, so that a cluster that
-// has lost some grows again.
+// raise raises the cluster version once all members have recorded it on disk. A later call stores
+// the target number of voters, so that lost voters are replaced.
 func (mgr *Manager) raise(ctx context.Context, s survey) error {
 	switch {
 	case s.mark > s.version && len(s.unmarked()) == 0:
@@ -132,7 +129,7 @@ func (mgr *Manager) raise(ctx context.Context, s survey) error {
 	return nil
 }
 
-// unmarked returns the names of the members that can still be started with an older program.
+// unmarked returns the names of the members that have not yet recorded version s.mark on disk.
 func (s survey) unmarked() (names []string) {
 	for _, m := range s.Servers {
 		if m.Role != None && s.agents[m.ID].Marked < s.mark {
@@ -145,7 +142,8 @@ func (s survey) unmarked() (names []string) {
 // versionVoters is the first cluster version that has SetVoters.
 var versionVoters = command.KindVersion(&command.Command{Kind: &command.Command_SetVoters{}})
 
-// errNoAnswer: the leadership may have ended.
+// errNoAnswer means that a proposal got no result in time, perhaps because this server lost
+// leadership.
 var errNoAnswer = errors.New("the proposal timed out")
 
 // propose puts one command into the log, and waits for its result.

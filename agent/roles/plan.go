@@ -20,39 +20,41 @@ type Server struct {
 	ID, Name, Address, Zone string
 	Configured              string // its address in Raft's configuration; empty for a candidate
 	Role                    Role
-	// Away is how long the leader has not heard from the server; 0 means in contact. It counts from
-	// the start of this leadership at the earliest.
+	// Away is how long the leader has not heard from the server, counted at most from its election. 0
+	// means in contact.
 	Away time.Duration
-	// Running: its agent sends heartbeats, or its server answers. Away can still be above 0, for
-	// example while its server starts.
+	// Running is true if the agent sends heartbeats or its Raft server answers. Away can still be above
+	// 0, for example while the server starts.
 	Running bool
 	// Has is the server's match index, or 0 while it does not answer.
 	Has uint64
 	// Awaited says for how long this voter has kept a starting agent from becoming ready.
 	Awaited time.Duration
-	// Lost: the server will never return. A new server has its address or its name, or an
-	// administrator said so.
+	// Lost is true if the server will never return: a new server has its address or name, or an
+	// administrator removed it.
 	Lost bool
-	// CaughtUp: it has applied what the leader had, to within the newest entries.
+	// CaughtUp is true if the server's log is within behindMax entries of the leader's commit index.
 	CaughtUp bool
-	// Behind says for how long it has been in contact without catching up. A standby that was
-	// removed for that keeps the value for an hour, so that other agents are tried first.
+	// Behind is how long the server has been reachable but lagging. A standby removed for lagging keeps
+	// the value for an hour, so that other agents are tried first.
 	Behind  time.Duration
 	Leaving bool // its agent is being drained
-	// Forwarder: its agent is configured never to vote. A member may get this setting later.
+	// Forwarder is true if the agent is configured never to vote. An existing member can be
+	// reconfigured that way.
 	Forwarder bool
 }
 
-// Situation is all that a decision depends on.
+// Situation is the leader's view of the cluster, and the only input of Next.
 type Situation struct {
 	Servers      []Server
 	Leader       string        // the id of the server that decides
 	HandedOver   bool          // this leader tried to transfer leadership, and still leads
 	Voters       int           // the target number: 1, 3, 5 or 7
 	ReplaceAfter time.Duration // a voter that is away for so long is replaced; 0: never
-	// ReplaceSooner: no administrator has set ReplaceAfter, so silentMax applies while a starting agent waits.
+	// ReplaceSooner is true if ReplaceAfter is the default. Then an unreachable voter that delays a
+	// starting agent is replaced after silentMax.
 	ReplaceSooner bool
-	// Settling: the leadership has just begun, so agents may be missing from Servers.
+	// Settling is true just after an election, when agents may still be missing from Servers.
 	Settling bool
 }
 
@@ -71,7 +73,7 @@ func (k Kind) String() string {
 	return [...]string{"none", "add", "promote", "remove", "move", "hand over"}[k]
 }
 
-// Step is one change, and its reason for people.
+// Step is one membership change, with a readable reason.
 type Step struct {
 	Kind   Kind
 	Server Server
@@ -115,8 +117,8 @@ func (s Situation) followAddresses() (Step, bool) {
 		if other.inContact() && !other.moved() {
 			continue // both claim the address
 		}
-		// Raft refuses an address that is in the configuration already. The other server is not
-		// there any more, so it gives way: it gets an address that nobody can have.
+		// Raft refuses duplicate addresses, so first give the address's previous owner a placeholder that
+		// no host can have.
 		other.Address = "moved:" + other.ID
 		return Step{Move, other, v.Name + " is now where " + other.Name + " was"}, true
 	}
@@ -132,7 +134,7 @@ func (s Situation) handOver() (Step, bool) {
 		return Step{}, false
 	}
 	if s.HandedOver {
-		return Step{}, false // a second attempt could stop this leader for good (hashicorp/raft#696)
+		return Step{}, false // a second transfer could block all commits (hashicorp/raft#696)
 	}
 	next := slices.IndexFunc(voters, Server.fit)
 	if next < 0 {
@@ -141,9 +143,8 @@ func (s Situation) handOver() (Step, bool) {
 	return Step{HandOver, voters[next], s.because(voters[leader])}, true
 }
 
-// changeVoters goes one step towards the best voters. It first promotes and then removes, and
-// it removes dead voters before living ones. So no step lowers the fault tolerance, unless the
-// target number of voters was lowered.
+// changeVoters takes one step towards the best set of voters. It promotes before it removes, and
+// removes dead voters before live ones, so fault tolerance drops only if the target was lowered.
 func (s Situation) changeVoters() (Step, bool) {
 	now := s.with(Voter)
 	best, _ := s.bestVoters(filter(s.with(Standby), Server.fit))
@@ -157,16 +158,17 @@ func (s Situation) changeVoters() (Step, bool) {
 	case len(out) == 0:
 		return Step{}, false
 	case s.leads(out[0]) && !s.HandedOver:
-		return Step{}, false // it waits until another voter can lead
+		return Step{}, false // the leader must hand over before it is removed
 	case spare(without(now, out[:1]), Server.inContact) < 0:
-		return Step{}, false // the others would be no majority
+		return Step{}, false // the remaining voters would have no quorum
 	case !s.gone(out[0]) && !out[0].hasToGo() && !s.overdue(out[0]) && slices.ContainsFunc(now, Server.restarting):
-		return Step{}, false // in a minute it is clear which voter is needed least
+		return Step{}, false // a voter may be restarting: wait before choosing which one to remove
 	}
 	return Step{Remove, out[0], s.because(out[0])}, true
 }
 
-// changeStandbys keeps standbys ready. They cost little, so they are replaced soon.
+// changeStandbys maintains standbysReady standbys. Replacing a standby is cheap, so a failed one is
+// replaced quickly.
 func (s Situation) changeStandbys() (Step, bool) {
 	have := s.with(Standby)
 	candidate, found := s.candidate()

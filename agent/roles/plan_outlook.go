@@ -8,8 +8,7 @@ import (
 // noticed is how long a server is away before Outlook mentions it.
 const noticed = 10 * time.Second
 
-// Outlook says what is going to happen to the voters, and what keeps it from happening. Each
-// line is a sentence for people.
+// Outlook returns readable sentences about the coming changes of voters, and what blocks them.
 func Outlook(s Situation) []string {
 	s = s.sorted()
 	for i := range s.Servers {
@@ -124,7 +123,7 @@ func (s Situation) because(v Server) string {
 	return v.Name + " is in a zone with too many voters"
 }
 
-// when says when the newcomer takes the place of v.
+// when returns a phrase such as " in 5m" for when newcomer replaces v.
 func (s Situation) when(v, newcomer Server) string {
 	after := s.ReplaceAfter
 	if v.Awaited > 0 {

@@ -9,11 +9,12 @@ import (
 // starting agent is ready only when the cluster can survive that stop. While it waits, the leader
 // replaces a dead voter early.
 
-// silentMax is how long a voter may be silent while a starting agent waits for it, unless an
-// administrator has set Situation.ReplaceAfter.
+// silentMax is how long an unreachable voter may delay a starting agent before it is replaced,
+// unless an administrator has set Situation.ReplaceAfter.
 const silentMax = 10 * time.Second
 
-// silenceLimit returns how long a voter may be silent while a starting agent waits for it.
+// silenceLimit returns how long an unreachable voter may delay a starting agent before it is
+// replaced.
 func (s Situation) silenceLimit() time.Duration {
 	if s.ReplaceSooner {
 		return min(silentMax, s.ReplaceAfter)
@@ -21,9 +22,9 @@ func (s Situation) silenceLimit() time.Duration {
 	return s.ReplaceAfter
 }
 
-// overdue reports whether a voter has kept a starting agent waiting for too long. If its agent
-// runs, it may just have been restarted, and gets more time. A voter that is gone is not overdue:
-// it counts as failed already, so it would be removed although nobody takes its place.
+// overdue reports whether a voter has delayed a starting agent for too long. A voter whose agent
+// runs gets more time, since it may just have restarted. A voter that already counts as failed
+// (gone) is never overdue, or it would be removed without a replacement.
 func (s Situation) overdue(v Server) bool {
 	if v.Awaited == 0 || s.ReplaceAfter == 0 || s.gone(v) {
 		return false
@@ -34,7 +35,7 @@ func (s Situation) overdue(v Server) bool {
 // readiness decides, for one situation, whether starting agents are ready.
 type readiness struct {
 	Situation
-	// repairable: the leader is going to fill a missing vote, or to remove a dead voter.
+	// repairable is true if the leader is about to add a missing voter or remove a dead one.
 	repairable bool
 }
 

@@ -15,7 +15,8 @@ func (v Server) usable() bool { return v.inContact() && !v.hasToGo() }
 func (v Server) fit() bool   { return v.usable() && v.CaughtUp }
 func (v Server) unfit() bool { return !v.fit() }
 
-// restarting reports whether the server may soon be fit again.
+// restarting reports whether the server has been away or lagging so briefly that it may just be
+// restarting.
 func (v Server) restarting() bool {
 	return v.unfit() && !v.hasToGo() && v.Away < restart && v.Behind < restart
 }
@@ -30,10 +31,10 @@ func (v Server) moved() bool {
 	return v.Role != None && v.inContact() && v.Address != "" && v.Address != v.Configured
 }
 
-// zone returns the server's zone. A server without one fails alone, so it is a zone by itself.
+// zone returns the server's zone. A server without a zone counts as its own failure domain.
 func (v Server) zone() string { return cmp.Or(v.Zone, v.ID) }
 
-// gone reports whether the server does not count any more.
+// gone reports whether the server counts as failed: lost, or unreachable for ReplaceAfter.
 func (s Situation) gone(v Server) bool {
 	return v.Lost || s.ReplaceAfter > 0 && v.Away >= s.ReplaceAfter
 }
@@ -87,7 +88,7 @@ func count(servers []Server, what func(Server) bool) int {
 	return n
 }
 
-// without returns those of all that are not in others.
+// without returns the servers in all that are not in others.
 func without(all, others []Server) []Server {
 	return filter(all, func(v Server) bool { return !has(others, v) })
 }

@@ -5,10 +5,9 @@ import "slices"
 // bestVoters returns the best set of voters that can be made of the present ones and the given
 // standbys, and its score.
 //
-// It looks at the sets that differ from the present one by at most two servers: one replaced,
-// or one or two more or fewer. Better sets beyond these are reached by several such changes.
-// Two at once are needed because an even number of voters tolerates no more failures than the odd
-// number below it: from three voters to five, the first step alone is no gain.
+// It tries only sets that differ from the current one by at most two servers; repeated calls
+// reach the rest. One server is not enough, because an even number of voters adds no fault
+// tolerance: going from three to four would look like no gain.
 func (s Situation) bestVoters(standbys []Server) (best []Server, score []int) {
 	now := s.with(Voter)
 	all := slices.Concat(now, standbys)
@@ -16,7 +15,7 @@ func (s Situation) bestVoters(standbys []Server) (best []Server, score []int) {
 	set := make([]Server, 0, len(all))
 	for i := range all {
 		for j := i; j < len(all); j++ {
-			set = set[:0] // the present voters, but i and j have changed sides
+			set = set[:0] // the current voters, with the votes of servers i and j toggled
 			for k, v := range all {
 				if votes, changes := k < len(now), k == i || k == j; votes != changes {
 					set = append(set, v)
@@ -30,8 +29,8 @@ func (s Situation) bestVoters(standbys []Server) (best []Server, score []int) {
 	return best, score
 }
 
-// score rates a set of voters that differs from the current one in changes servers. Scores are
-// compared lexicographically, and higher is better.
+// score rates a set of voters. changes is how many servers differ from the current set. Scores
+// are compared lexicographically, and higher is better.
 func (s Situation) score(set []Server, changes int) []int {
 	_, most := largestZone(set)
 	withoutZone := min(0, len(set)-most-majority(len(set)))
@@ -41,10 +40,10 @@ func (s Situation) score(set []Server, changes int) []int {
 	}
 	return []int{
 		min(0, s.Voters-len(set)),   // no more voters than wanted
-		spare(set, s.alive),         // as many as possible may fail
+		spare(set, s.alive),         // tolerate as many failures as possible
 		-count(set, Server.hasToGo), // no voter that is lost, draining or a forwarder
-		-count(set, s.overdue),      // nobody who keeps a starting agent waiting
-		worthMoving,                 // a whole zone may fail
+		-count(set, s.overdue),      // no voter that delays a starting agent too long
+		worthMoving,                 // survive the loss of a zone
 		-changes,                    // as few changes as possible
 		count(set, Server.fit),      // the rest are tie-breakers
 		withoutZone,
@@ -52,9 +51,8 @@ func (s Situation) score(set []Server, changes int) []int {
 	}
 }
 
-// spare returns how many more of the voters may fail before there is no majority. Voters for
-// which counts returns false have failed already. If there is no majority now, the result is
-// negative.
+// spare returns how many more voters may fail without losing the quorum, or a negative number if
+// it is lost already. counts reports whether a voter is still up.
 func spare(voters []Server, counts func(Server) bool) int {
 	return count(voters, counts) - majority(len(voters))
 }

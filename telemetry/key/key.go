@@ -1,6 +1,5 @@
-// Package key has the names under which logs and spans mention the same things. They
-// are the same in both, so that a reader can find the span for a line of the log, and
-// the other way round.
+// Package key defines the attribute names that logs and spans share, so that a reader can
+// match a log line with its span.
 //
 // The words are those of design section 2. A log attribute is the bare word, and a
 // span's attribute has the prefix of this project before it ([SpanPrefix]). The package

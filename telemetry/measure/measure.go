@@ -1,21 +1,20 @@
-// Package measure says what an agent measures of the requests of its own applications. Its
-// constants are the values of labels, which the table in package telemetry uses. The package
-// is apart from telemetry so that the parts of the agent do not need OpenTelemetry's
-// exporters.
+// Package measure defines the measurements of an agent's lock requests, and their label
+// values. It is separate from package telemetry so that its users do not import
+// OpenTelemetry's exporters.
 package measure
 
 import "time"
 
-// Recorder receives the measurements. Its methods are called forevery request and every
-// heartbeat, while a mutex is held: they must be quick, and must not call back.
+// Recorder receives the measurements. Its methods are called for every request and heartbeat
+// with a mutex held, so they must be quick and must not call back.
 type Recorder interface {
 	// Acquired: an acquire has finished. AcquireAnswered: how long its first answer took.
 	// Waited: how long it was in the queue. The outcomes are Granted and the constants after it.
 	Acquired(outcome string)
 	AcquireAnswered(outcome string, took time.Duration)
 	Waited(outcome string, took time.Duration)
-	// Answered: a request on a session's stream (acquire, release, set_ttl) got its first
-	// answer, with a reason of the API, or nobody waits for an answer any more.
+	// Answered records that a request on a session's stream (acquire, release, set_ttl) got its
+	// first answer, or was abandoned. reason is one of the API's reasons.
 	Answered(request, reason string, took time.Duration)
 	// Released: a hold has ended. HeldFor: how long it was held. how is Released,
 	// Lost, Revoked or SessionEnded.
@@ -35,14 +34,13 @@ const (
 	// Queued: the acquire waits in the lock's queue. This can be its first answer, but
 	// never its final outcome.
 	Queued = "queued"
-	// Cancelled: the caller gave up, or the time that it wanted to wait was up.
+	// Cancelled: the caller gave up, or its wait timed out.
 	Cancelled = "cancelled"
 	// Refused: the request was invalid, or a limit did not allow it.
 	Refused = "refused"
 	// Ended: the session ended before the acquire had an outcome.
 	Ended = "ended"
-	// Failed: there was no leader or no quorum, or something happened that never
-	// should.
+	// Failed: there was no leader or no quorum, or an internal error occurred.
 	Failed = "error"
 )
 

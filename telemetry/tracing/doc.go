@@ -1,6 +1,5 @@
-// Package tracing has what all parts that make spans must have in common: the names of
-// the spans, the keys of their attributes, the outcomes with which they end, and the
-// way in which a trace context crosses a connection.
+// Package tracing defines what all of RaftLock's spans share: names, attribute keys,
+// outcomes, and the encoding of a trace context on a connection.
 //
 // The spans of one acquire, across processes:
 //
@@ -14,8 +13,8 @@
 //	  │   └ apply         the state machine, for the whole round
 //	  └ wait              in the lock's queue; links to the holder's trace
 //
-// If nobody records a request, no spans are built for it. A trace context that arrives
-// may have any length and content: the result is a valid context or none.
+// No spans are built for an unsampled request. Incoming trace contexts are validated, and
+// invalid ones are ignored.
 //
 // This package does not decide which requests are recorded. The application's sampling
 // decides. If the application does not trace, the agent's own sampling decides

@@ -11,21 +11,19 @@ const Scope = "github.com/raftlock/raftlock"
 
 // Names of spans. Those of the SDKs are raftlock.acquire and raftlock.release.
 const (
-	// Serve is the work of the application's agent for a request on a session: from its
-	// arrival to its final answer. For an acquire, that is held, refused or gone.
+	// Serve covers a session's request at the application's agent, from arrival to the final
+	// answer. An acquire's outcome is held, refused or gone.
 	Serve = "serve"
-	// Forward lasts until the leader's answer has arrived, even if the request was sent
-	// over several links one after the other.
+	// Forward lasts until the leader's answer arrives, including resends after a reconnect.
 	Forward = "forward"
 	// Wait is the time in the lock's queue, as the waiter's agent sees it. It begins
 	// with the answer that the request is queued, and ends when the agent learns that
 	// the lock was granted or the wait has ended.
 	Wait = "wait"
-	// Commit is the work of the leader, from reading the request off its link to the
-	// outcome.
+	// Commit covers a request at the leader, from arrival to outcome.
 	Commit = "commit"
-	// Queue, Append, Replicate and Apply are the steps of a commit. All commands of one
-	// round share the same steps, except Queue.
+	// Queue, Append, Replicate and Apply are the steps of a commit. Commands batched into one log
+	// entry share all steps except Queue.
 	Queue     = "queue"
 	Append    = "append"
 	Replicate = "replicate"
@@ -46,8 +44,7 @@ const (
 	// Position is the place in the queue when the wait began. The next request to be
 	// granted has position 1.
 	Position = attribute.Key(key.SpanPosition)
-	// Term and Index are those of the log entry. Commands is how many commands were in
-	// the same round.
+	// Term and Index identify the log entry. Commands is how many commands were batched into it.
 	Term     = attribute.Key(key.SpanTerm)
 	Index    = attribute.Key(key.SpanIndex)
 	Commands = attribute.Key(key.SpanCommands)
@@ -65,7 +62,7 @@ const (
 	HolderOwner = attribute.Key(key.SpanHolder + ".owner")
 	// Request is "acquire", "release" or "set_ttl".
 	Request = attribute.Key(key.SpanPrefix + "request")
-	// Link is an attribute of a link between spans. It says what the link leads to:
+	// Link is an attribute of a span link that says what the link points to. Its only value is
 	// LinkHolder.
 	Link = attribute.Key(key.SpanPrefix + "link")
 )
@@ -79,10 +76,10 @@ const (
 	OutcomeReleased = "released"
 	OutcomeApplied  = "applied"
 	OutcomeWaiting  = "waiting"
-	// OutcomeCancelled: the application does not want it any more.
+	// OutcomeCancelled: the application canceled the request.
 	OutcomeCancelled = "cancelled"
 	OutcomeRefused   = "refused"
-	// OutcomeGone: the lock was granted, or the request was queued, but that has ended.
+	// OutcomeGone: the request was granted or queued, but the hold or wait has since ended.
 	OutcomeGone = "gone"
 	// OutcomeUnknown: the request may have been applied or not. If it is sent again, it
 	// continues in another span.
@@ -93,7 +90,7 @@ const (
 const (
 	// EventGranted marks the end of a wait in which the lock was granted.
 	EventGranted = "granted"
-	// EventRepeated: the request was sent again over another link.
+	// EventRepeated: the request was resent after a reconnect to the leader.
 	EventRepeated = "sent again"
 	// EventRenewing: the lock was granted, but too little time was left before the holder deadline.
 	// So the agent renews first, and reports the grant after that.

@@ -80,8 +80,8 @@ func OrNone(t trace.Tracer) trace.Tracer {
 	return t
 }
 
-// Wanted reports whether anybody records the span: this process, or one that gets its
-// trace context.
+// Wanted reports whether the span is recorded here, or sampled so that another process
+// may record it.
 func Wanted(s trace.Span) bool { return s.IsRecording() || s.SpanContext().IsSampled() }
 
 // End ends a span with an outcome and, unless it is empty, a reason.
@@ -98,10 +98,9 @@ func End(s trace.Span, outcome, reason string) {
 	s.End()
 }
 
-// failed reports whether a span's status is an error. As OpenTelemetry's
-// conventions for servers say, it is one if the service did not do its part. A
-// refusal that the caller could expect (the lock is held, the request is invalid,
-// a limit is reached) is none.
+// failed reports whether a span's status is an error. By OpenTelemetry's conventions for
+// servers, only failures of the service count, not expected refusals (lock held, invalid
+// request, limit reached).
 func failed(outcome, reason string) bool {
 	switch outcome {
 	case OutcomeGone, OutcomeUnknown:
