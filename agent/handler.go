@@ -12,9 +12,6 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// ErrQuestion means that this agent does not know the request type, or that its disk has failed.
-var ErrQuestion = errors.New("unknown peer request, or this agent's disk has failed")
-
 // membersTimeout limits a request for the Raft configuration.
 const membersTimeout = 500 * time.Millisecond
 
@@ -62,7 +59,7 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	case *linkpb.Question_Founding:
 		f := a.bootstrap.Answer(q.Founding)
 		if f == nil {
-			return nil, ErrQuestion
+			return nil, errors.New("cannot answer the bootstrap request: its type is unknown, or this agent's disk has failed")
 		}
 		out.Answer = &linkpb.Answer_Founding{Founding: f}
 	case *linkpb.Question_Recovery:
@@ -74,7 +71,7 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	case *linkpb.Question_Read:
 		out.Answer = &linkpb.Answer_Read{Read: a.stale.ReadForOthers(ctx, q.Read)}
 	default:
-		return nil, ErrQuestion
+		return nil, errors.New("unknown type of peer request; the agents may run different versions")
 	}
 	return out, nil
 }

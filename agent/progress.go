@@ -116,8 +116,8 @@ func (a *Agent) askParts(q *asked, value []byte) error {
 
 var errAgentEnded = errors.New("the agent has stopped")
 
-// probeTicker returns when the ticker has received the probe and has then checked the deadlines
-// once.
+// probeTicker tests that the ticker goroutine is alive: it blocks until that goroutine has completed
+// one check of the deadlines.
 func (a *Agent) probeTicker() error {
 	checked := make(chan struct{})
 	select {

@@ -117,9 +117,9 @@ func (t *Table) exceptFromBeat(g *group, ids []ID) {
 	}
 }
 
-// regroup makes the sessions in g.waiting members of the group, which renews them. It skips those
-// that the heartbeat excluded, and those whose deadline would move earlier. The latter happens
-// after out-of-order clock readings, a Shift longer than the actual pause, or a TTL reduction.
+// regroup renews the sessions in g.waiting by replacing their own deadlines with the group's. It
+// skips sessions that the heartbeat excluded. It never shortens a deadline, which could otherwise
+// happen after out-of-order clock readings, a TTL reduction, or too long a Shift for a leader's pause.
 func (t *Table) regroup(g *group) {
 	for i := len(g.waiting) - 1; i >= 0; i-- {
 		s := g.waiting[i]

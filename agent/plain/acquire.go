@@ -62,13 +62,13 @@ type wait struct {
 }
 
 // Acquire acquires a lock for a caller without a session (design section 6). With a request id, it
-// waits until ctx ends, and keeps the wait alive meanwhile. When ctx ends, it cancels the wait and
-// returns a *WaitOver. The cancel is resent after each reconnect, until it is applied or the wait's
-// lease must have expired.
+// queues until the lock is granted or ctx ends. If ctx ends, it cancels the queue entry and returns
+// a *WaitOver. It resends the cancel after each reconnect, until it is applied or the entry has
+// certainly expired.
 //
-// A wait has a short lease of its own (waitTTL), which ends soon after ctx. Once the lock is
+// The queue entry has a short lease (waitTTL), which Acquire renews. Once the lock is
 // granted, the Client requests the caller's full TTL, and answers only after that is committed.
-// Close cancels no wait: if the caller sends the same request to another agent before the wait's
+// Close leaves entries queued: if the caller sends the same request to another agent before the wait's
 // lease ends, the request keeps its place in the queue.
 //
 // If terms is nil, the lock is exclusive. limit, if not 0, is the timeout for waiting in the queue,

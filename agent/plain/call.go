@@ -14,9 +14,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// callsMax limits an agent's unanswered plain requests. Releases, renewals and the reads that they
-// need may use twice this limit, and cancels have their own, so that many waiters cannot block a
-// release.
+// callsMax limits an agent's plain requests in flight. So that waiters cannot block a release, the
+// limit is doubled for releases, renewals and their reads. Cancels are counted separately.
 const callsMax = 4096
 
 // Errors of requests. Each says whether the request may have been applied.

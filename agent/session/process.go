@@ -77,8 +77,8 @@ func (p *process) is(peer Peer, key []byte) bool {
 	return p.peer.Same(peer) || p.keyHash != 0 && p.keyHash == keyHash(peer, key)
 }
 
-// bound reports whether the process cannot be identified. Its session then ends with its stream,
-// because a resume could not be proven to come from the same process.
+// bound reports whether the session must end with its stream. That is so if the process has neither
+// a key nor a known identity, because a resume could not be verified.
 func (p *process) bound() bool { return p.keyHash == 0 && !identified(p.peer) }
 
 // beat stores the timestamp of the process's heartbeat. The process and the agent share a clock, so

@@ -27,9 +27,9 @@ type session struct {
 	// the first is answered.
 	attachment uint64
 	attaching  *command.Command // an open or resume not yet answered
-	// attachSeq is the sequence number of the latest open or resume, and attachFirst the time of
-	// its first send. The holder deadline must count from that time, because a retry only replays
-	// the first answer and does not extend the leader deadline.
+	// attachSeq identifies the latest open or resume; attachFirst is when it was first sent. A retry
+	// does not renew the lease on the leader, so the client's lease must count from the first send,
+	// or it could outlast the leader's.
 	attachSeq   uint64
 	attachFirst time.Duration
 	// listed is true if this agent knows all of the application's holds and waits. After an agent

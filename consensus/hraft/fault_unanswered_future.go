@@ -6,11 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The fault (hashicorp/raft#498): a future may never answer. Its method Error cannot be
-// interrupted, so a goroutine that waits in it would never end.
+// The fault (hashicorp/raft#498): Future.Error can block forever and cannot be interrupted, which
+// leaks the calling goroutine.
 //
-// When: for example, the goroutine of the state machine had the future when raft was shut
-// down.
+// When: for example, Raft shuts down while the state machine's goroutine holds the future.
 //
 // The repair: the library's futures have an exported field for this, ShutdownCh. When
 // that channel is closed, Error returns raft.ErrRaftShutdown. But the library sets the

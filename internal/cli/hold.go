@@ -4,7 +4,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -69,8 +68,10 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 		if err == nil {
 			return nil
 		}
-		_, released := c.Release(ctx, raftlock.PlainRelease{Lock: l.Name, Owner: l.Owner, Token: l.Token})
-		return exit(runner.ExitNotAcquired, fmt.Errorf("%w; the lock is not held, try again later", errors.Join(err, released)))
+		if _, failed := c.Release(ctx, raftlock.PlainRelease{Lock: l.Name, Owner: l.Owner, Token: l.Token}); failed != nil {
+			return exit(runner.ExitNotAcquired, fmt.Errorf("%w; the release failed too (%v), so the lock may stay taken until its TTL ends", err, failed))
+		}
+		return exit(runner.ExitNotAcquired, fmt.Errorf("%w; the lock was released, try again later", err))
 	}
 	cmd.SetContext(living)
 	err = a.run(cmd, lock)

@@ -23,7 +23,7 @@ func TestWrongUseNamesTheWayOn(t *testing.T) {
 		{"acquire a --owner me --shared=ja", `"ja" is neither true nor false; raftlock acquire --help shows the usage`},
 		{"acquire a --owner me --shared true", `got 2 arguments: ["a" "true"]; raftlock acquire --help shows the usage`},
 		{"admin drain --revoke-after -1", "--revoke-after must not be negative, got -1s"},
-		{"demo --page 127.0.0.1:99999", `--page must be a loopback host:port, such as 127.0.0.1:8080, or off, got "127.0.0.1:99999"`},
+		{"demo --page 127.0.0.1:99999", `--page must be "off" or a loopback host:port (such as 127.0.0.1:8080), got "127.0.0.1:99999"`},
 		{"list", "did you mean raftlock ls?"},
 	} {
 		if code, _, errs := typed(strings.Fields(c.typed)...); code != 64 || !strings.HasSuffix(errs, c.want+"\n") {

@@ -60,7 +60,7 @@ func (c *Config) Validate() error {
 		_, err = net.LookupPort("tcp", port)
 	}
 	if c.Page != PageOff && (err != nil || !page.LoopbackHost(host)) {
-		wrong = append(wrong, fmt.Errorf("--page must be a loopback host:port, such as 127.0.0.1:8080, or off, got %q", c.Page))
+		wrong = append(wrong, fmt.Errorf(`--page must be "off" or a loopback host:port (such as 127.0.0.1:8080), got %q`, c.Page))
 	}
 	return errors.Join(wrong...)
 }

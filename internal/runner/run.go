@@ -48,8 +48,9 @@ func Run(ctx context.Context, cfg Config) Outcome {
 	return o
 }
 
-// supervise starts the helper processes and waits for the run to end. It returns an error only if
-// the command was not started and the warden reported no outcome.
+// supervise starts the warden (which holds the lock and runs the command) and the witness (which
+// detects signals to the process group), then waits for the run to end. It returns an error only if
+// the command never started and the warden reported no outcome.
 func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 	family, err := newFamily()
 	if err != nil {

@@ -164,7 +164,7 @@ func readIntOrOff(text string) (string, error) {
 		err = fmt.Errorf("%q is below zero", text)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w; or write off for no limit", err)
+		return "", fmt.Errorf(`%w; "off" means no limit`, err)
 	}
 	return number, nil
 }
@@ -178,7 +178,7 @@ func readDurationOrOff(text string) (string, error) {
 		err = fmt.Errorf("%q is below zero", text)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w; or write off for never", err)
+		return "", fmt.Errorf(`%w; "off" means never`, err)
 	}
 	return d.String(), nil
 }

@@ -47,7 +47,7 @@ type config struct {
 	tracers trace.TracerProvider
 
 	leaseOnExit bool
-	// listPart is listPartMax, except in tests.
+	// listPart limits the entries of one Reconcile message. Only tests override listPartMax.
 	listPart int
 }
 

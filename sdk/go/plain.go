@@ -44,9 +44,8 @@ type PlainLock struct {
 	hold  *plainHold // nil if it was never held
 }
 
-// Valid reports whether the deadline has not passed on this host's clock, and Release has not been
-// called for the lock on the same Client. It does not see a renewal, which returns a new PlainLock,
-// nor a release by another Client with the same owner name.
+// Valid returns true until the deadline passes on this host's clock or this Client releases the
+// lock. After a renewal, use the new PlainLock. A release through another Client is not detected.
 func (l PlainLock) Valid() bool {
 	return l.hold != nil && !l.hold.ended.Load() && l.clock() < l.Deadline
 }

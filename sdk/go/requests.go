@@ -111,7 +111,7 @@ func (s *Session) givenBack(seq uint64) {
 	}
 }
 
-// end wakes an Unlock that waits for g, if any.
+// end passes err to the Unlock call that waits for this release, if there is one.
 func (g *giveBack) end(err error) {
 	if g.release != nil {
 		g.release.err = err

@@ -146,7 +146,7 @@ func (m *Memory) Used(identity string) int64 {
 
 type accountKey struct{}
 
-// Context returns a context for the requests of the account's connection. Full and Count need it.
+// Context returns a child of parent that carries this account, where Full and Count look it up.
 func (a *Account) Context(parent context.Context) context.Context {
 	return context.WithValue(parent, accountKey{}, a)
 }

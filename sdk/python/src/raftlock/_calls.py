@@ -71,7 +71,7 @@ class Calls:
         its token, so repeating the call is safe.
 
         wait: how many seconds to wait in the queue at most. With a wait, a TTL below one second
-        is raised to that.
+        is raised to one second.
 
         timeout: how long to wait for an agent and a leader, beyond `wait`.
 

@@ -346,8 +346,8 @@ class Lock(BaseHandle):
         """Let others share the lock, which was held exclusively until now.
 
         The lock gets a new token, so read `token` again. If the lock is shared already, this
-        does nothing. Raises the same errors as renew, and InvalidError if the lock has permits,
-        a minimum time, or another handle (reentrant).
+        does nothing. Raises the same errors as renew, and InvalidError if the lock was taken
+        with `permits` or `hold_at_least`, or is held more than once (reentrant).
         """
         self._take_steps(self._converting(True, timeout))
 
