@@ -18,6 +18,10 @@ import (
 	"github.com/raftlock/raftlock/tests/mutant"
 )
 
+// triesMax is how often a test must pass before its mutant counts as a survivor. Raft draws random
+// election timeouts, so the right server can win by luck although a rule is missing.
+const triesMax = 5
+
 // A runner takes rules out and finds out whether their tests notice.
 type runner struct {
 	// root is the directory with the module's go.mod, module is the module's path, and mutants are
@@ -158,7 +162,11 @@ func (r *runner) hunt(ctx context.Context, rules []mutant.Mutant, binaries map[s
 		if whole[story{rules[i].Package, rules[i].Test}]().verdict != passed {
 			return outcome{verdict: notRun}
 		}
-		return r.test(ctx, binaries[rules[i].Package], rules[i].Test, rules[i].Name)
+		o := outcome{verdict: passed}
+		for try := 0; try < triesMax && o.verdict == passed; try++ {
+			o = r.test(ctx, binaries[rules[i].Package], rules[i].Test, rules[i].Name)
+		}
+		return o
 	}, func(i int, o outcome) {
 		rule := rules[i]
 		if o := whole[story{rule.Package, rule.Test}](); o.verdict != passed {
