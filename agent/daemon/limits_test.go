@@ -27,7 +27,7 @@ func TestLimitsOfNothingAreRefused(t *testing.T) {
 		"--limit-rate":       func(o *Options) { o.LimitRate = 0 },
 		"--limit-burst":      func(o *Options) { o.LimitBurst = 0 },
 		"--limit-concurrent": func(o *Options) { o.LimitConcurrent = 0 },
-		"--limit-burst off":  func(o *Options) { o.LimitBurst = noLimit },
+		"cannot be off":      func(o *Options) { o.LimitBurst = noLimit },
 		"--http-writes":      func(o *Options) { o.HTTPWrites = true },
 	} {
 		o := DevOptions(t.TempDir())

@@ -76,7 +76,7 @@ func TestSecondRestoreWaitsAsLong(t *testing.T) {
 // If somebody began an empty cluster because of that, the backup would be given up.
 func TestNoRecoveryWhileANewClusterWaits(t *testing.T) {
 	for name, r := range whileAClusterWaits(t) {
-		if _, err := r.Look(t.Context(), Options{Empty: true}); err == nil || !strings.Contains(err.Error(), "waits") {
+		if _, err := r.Look(t.Context(), Options{Empty: true}); err == nil || !strings.Contains(err.Error(), "may be waiting") {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

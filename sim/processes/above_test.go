@@ -18,7 +18,7 @@ func TestRestoreAbove(t *testing.T) {
 	kept := a.plainly("kept", "alice")
 	a.types(t, "snapshot", "save", file, "--admin-socket", a.adminSocket()).exits(0)
 	restore := []string{"snapshot", "restore", file, "--admin-socket", a.adminSocket(), "--yes", "--now", "--above"}
-	if out := a.supervised(64, nil, append(restore, "9007199254740991")...); !strings.Contains(out, "at most 9000000000000000") {
+	if out := a.supervised(64, nil, append(restore, "9007199254740991")...); !strings.Contains(out, "the maximum is 9000000000000000") {
 		t.Errorf("a token at the limit is refused with: %s", out)
 	}
 	if out := a.supervised(0, c.agents, append(restore, "5900000000000000")...); !strings.Contains(out, "new tokens are above 59") {

@@ -124,7 +124,7 @@ func TestKilledLeaderIsReplacedAtOnce(t *testing.T) {
 	}
 	var longest []time.Duration
 	for range trials(t, 3) {
-		pass(2 * time.Second) // until an agent that has just started trusts its memory
+		pass(2 * time.Second) // until an agent that has just started has verified its log
 		leader := c.roles().leader
 		for _, p := range paces {
 			p.pause()
@@ -150,7 +150,7 @@ func TestKilledLeaderIsReplacedAtOnce(t *testing.T) {
 	figure(t, "longest pause of an application's locks after another agent, which led, was killed: %s", spread(longest))
 	if !slices.ContainsFunc(c.agents, func(a *agent) bool {
 		text, err := os.ReadFile(a.log.Name())
-		return err == nil && strings.Contains(string(text), "the leader is gone")
+		return err == nil && strings.Contains(string(text), "starting an election early")
 	}) {
 		t.Error("the voters always waited for the heartbeats of a dead leader")
 	}
