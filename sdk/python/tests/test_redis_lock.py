@@ -451,6 +451,29 @@ def test_a_cancelled_release_goes_on_and_can_be_repeated(agent, client, timeout)
     run_async(agent, "redis/interrupted", timeout, main)
 
 
+def test_a_repeated_release_waits_for_the_cancelled_one(agent, monkeypatch):
+    """The first release is applied, but its thread has not got the answer yet. The lock was not lost."""
+    applied, answer, release = threading.Event(), threading.Event(), raftlock.Client.release
+
+    def answer_late(*args, **more):
+        release(*args, **more)
+        applied.set()
+        answer.wait(30)
+
+    async def main(lock):
+        await lock.acquire()
+        first = asyncio.create_task(lock.release())
+        assert await asyncio.to_thread(applied.wait, 30)
+        first.cancel()
+        second = asyncio.create_task(lock.release())
+        await asyncio.wait([second], timeout=0.05)
+        answer.set()
+        await second
+
+    monkeypatch.setattr(raftlock.Client, "release", answer_late)
+    run_async(agent, "redis/overtaken", 60, main)
+
+
 WITHOUT_REDIS = """
 import sys
 sys.modules["redis"] = None  # as if it were not installed

@@ -79,6 +79,7 @@ class Hold(bytes):
 
     grant: PlainLock | Handle
     fencing_token: int
+    releasing: threading.Lock  # for asyncio, where the release of a cancelled task may still be running
     ended = False  # its release has begun, or it is known to be lost
     released = False  # the cluster has confirmed its release
 
@@ -226,7 +227,7 @@ class BaseLock(Generic[C]):
 
     def _took(self, caller: Caller, attempt: Attempt, grant: PlainLock | Handle) -> bool:
         hold = Hold(attempt.token)
-        hold.grant, hold.fencing_token = grant, 0
+        hold.grant, hold.fencing_token, hold.releasing = grant, 0, threading.Lock()
         with contextlib.suppress(*_NOT_OWNED):  # already lost: the hold's valid() will return False
             hold.fencing_token = grant.token
         for other in self._holds:

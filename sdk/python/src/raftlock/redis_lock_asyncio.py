@@ -74,7 +74,12 @@ class Lock(BaseLock[AsyncClient]):
         """The part of release that talks to the agent. Subclasses can override it, as in redis-py."""
         hold = self._hold_with(expected_token)
         hold.ended = True  # set here: the task may be cancelled before the thread starts
-        await asyncio.shield(asyncio.to_thread(self._release, hold))
+
+        def release() -> None:
+            with hold.releasing:
+                self._release(hold)
+
+        await asyncio.shield(asyncio.to_thread(release))
 
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Coroutine[Any, Any, Literal[True]]:
         """Add this many seconds to the lock's time or, with replace_ttl, count them from now."""
