@@ -89,6 +89,13 @@ def client(agent: Agent) -> Iterator[raftlock.Client]:
         yield it
 
 
+@pytest.fixture
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Widen the SDK's limits of one second for an answer of the agent, which a busy host can miss."""
+    for limit in ("_lock.ONE_TRY", "_client.ONE_TRY", "_redis_base._UNDO_TIMEOUT"):
+        monkeypatch.setattr(f"raftlock.{limit}", 30.0)
+
+
 # Python 3.12 and later warn of every fork in a process with threads, which the tests do on purpose.
 WARNINGS = ["-W", "error::ResourceWarning", "-W", "ignore:This process:DeprecationWarning"]
 

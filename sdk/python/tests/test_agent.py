@@ -162,6 +162,7 @@ def test_reads_without_an_agent(tmp_path):
         client.get("a")
 
 
+@pytest.mark.usefixtures("patient")
 def test_nobody_on_the_socket(tmp_path, caplog):
     path = str(tmp_path / "none.sock")
     with raftlock.Client(path) as client:
@@ -279,6 +280,7 @@ def test_threads_keep_no_process_alive(agent, end):
 CROWDED = """
 import os, resource, sys, raftlock
 client = raftlock.Client(sys.argv[1])
+raftlock._calls.ONE_TRY = raftlock._lock.ONE_TRY = 30  # as the fixture "patient" does
 client.status()  # OpenTelemetry reads files at its first use
 _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
 resource.setrlimit(resource.RLIMIT_NOFILE, (len(os.listdir("/proc/self/fd")) - 1 + int(sys.argv[2]), most))

@@ -21,6 +21,7 @@ def test_an_agent_that_names_no_holder():
         c.try_lock("a")
 
 
+@pytest.mark.usefixtures("patient")
 def test_a_timeout_says_which_thread_holds_the_lock(client):
     with client.lock("said/own", timeout=30), ThreadPoolExecutor(1) as pool:
         said = str(pool.submit(client.lock, "said/own", timeout=0, reentrant=True).exception())
@@ -31,6 +32,7 @@ def test_a_timeout_says_which_thread_holds_the_lock(client):
             client.lock_all(["said/free", "said/own"], timeout=0)
 
 
+@pytest.mark.usefixtures("patient")
 def test_a_timeout_says_that_another_task_holds_the_lock(agent):
     async def main():
         async with raftlock.AsyncClient(agent.socket) as aio, aio.lock("said/task", timeout=30):

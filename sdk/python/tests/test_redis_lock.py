@@ -122,6 +122,7 @@ def test_timedeltas(client):
         assert client.get(lock.name).ttl == 120
 
 
+@pytest.mark.usefixtures("patient")
 def test_a_short_wait(client, timeout):
     with Lock(client, "redis/1ms", timeout=timeout, blocking_timeout=0.001) as lock:
         assert not lock.acquire()
@@ -135,6 +136,7 @@ def test_nesting_does_not_wait_for_ever(client):
         assert lock.owned()
 
 
+@pytest.mark.usefixtures("patient")
 def test_block(client, timeout):
     with Lock(client, "redis/block", timeout=timeout, blocking_timeout=30) as lock:
         assert lock.owned()
@@ -189,6 +191,7 @@ def test_waiting_goes_on_when_the_agent_ends_it(client, monkeypatch):
     lock.release()
 
 
+@pytest.mark.usefixtures("patient")
 def test_an_answer_that_is_lost(client, monkeypatch):
     """The lock was granted, and nobody knows it. It must not stay taken for its whole timeout."""
     acquire = client.acquire
@@ -427,6 +430,7 @@ def test_a_cancelled_task_leaves_the_queue(agent, client, timeout):
     run_async(agent, "redis/cancelled", timeout, main)
 
 
+@pytest.mark.usefixtures("patient")
 def test_a_grant_for_a_cancelled_task_is_released(agent, client):
     async def main(lock):
         waiter = asyncio.create_task(lock.acquire(blocking=False))

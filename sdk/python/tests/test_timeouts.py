@@ -101,6 +101,7 @@ def test_a_release_without_a_limit_on_a_suspended_host():
         c.session.wait = c.world.wait
 
 
+@pytest.mark.usefixtures("patient")
 def test_a_timeout_names_the_holder(agent, client):
     with raftlock.Client(agent.socket) as other, other.lock("named", timeout=30) as held:
         for timeout in (0, 0.05):

@@ -46,6 +46,7 @@ def test_lock(coordinator, client):
 
 
 @pytest.mark.parametrize("same", [True, False], ids=["one coordinator", "two coordinators"])
+@pytest.mark.usefixtures("patient")
 def test_two_locks_with_one_name(coordinator, another, same):
     one = coordinator.get_lock(b"tooz/b")
     two = (coordinator if same else another).get_lock(b"tooz/b")
@@ -124,6 +125,7 @@ def test_errors_are_those_of_tooz(agent, coordinator):
 
 
 @pytest.mark.parametrize("wait", ["0.01", "10ms", "0", 0, timedelta(milliseconds=10)])
+@pytest.mark.usefixtures("patient")
 def test_ways_to_give_a_wait(coordinator, wait):
     with coordinator.get_lock(b"tooz/wait")(blocking=wait):
         other = coordinator.get_lock("tooz/wait")
