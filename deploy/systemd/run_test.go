@@ -2,6 +2,7 @@ package systemd
 
 import (
 	"fmt"
+	"syscall"
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/needs"
@@ -16,6 +17,11 @@ func TestStoppedUnitsJobGetsOneSIGTERM(t *testing.T) {
 	}
 	needs.Programs(t, needs.Systemd...)
 	h := boot(t)
+	// The runner expects systemd to signal all processes within 50 ms, so other tests must not take
+	// the CPU from it. The unit inherits the priority.
+	if err := syscall.Setpriority(syscall.PRIO_PROCESS, h.pid, -20); err != nil {
+		t.Logf("raise the priority of systemd: %v", err)
+	}
 	// After a SIGTERM, the job waits some time for another one, and then dies of the signal.
 	const job = `trap 'echo TERM >> /run/signals' TERM; : > /run/signals
 until [ -s /run/signals ]; do sleep 0.01 & wait; done
