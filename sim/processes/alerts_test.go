@@ -24,16 +24,31 @@ const (
 // says waits until raftlock status prints all these texts at the agent.
 func (a *agent) says(t testing.TB, texts ...string) {
 	t.Helper()
-	until(t, alertTime, fmt.Sprintf("status at %s says %q", a.name, texts), func() error {
-		p := a.types(t, "status")
-		_ = p.cmd.Wait() // the texts say more than the exit status
-		out := p.out.String()
-		if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }) {
-			pass(300 * time.Millisecond)
-			return fmt.Errorf("it says\n%s%s", out, &p.errors)
+	until(t, alertTime, "status at "+a.name, func() error { return a.saysNow(t, texts...) })
+}
+
+func (a *agent) saysNow(t testing.TB, texts ...string) error {
+	t.Helper()
+	p := a.types(t, "status")
+	_ = p.cmd.Wait() // the texts say more than the exit status
+	out := p.out.String()
+	if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }) {
+		pass(300 * time.Millisecond)
+		return fmt.Errorf("want %q, but it says\n%s%s", texts, out, &p.errors)
+	}
+	t.Logf("status at %s:\n%s", a.name, out)
+	return nil
+}
+
+// whoeverLeads waits until check succeeds for two voters, one of which leads. On a busy machine they
+// may swap their roles at any time.
+func whoeverLeads(t testing.TB, one, other *agent, what string, check func(leader, follower *agent) error) {
+	t.Helper()
+	until(t, alertTime, what, func() error {
+		if statusOf(t, one).LeaderName == other.name {
+			return check(other, one)
 		}
-		t.Logf("status at %s:\n%s", a.name, out)
-		return nil
+		return check(one, other)
 	})
 }
 
@@ -59,7 +74,9 @@ func TestAlertsForFirewalls(t *testing.T) {
 		out := rule{protocol: "tcp", port: 7950, direction: "out", action: action}
 		liftVoter, liftForwarder := r.voters[0].block(t, out), forwarder.block(t, out)
 		p.fires(noLocks+r.voters[0].name, noLocks+forwarder.name, voterMissing+r.voters[0].name)
-		r.voters[0].says(t, "healthy:  no: ", "cannot connect to the leader "+r.leader.name+" at "+peerPort(r.leader))
+		whoeverLeads(t, r.leader, r.voters[1], "status at the voter", func(leader, _ *agent) error {
+			return r.voters[0].saysNow(t, "healthy:  no: ", "cannot connect to the leader "+leader.name+" at "+peerPort(leader))
+		})
 		forwarder.says(t, "healthy:  no: no quorum; this agent gets no answer from agent1 at "+peerPort(c.agents[0]))
 		r.leader.says(t, r.voters[0].name+" answers the leader, but has no connection to it")
 		liftVoter()
@@ -77,8 +94,13 @@ func TestAlertsForFirewalls(t *testing.T) {
 	}
 	p.fires(noLocks+cut.name, voterMissing+cut.name)
 	cut.says(t, "healthy:  no: ")
-	r.leader.says(t, "healthy:  degraded", cut.name, deaf.name+" answers the leader, but gossip does not hear it")
-	p.fires(hasProblem + deaf.name + " gossip")
+	// Gossip fails in both directions, so it does not matter which of the two has the rules.
+	whoeverLeads(t, r.leader, deaf, "status at the leader", func(leader, follower *agent) error {
+		return leader.saysNow(t, "healthy:  degraded", cut.name, follower.name+" answers the leader, but gossip does not hear it")
+	})
+	whoeverLeads(t, r.leader, deaf, "an alert for the follower", func(_, follower *agent) error {
+		return p.firesNow(hasProblem + follower.name + " gossip")
+	})
 }
 
 func TestAlertForBlockedUDP(t *testing.T) {
@@ -156,6 +178,9 @@ func freezeDisks(t *testing.T, c *cluster, p *prometheus) {
 	p.fires(hasProblem+one.name+" disk", voterMissing+one.name)
 	other.says(t, "1 of 3 voters missing: "+one.name, "the disk of "+one.name+" hangs")
 
+	if statusOf(t, other).LeaderName == other.name { // a busy machine has caused an election
+		r.leader, other = other, r.leader
+	}
 	other.cage.frozen.Store(true)
 	p.fires(noLocks + r.leader.name)
 	r.leader.says(t, "healthy:  no: ", "the disk of "+other.name+" hangs")
@@ -187,7 +212,8 @@ func TestAlertsForStrayHostsButNotForRestarts(t *testing.T) {
 	}
 	pass(2 * time.Second) // for a scrape of the last agent
 	p.calm()
-	if fired, err := p.query(`last_over_time(ALERTS{alertstate="firing"}[1h]) or ALERTS`); err != nil || len(fired) > 0 {
+	// RaftLockAcquiresFail takes too long to fire. Other alerts may be pending, as after one slow commit.
+	if fired, err := p.query(`last_over_time(ALERTS{alertstate="firing"}[1h]) or ALERTS{alertname="RaftLockAcquiresFail"}`); err != nil || len(fired) > 0 {
 		t.Errorf("a rolling restart has fired %q, %v", fired, err)
 	}
 

@@ -23,6 +23,8 @@ const (
 	formTime = 30 * time.Second
 	// askTime is how long a test waits for an agent's answer to one question.
 	askTime = 3 * time.Second
+	// readTime is how long it waits for an answer that it may not ask for again. It covers an election.
+	readTime = 15 * time.Second
 	// logTail is how much of each agent's log a failed test prints.
 	logTail = 6 << 10
 )
@@ -267,7 +269,7 @@ func (a *agent) status() (raftlock.Status, error) {
 }
 
 func (a *agent) get(lock string) (raftlock.LockInfo, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), askTime)
+	ctx, cancel := context.WithTimeout(context.Background(), readTime)
 	defer cancel()
 	return a.client.Get(ctx, lock)
 }
@@ -275,7 +277,7 @@ func (a *agent) get(lock string) (raftlock.LockInfo, error) {
 // list returns all locks whose names begin with prefix, and the log index of the last
 // page read.
 func (a *agent) list(prefix string) (map[string]raftlock.LockInfo, uint64, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*askTime)
+	ctx, cancel := context.WithTimeout(context.Background(), readTime)
 	defer cancel()
 	out, after := map[string]raftlock.LockInfo{}, ""
 	for {

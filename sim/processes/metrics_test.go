@@ -28,7 +28,7 @@ type scraped map[string]float64
 
 // http sends an HTTP request to the agent's application socket.
 func (a *agent) http(method, path, body string) (text string, status int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), askTime)
+	ctx, cancel := context.WithTimeout(context.Background(), readTime)
 	defer cancel()
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", a.socket)
@@ -161,7 +161,7 @@ func TestMetricsOfACluster(t *testing.T) {
 		`lock_release_total{how="session_ended"}`: 1, active: -1, "raftlock_sessions": -1,
 	}})
 	plainThroughTwo(c, at, r.voters[0])
-	raftNumbers(c, r)
+	raftNumbers(c, c.roles()) // a busy machine may have caused an election
 }
 
 const (

@@ -362,15 +362,16 @@ func TestLimitsOfAUser(t *testing.T) {
 		return nil
 	})
 	// One curl sends many requests, faster than the limit of one per second allows.
+	began := clock()
 	many, err := exec.Command("curl", "--silent", "--unix-socket", a.socket, "--output", "/dev/null",
 		"--write-out", "%{http_code} %header{retry-after}\n", fmt.Sprintf("http://localhost/locks/other[1-%d]", 3*burst)).Output()
 	must(t, err)
 	if !strings.Contains(string(many), "404 \n") || !strings.Contains(string(many), "429 1\n") {
 		t.Fatalf("%d requests were answered:\n%.200s", 3*burst, many)
 	}
-	// One request a second is still allowed, and this may be the one.
+	// One request is still allowed for each second that has passed.
 	refused, release, reason := a.post("acquire", `{"key":"limit","owner":"me","ttl":"5m"}`), 409, "NOT_HELD"
-	if refused.Status == 200 {
+	for allowed := 0; refused.Status == 200 && allowed <= int((clock()-began)/time.Second); allowed++ {
 		release, reason = 200, ""
 		refused = a.post("acquire", `{"key":"limit","owner":"me","ttl":"5m"}`)
 	}

@@ -121,13 +121,15 @@ func (p *prometheus) query(expr string) (found []string, err error) {
 // fires waits until all these alerts fire at once.
 func (p *prometheus) fires(alerts ...string) {
 	p.t.Helper()
-	until(p.t, alertTime, fmt.Sprintf("%q fire", alerts), func() error {
-		firing, err := p.query(`ALERTS{alertstate="firing"}`)
-		if err == nil && slices.ContainsFunc(alerts, func(alert string) bool { return !slices.Contains(firing, alert) }) {
-			err = fmt.Errorf("these do: %q", firing)
-		}
-		return err
-	})
+	until(p.t, alertTime, "alerts fire", func() error { return p.firesNow(alerts...) })
+}
+
+func (p *prometheus) firesNow(alerts ...string) error {
+	firing, err := p.query(`ALERTS{alertstate="firing"}`)
+	if err == nil && slices.ContainsFunc(alerts, func(alert string) bool { return !slices.Contains(firing, alert) }) {
+		err = fmt.Errorf("want %q, but these fire: %q", alerts, firing)
+	}
+	return err
 }
 
 // calm waits until no alert fires or is about to, except for those that look back in time.

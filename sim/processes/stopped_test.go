@@ -28,8 +28,9 @@ func TestStoppedHolder(t *testing.T) {
 func stopHolder(c *cluster, name string, ttl time.Duration) time.Duration {
 	t, r := c.t, c.roles()
 	t.Helper()
+	term := statusOf(t, r.leader).Term
+	next := r.voters[0].application().open(longTTL)
 	holder := r.others[0].application().open(ttl)
-	next := r.voters[0].application().open(ttl)
 	first := holder.lock(name)
 	holder.must(order{Do: "watch", Lock: name})
 	granted := next.wait(name, 1)
@@ -41,7 +42,8 @@ func stopHolder(c *cluster, name string, ttl time.Duration) time.Duration {
 	if second.Token <= first.Token {
 		t.Errorf("token %d after %d", second.Token, first.Token)
 	}
-	if limit := 135*ttl/100 + slack; took > limit {
+	// The promise allows for a commit, and slack is too short for one that waits for an election.
+	if limit := 135*ttl/100 + slack; took > limit && statusOf(t, r.voters[0]).Term == term {
 		t.Errorf("granted %s after the stop; %s is the limit", took, limit)
 	}
 	holder.proc.signal(t, unix.SIGCONT)
