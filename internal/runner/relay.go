@@ -60,6 +60,11 @@ func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *li
 		for _, s := range gathered {
 			since := first.Add(-sameWithin)
 			toGroup := w.saw(s).After(since) && own[s].After(since)
+			// SIGCONT discards a pending SIGTSTP, so after a quick "fg" the witness may have missed
+			// Ctrl-Z. If the job were suspended now, nothing would continue it.
+			if s == syscall.SIGTSTP && !toGroup && w.saw(syscall.SIGCONT).After(since) {
+				continue
+			}
 			warden.send(order{Forward: s, SentToGroup: toGroup})
 			// After Ctrl-Z, suspend this process too, because the shell waits for it to stop. Skip
 			// that if SIGCONT ("fg") has already arrived.
