@@ -250,16 +250,22 @@ func TestGreedyConnectionIsClosed(t *testing.T) {
 func TestClosedConnectionIsToldWhy(t *testing.T) {
 	s := startLimited(t, 2<<20)
 	f := dialFrames(t, s.Server)
-	_ = f.WritePing(false, [8]byte{})
-	for { // after its answer to the ping, the server writes nothing else
-		frame, err := f.ReadFrame()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if frame.Header().Type == http2.FramePing {
-			break
+	acknowledged := func(kind http2.FrameType) {
+		for {
+			frame, err := f.ReadFrame()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if h := frame.Header(); h.Type == kind && h.Flags.Has(http2.FlagSettingsAck) { // pings use the same flag
+				return
+			}
 		}
 	}
+	// The server gives no reason while it is writing. The ping's answer is its last write, and the
+	// ping is counted until that write has returned.
+	acknowledged(http2.FrameSettings)
+	_ = f.WritePing(false, [8]byte{})
+	acknowledged(http2.FramePing)
 	s.until("idle", func(used int64) bool { return used == 0 })
 	f.begin(api.RaftLock_Get_FullMethodName, "grpc-encoding", gzip.Name)
 	frame, err := f.ReadFrame()

@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
+	"io"
 	"regexp"
 	"strings"
 	"syscall"
@@ -11,7 +14,7 @@ import (
 )
 
 func TestBenchPrintsAFigureALine(t *testing.T) {
-	_, socket := startAgent(t)
+	a, socket := startAgent(t)
 	latencies := `p50 [\d.]+ms, p90 [\d.]+ms, p99 [\d.]+ms, max [\d.]+ms\n`
 	for _, c := range []struct {
 		name string
@@ -27,10 +30,18 @@ func TestBenchPrintsAFigureALine(t *testing.T) {
 			if code != 0 || errs != "" || !regexp.MustCompile(c.want).MatchString(out) {
 				t.Errorf("%d, %q, %q", code, out, errs)
 			}
+			// A busy host may do nothing in 100ms, so this run ends when some work is done.
+			ctx, stop := context.WithCancel(patient(t))
+			before := len(a.Events())
+			go func() {
+				defer stop()
+				_ = a.Await(ctx, func(events []string) bool { return len(events) > before+50 })
+			}()
+			var report bytes.Buffer
+			execute(ctx, append([]string{"bench", "--duration", "1h", "--socket", socket, "--json"}, c.args...), &report, io.Discard)
 			var r benchmark.Report
-			_, out, _ = typed(append([]string{"bench", "--duration", "100ms", "--socket", socket, "--json"}, c.args...)...)
-			if err := json.Unmarshal([]byte(out), &r); err != nil || r.Workers != 3 || r.Pairs == 0 || r.Acquire.Max == 0 {
-				t.Errorf("%v: %s", err, out)
+			if err := json.Unmarshal(report.Bytes(), &r); err != nil || r.Workers != 3 || r.Pairs == 0 || r.Acquire.Max == 0 {
+				t.Errorf("%v: %s", err, &report)
 			}
 		})
 	}

@@ -52,7 +52,7 @@ var comparisons = []comparison{
 	{name: "a child in the background", script: `lock sh -c '(sleep 0.3; echo child) &'; lock echo next`, want: "child|next"},
 	{name: "nohup", script: `(trap '' HUP; exec lock bash -c 'touch began; await end; echo survived') & await began; kill -HUP $!; touch end; wait $!; echo $?`,
 		want: "survived|0"},
-	{name: "timeout around it", script: `timeout 60 lock sh -c "$idle" & await began; kill -ALRM $!; wait $!; echo $?; lock echo free`, want: "began|124|free"},
+	{name: "timeout around it", script: `timeout 60 lock sh -c "$idle" & await began; state $! S; kill -ALRM $!; wait $!; echo $?; lock echo free`, want: "began|124|free"},
 	{name: "timeout inside", script: `lock timeout 0.05 sleep 60; echo $?`, want: "124"},
 	{name: "TERM to the job", script: `set -m; lock sh -c "$idle" & await began; kill %1; wait $!; echo $?; lock echo free`, want: "began|143|free"},
 	{name: "KILL to the job", script: `set -m; lock sh -c "$idle" & await began; kill -KILL %1; wait $!; echo $?; lock echo free`, want: "began|137|free"},
@@ -86,7 +86,7 @@ var comparisons = []comparison{
 	{name: "a shell with job control", terminal: true, script: `lock bash -mc 'echo ready; head -1; true'; read y; echo "shell got $y"`,
 		keys: []string{"ready", "a\n", "a", "b\n"}, want: "ready|a|shell got b"},
 
-	{name: "TERM to the wrapper", script: `lock bash -c 'trap "echo told; exit 7" TERM; touch began; await end; echo untold' 2> /dev/null &
+	{name: "TERM to the wrapper", script: `lock bash -c 'trap "echo told; exit 7" TERM; touch began; until [ -e end ]; do sleep 0.01; done; echo untold' 2> /dev/null &
 		await began; kill $!; wait $!; s=$?; touch end; lock echo $s`,
 		want: "told|7", flock: "untold|143", difference: "a signal to the wrapper alone"},
 	{name: "KILL to the wrapper", script: `lock bash -c 'touch began; await end; echo survived' & await began; kill -KILL $!; wait $!; s=$?

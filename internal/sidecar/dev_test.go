@@ -44,8 +44,8 @@ func TestDevIsQuietAndHelpsASecondOne(t *testing.T) {
 	}
 	a.stops()
 	text, err := os.ReadFile(log.Name())
-	// If the host stands still for a second, the agent says so.
-	text = regexp.MustCompile(`(?m)^.* msg="the leader was paused; extended all leases by the gap" .*\n`).ReplaceAll(text, nil)
+	// If the host or its disk stands still, the agent says so.
+	text = regexp.MustCompile(`(?m)^.* msg="(the leader was paused;|the disk hangs:) .*\n`).ReplaceAll(text, nil)
 	if err != nil || !strings.HasPrefix(string(text), "A RaftLock of one host") || strings.Contains(string(text), "level=") {
 		t.Errorf("%v, it says:\n%s", err, text)
 	}

@@ -252,10 +252,18 @@ func TestHangupOpensTheLogFileAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.signal(unix.SIGHUP)
+	over := time.After(inTime)
+	for text := []byte(nil); !strings.Contains(string(text), "log file opened again"); text, err = os.ReadFile(path) {
+		select {
+		case <-over:
+			t.Fatalf("the new file: %v\n%s", err, text)
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
 	a.serves()
 	a.stops()
 	text, err := os.ReadFile(path)
-	if err != nil || !strings.Contains(string(text), "log file opened again") || !strings.Contains(string(text), "msg=stopped") {
+	if err != nil || !strings.Contains(string(text), "msg=stopped") {
 		t.Errorf("the new file: %v\n%s", err, text)
 	}
 }

@@ -12,9 +12,9 @@ func TestPageInBrowser(t *testing.T) {
 	browser.Needed(t)
 	s, demo, _ := serve(t)
 	demo.turn = 500 * time.Millisecond
-	end := demo.begin()
-	defer end()
 	p := browser.Open(t, s.Link())
+	end := demo.begin() // only now, because the logbook shows its first entry for just a few seconds
+	defer end()
 	host := func(n string) string { return "#hosts li:nth-child(" + n + ")" }
 
 	p.Sees("h1", "Only one")
