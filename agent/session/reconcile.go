@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -41,8 +42,7 @@ func (s *session) sync() {
 		}
 		return
 	}
-	// Send cancels before the reconcile, which omits cancelled acquires. The cluster treats an
-	// omitted hold as released, and would keep the unused lock for its minimum hold time.
+	// Send cancels before the reconcile, so that its answer reports no hold that is about to end.
 	cancels, others := s.repeatedKeys(), []repeatedKey(nil)
 	if i := slices.IndexFunc(cancels, func(k repeatedKey) bool { return k.kind != repeatCancel }); i >= 0 {
 		cancels, others = cancels[:i], cancels[i:]
@@ -50,12 +50,7 @@ func (s *session) sync() {
 	if !s.sendRepeated(cancels) {
 		return
 	}
-	var named []*command.Belief
-	for _, seq := range s.sequences() {
-		if e := s.entries[seq]; !e.lost {
-			named = append(named, &command.Belief{Seq: seq, Token: e.token})
-		}
-	}
+	named := s.beliefs(cancels)
 	commands := []*command.Command{{Kind: &command.Command_Reconcile{Reconcile: &command.Reconcile{Next: s.next, Named: named}}}}
 	if len(named) > command.PageNamedMax && !s.host.up.noPages {
 		commands = pages(s.next, named)
@@ -68,6 +63,25 @@ func (s *session) sync() {
 		s.propose(c, pending{what: proposeReconcile, comparison: x})
 	}
 	s.sendRepeated(others)
+}
+
+// beliefs returns the requests that a reconcile names, in ascending order. They include those that
+// are being cancelled: a full queue may refuse the cancel, and the cluster would then treat the
+// omitted hold as released, and keep the unused lock for its minimum hold time.
+func (s *session) beliefs(cancels []repeatedKey) (named []*command.Belief) {
+	for seq, e := range s.entries {
+		if !e.lost {
+			named = append(named, &command.Belief{Seq: seq, Token: e.token})
+		}
+	}
+	for _, k := range cancels {
+		// Without pages they might not fit, and such a cluster has no minimum hold times.
+		if s.entries[k.seq] == nil && k.seq < s.next && !s.host.up.noPages {
+			named = append(named, &command.Belief{Seq: k.seq})
+		}
+	}
+	slices.SortFunc(named, func(a, b *command.Belief) int { return cmp.Compare(a.Seq, b.Seq) })
+	return named
 }
 
 // comparison is a reconcile in progress. A session with many locks needs several commands for it.

@@ -5,6 +5,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -35,8 +36,7 @@ func TestConversionIsAnsweredOnce(t *testing.T) {
 }
 
 // An acquire is cancelled while there is no link. On the next link, the cancel has to come before
-// the list that does not name the acquire: a list keeps a lock for its minimum time, and a cancel
-// frees it.
+// the list, whose answer could report a hold that is about to end.
 func TestCancelComesBeforeTheList(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.shares()
@@ -50,6 +50,27 @@ func TestCancelComesBeforeTheList(t *testing.T) {
 			if p.Command.GetCancel() != nil {
 				return
 			}
+		}
+	})
+}
+
+// The leader's queue can be full for a cancel, and have room for the list that follows it.
+func TestListNamesAnAcquireUntilItsCancelIsApplied(t *testing.T) {
+	holdersSide(t, func(t *testing.T, s *side) {
+		a := s.shares()
+		s.holds(a, 3, "y", 6)
+		a.cancel(2)
+		s.relink()
+		all := s.proposals()
+		if named := command.PageOf(all[1].Command).GetNamed(); len(named) != 2 || named[0].Seq != 2 || named[1].Seq != 3 {
+			t.Fatalf("the list names %v, want 2 and 3", named)
+		}
+		s.down(&link.Down{Frame: &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{Id: all[0].Id, Outcome: linkpb.Proposed_OUTCOME_QUEUE_FULL}}})
+		s.applied(all[1], &command.Result{Standings: []*command.Standing{heldStanding(2, "x", 5), heldStanding(3, "y", 6)}})
+		s.h.Tick()
+		s.applied(s.proposals()[0], &command.Result{})
+		if heard := a.heard(); len(heard) != 1 || heard[0].GetAnswer().GetReason() != api.Reason_REASON_CANCELLED {
+			t.Errorf("heard %v, want only the answer to the cancel", heard)
 		}
 	})
 }
