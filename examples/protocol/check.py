@@ -4,6 +4,7 @@ import os
 import signal
 import socket
 from typing import Any
+from unittest import mock
 
 from client import LockError, Session
 
@@ -21,6 +22,12 @@ def refusal(name: str, options: dict[str, Any], timeout: float = 60) -> str:
     return "granted"
 
 
+def time_out_at_grant(_: float) -> bool:
+    while not theirs.locks[theirs.last_id].token:
+        wait()
+    return False
+
+
 first = ours.lock("exclusive", {"priority": 1, "metadata": {"job": "report"}})
 assert refusal("exclusive", {"try": True}) == "HELD"
 assert refusal("exclusive", {}, timeout=0.05) == "TIMEOUT"
@@ -36,6 +43,12 @@ assert [each.lock("permits", {"permits": 2}).permit for each in (ours, theirs)] 
 ours.lock("hourly", {"hold_at_least_ms": 3_600_000}).unlock()
 ours.lock("later")  # granted after that unlock was applied
 assert refusal("hourly", {"try": True}) == "HELD"
+
+# A wait that times out just before its grant starts no minimum time.
+wait = theirs.changed.wait
+with mock.patch.object(theirs.changed, "wait", time_out_at_grant):
+    assert refusal("crossed", {"hold_at_least_ms": 3_600_000}) == "TIMEOUT"
+assert refusal("crossed", {}) == "granted"
 
 # A child has none of its parent's locks. Its own are free when it dies, long before their TTL ends.
 parents = ours.lock("parent")

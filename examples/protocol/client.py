@@ -74,6 +74,7 @@ class Session:
                         if not self.changed.wait(give_up - time.monotonic()):
                             raise LockError("TIMEOUT", f"{name} was not granted in {timeout} s")
                 except BaseException:
+                    lock.token = 0  # 7: the grant may have come after the timeout
                     lock.unlock()
                     raise
                 if lock.token:
