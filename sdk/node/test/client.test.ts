@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { Client, type LockOptions } from 'raftlock';
 
 const raftlock = (...args: string[]) => execFileSync('raftlock', args, { encoding: 'utf8' });
@@ -125,6 +126,7 @@ test('the holder hears when it is asked, and when the lock is revoked', async ()
 test('errors name the cause', async () => {
   const socket = `${process.env.RAFTLOCK_SOCKET}.node`;
   await using client = new Client({ socket });
+  await client.connect(1).catch(() => setImmediate()); // after a pause, a timeout could come before the first error
   await assert.rejects(client.tryLock('a', { timeoutMs: 300 }), { reason: 'TIMEOUT', message: /\.node: ENOENT/ });
   await assert.rejects(client.connect(300), { reason: 'TIMEOUT', message: /^no session in 300 ms: .*ENOENT/ });
   const old = net.createServer((peer) => peer.end('HTTP/1.1 400 Bad Request\r\n').on('error', () => {}));

@@ -236,15 +236,24 @@ class ClientTest {
     String socket = System.getenv("RAFTLOCK_SOCKET") + ".java";
     try (Client lonely = new Client(socket, HOUR);
         ServerSocketChannel old = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-      LockOptions brief = new LockOptions().timeout(Duration.ofSeconds(2));
+      LockOptions brief = new LockOptions().timeout(Duration.ofMillis(50));
+      String first;
+      do { // until the client has tried to connect
+        first = assertThrows(RaftLockException.class, () -> lonely.lock("a", brief)).getMessage();
+      } while (first.contains("the agent has not answered"));
       assertFails("TIMEOUT", "cannot reach the agent at " + socket, () -> lonely.lock("a", brief));
       assertFails("TIMEOUT", "session: not granted", () -> lonely.connect(Duration.ofMillis(1)));
       old.bind(UnixDomainSocketAddress.of(socket));
-      Future<?> call =
-          threads.submit(() -> assertFails("UNSUPPORTED", "0.3.0", () -> lonely.lock("a")));
-      try (SocketChannel peer = old.accept()) {
+      threads.submit(() -> answerAsOldAgent(old));
+      assertFails("UNSUPPORTED", "0.3.0", () -> lonely.lock("a"));
+    }
+  }
+
+  // It answers every connection, because the first may still be that of an earlier call.
+  private static Void answerAsOldAgent(ServerSocketChannel server) throws Exception {
+    while (true) {
+      try (SocketChannel peer = server.accept()) {
         peer.write(UTF_8.encode("HTTP/1.1 400 Bad Request\r\n"));
-        call.get();
       }
     }
   }
