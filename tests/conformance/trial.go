@@ -218,10 +218,10 @@ func (t *trial) waitBehindRival(name string) *raftlock.Lock {
 // reconnect breaks the connection of an open session, and checks the hello that follows.
 // It must list every id so far, so none may be gone yet.
 func (t *trial) reconnect() message {
-	first, locks := t.proxy.seen("hello")[0], t.proxy.seen("lock")
+	hellos, locks := t.proxy.seen("hello"), t.proxy.seen("lock")
 	t.proxy.cut()
 	hello := t.message(dutyResume, "the client does not say hello after a break", "hello")
-	if hello.Key != first.Key {
+	if hello.Key != hellos[len(hellos)-1].Key { // an earlier hello may have had no welcome
 		t.fail(dutyIDs, "the client changed its key after the first welcome")
 	}
 	for _, l := range locks {
