@@ -141,6 +141,9 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 	}
 	var out []*api.Node
 	for _, a := range seen {
+		if a.ServerID == "" {
+			a.ServerID = restarting(a, members.GetServers())
+		}
 		told := cmp.Or(raft[a.ServerID], others[a.ServerID])
 		n := &api.Node{
 			Name: a.Name, ServerId: a.ServerID, Address: a.Address, Alive: a.Alive,
@@ -182,6 +185,17 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ServerId, b.ServerId))
 	})
 	return out
+}
+
+// restarting returns the id of the Raft member with an agent's name and address, or "". A restarted
+// member gossips its id only after it has checked that no copy of it runs.
+func restarting(a Seen, members []*linkpb.RaftServer) string {
+	for _, m := range members {
+		if m.Name == a.Name && m.Address == a.Address {
+			return m.ServerId
+		}
+	}
+	return ""
 }
 
 func byID(servers []*linkpb.RaftServer) map[string]*linkpb.RaftServer {

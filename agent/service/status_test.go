@@ -73,6 +73,12 @@ func TestNodesJoinGossipAndRaft(t *testing.T) {
 	if got := rolesOf(nodes(twins, &linkpb.MembersAnswer{Servers: members[:2]}, "c", "1")); !slices.Equal(got, []string{"a ROLE_VOTER leads", "a ROLE_STANDBY"}) {
 		t.Errorf("two of one name: %q", got)
 	}
+	// Gossip lacks the server id of a member that has just restarted. A copy of it has another address.
+	restarted := []Seen{{Name: "b", Address: "b:1", ClusterID: "c", Alive: true}, {Name: "b", Address: "copy:1", ClusterID: "c", Alive: true}}
+	told = &linkpb.MembersAnswer{Servers: []*linkpb.RaftServer{{ServerId: "2", Name: "b", Address: "b:1"}}}
+	if got := rolesOf(nodes(restarted, told, "c", "1")); !slices.Equal(got, []string{"b ROLE_FORWARDER", "b ROLE_STANDBY"}) {
+		t.Errorf("after a restart: %q", got)
+	}
 	if got := []uint32{quorum(nil), quorum(members), quorum(append(members, &linkpb.RaftServer{Voter: true}))}; !slices.Equal(got, []uint32{0, 2, 2}) {
 		t.Errorf("quorums %v", got)
 	}

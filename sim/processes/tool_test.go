@@ -3,6 +3,7 @@ package processes
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os/exec"
 	"strconv"
@@ -100,24 +101,31 @@ func TestInterruptedScriptLeavesTheQueue(t *testing.T) {
 func TestMembersAreListed(t *testing.T) {
 	c := usual(t)
 	for _, a := range c.agents {
-		lines := strings.Split(strings.TrimSpace(a.types(t, "members").exits(0)), "\n")
-		leaders, voters := 0, 0
-		for _, line := range lines[1:] {
-			cells := strings.Fields(line)
-			if len(cells) != 6 || cells[4] != "yes" {
-				t.Errorf("%s lists %q", a.name, line)
-				continue
+		// An earlier test may have restarted an agent, and gossip takes time to spread that.
+		until(t, 2*formTime, a.name+" lists all agents", func() error {
+			said := a.types(t, "members").exits(0)
+			lines := strings.Split(strings.TrimSpace(said), "\n")[1:]
+			alive, leaders, voters := 0, 0, 0
+			for _, line := range lines {
+				cells := strings.Fields(line)
+				if len(cells) != 6 {
+					t.Fatalf("%s lists %q", a.name, line)
+				}
+				if cells[1] == "voter" {
+					voters++
+				}
+				if cells[2] == "leader" {
+					leaders++
+				}
+				if cells[4] == "yes" {
+					alive++
+				}
 			}
-			if cells[1] == "voter" {
-				voters++
+			if len(lines) != len(c.agents) || alive != len(lines) || leaders != 1 || voters != 5 {
+				return errors.New(said)
 			}
-			if cells[2] == "leader" {
-				leaders++
-			}
-		}
-		if len(lines) != len(c.agents)+1 || leaders != 1 || voters != 5 {
-			t.Errorf("%s lists %d leaders and %d voters: %q", a.name, leaders, voters, lines)
-		}
+			return nil
+		})
 	}
 }
 
