@@ -30,6 +30,7 @@ type votesLog struct {
 	term     uint64
 	voteTerm uint64
 	role     string
+	members  []byte // the last configuration that was logged
 }
 
 // The roles of a member.
@@ -111,6 +112,13 @@ func (w *votesLog) storedEntries(logs []*raft.Log) {
 }
 
 func (w *votesLog) storedMembers(l *raft.Log) {
+	w.mu.Lock()
+	same := bytes.Equal(l.Data, w.members) // the leader rewrites the configuration as a no-op entry
+	w.members = bytes.Clone(l.Data)
+	w.mu.Unlock()
+	if same {
+		return
+	}
 	var voters, standbys []string
 	role := roleForwarder
 	for _, s := range raft.DecodeConfiguration(l.Data).Servers {
