@@ -357,11 +357,9 @@ func TestSilentConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sockets := newTransport(t.Context(), new(memberlist.NetTransport), p)
-		defer sockets.Shutdown()
 		near, far := net.Pipe()
 		began := time.Now()
-		go sockets.accept(near)
+		go newTransport(t.Context(), sockets{}, p).accept(near)
 		_, err = far.Read(make([]byte, 1))
 		if took := time.Since(began); err != io.EOF || took != acceptTimeout {
 			t.Errorf("closed after %s with %v", took, err)

@@ -42,12 +42,13 @@ func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf,
 			return nil, nil, fmt.Errorf("resolve the gossip address to advertise: %w: change --advertise", err)
 		}
 	}
-	logger := newSerfLogger(p.cfg.Log)
-	sockets, err := listen(ctx, bind.String(), p.cfg.Port, p, logger)
+	port, err := listen(bind, p.cfg.Port)
 	if err != nil {
 		return nil, nil, err
 	}
-	at := netip.AddrPortFrom(advertise, uint16(sockets.port()))
+	sockets := newTransport(ctx, port, p)
+	sockets.start()
+	at := netip.AddrPortFrom(advertise, uint16(port.port()))
 
 	p.mu.Lock()
 	p.self.gossip, p.self.card.started = at, time.Now().UnixMilli()
@@ -55,6 +56,8 @@ func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf,
 	p.mu.Unlock()
 	report()
 
+	logger := newSerfLogger(p.cfg.Log)
+	logger.SetOutput(udpFilter{p, logger.Writer()}) // memberlist reports blocked UDP only in its log
 	c := p.serfConfig(at)
 	c.EventCh, c.Logger = events, logger
 	c.MemberlistConfig.Logger = logger

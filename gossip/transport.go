@@ -2,10 +2,9 @@ package gossip
 
 import (
 	"context"
-	"fmt"
-	"log"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -24,19 +23,16 @@ const (
 	acceptTimeout = 5 * time.Second
 	// undecidedMax is the maximum number of connections that have not authenticated yet.
 	undecidedMax = 128
-	// bindTries is how many random ports are tried. The port must be free for both UDP and
-	// TCP.
-	bindTries = 10
 )
 
-// transport wraps memberlist's network transport with the Guard's authentication and encryption.
+// transport is memberlist's network: the sockets, with the Guard's authentication and encryption.
 //
 // Outgoing connections are closed when Run's context ends, so that a hung peer cannot delay
 // shutdown.
 //
 // Danger: its methods must not call Serf or memberlist, which may hold a lock.
 type transport struct {
-	sockets *memberlist.NetTransport
+	sockets sockets
 	guard   Guard
 	// isStranger reports whether an error means that the other side answered, but does not
 	// belong to this cluster.
@@ -55,50 +51,36 @@ type transport struct {
 	strangers sync.Map
 
 	shutdown sync.Once
-	// The channel closing is closed when Shutdown begins, and the channel closed once the sockets
-	// have shut down.
-	closing, closed chan struct{}
-	work            sync.WaitGroup
+	closing  chan struct{} // closed when Shutdown begins
+	work     sync.WaitGroup
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// listen opens the UDP and the TCP socket. Port 0 takes any free port. It also hooks logger, to
-// detect blocked UDP from memberlist's log lines.
-func listen(running context.Context, bind string, port int, p *Pool, logger *log.Logger) (*transport, error) {
-	logger.SetOutput(udpFilter{p, logger.Writer()})
-	tries := 1
-	if port == 0 {
-		tries = bindTries
-	}
-	var err error
-	for range tries {
-		var sockets *memberlist.NetTransport
-		sockets, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{bind}, BindPort: port, Logger: logger})
-		if err == nil {
-			return newTransport(running, sockets, p), nil
-		}
-	}
-	return nil, fmt.Errorf("%w on %s port %d (UDP and TCP): %v: the address must belong to this host and the port must be free: change --bind or --gossip-port", ErrListen, bind, port, err)
-}
-
-func newTransport(running context.Context, sockets *memberlist.NetTransport, p *Pool) *transport {
-	t := &transport{
+func newTransport(running context.Context, sockets sockets, p *Pool) *transport {
+	return &transport{
 		sockets: sockets, guard: p.guard, isStranger: p.isStranger, plaintext: p.getsPlaintext, log: p.log, running: running,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), undecided: undecided.New(undecidedMax),
-		closing: make(chan struct{}), closed: make(chan struct{}),
+		closing: make(chan struct{}),
 	}
-	t.work.Go(t.receivePackets)
-	t.work.Go(t.acceptStreams)
-	return t
 }
 
-// port returns the port of both sockets.
-func (t *transport) port() int { return t.sockets.GetAutoBindPort() }
+// start reads from the sockets until Shutdown.
+func (t *transport) start() {
+	t.work.Go(func() { t.sockets.readPackets(t.log, t.receive) })
+	t.work.Go(func() {
+		t.sockets.acceptStreams(t.log, func(c net.Conn) {
+			if t.undecided.Add(c) {
+				t.work.Go(func() { t.accept(c) })
+			}
+		})
+	})
+}
 
-// FinalAdvertiseAddr implements memberlist.Transport.
+// FinalAdvertiseAddr implements memberlist.Transport. The address is always configured.
 func (t *transport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
-	return t.sockets.FinalAdvertiseAddr(ip, port)
+	address, err := netip.ParseAddr(ip)
+	return address.AsSlice(), port, err
 }
 
 // WriteTo implements memberlist.Transport.
@@ -112,29 +94,23 @@ func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	if !t.plaintext(a.Name) {
 		b = t.guard.Seal(b)
 	}
-	return t.sockets.WriteToAddress(b, a)
+	return time.Now(), t.sockets.send(b, a.Addr)
 }
 
 // PacketCh implements memberlist.Transport.
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-func (t *transport) receivePackets() {
-	for {
-		select {
-		case p := <-t.sockets.PacketCh():
-			content, err := t.guard.Unseal(p.Buf)
-			if err != nil {
-				t.log.Debug("a packet is refused", slog.String(key.Address, p.From.String()), slog.Any(key.Error, err))
-				continue
-			}
-			p.Buf = content
-			select {
-			case t.packets <- p:
-			case <-t.closing:
-			}
-		case <-t.closed:
-			return
-		}
+// receive passes a packet on to memberlist, unless the Guard refuses it.
+func (t *transport) receive(p *memberlist.Packet) {
+	content, err := t.guard.Unseal(p.Buf)
+	if err != nil {
+		t.log.Debug("a packet is refused", slog.String(key.Address, p.From.String()), slog.Any(key.Error, err))
+		return
+	}
+	p.Buf = content
+	select {
+	case t.packets <- p:
+	case <-t.closing:
 	}
 }
 
@@ -175,19 +151,6 @@ func (t *transport) takeStranger(address string) error {
 // StreamCh implements memberlist.Transport.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
-func (t *transport) acceptStreams() {
-	for {
-		select {
-		case c := <-t.sockets.StreamCh():
-			if t.undecided.Add(c) {
-				t.work.Go(func() { t.accept(c) })
-			}
-		case <-t.closed:
-			return
-		}
-	}
-}
-
 // accept passes a connection on to memberlist as soon as the other side has proved that it
 // belongs to this cluster.
 func (t *transport) accept(c net.Conn) {
@@ -211,10 +174,7 @@ func (t *transport) Shutdown() (err error) {
 	t.shutdown.Do(func() {
 		close(t.closing)
 		t.undecided.Close()
-		// sockets.Shutdown blocks until pending packets and connections are read, so stop the
-		// readers only afterwards.
-		err = t.sockets.Shutdown()
-		close(t.closed)
+		err = t.sockets.close()
 		t.work.Wait()
 	})
 	return err
