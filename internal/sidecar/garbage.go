@@ -13,9 +13,10 @@ import (
 const (
 	// gcPercent is the default GOGC: half of Go's 100, to leave the host's memory to applications.
 	gcPercent = 50
-	// garbageMin is the minimum heap growth between GC cycles for a busy agent. Most live heaps are under
-	// 10 MiB, so gcPercent alone would run the GC constantly under load.
-	garbageMin = 16 << 20
+	// Most live heaps are under 10 MiB, so gcPercent alone would run the GC all the time. garbageMin is
+	// the minimum heap growth between GC cycles for a busy agent, and garbageMinIdle for any other.
+	garbageMin     = 16 << 20
+	garbageMinIdle = 2 << 20
 	// An agent is busy if it allocates garbageMin within busyTime.
 	busyTime = 4 * time.Second
 )
@@ -50,8 +51,9 @@ func (c *collection) percent(now time.Time, live, allocated uint64) int {
 	if slow := now.Sub(c.since) >= busyTime; slow || allocated-c.allocated >= garbageMin {
 		*c = collection{busy: !slow, since: now, allocated: allocated}
 	}
-	if !c.busy {
-		return gcPercent
+	garbage := uint64(garbageMinIdle)
+	if c.busy {
+		garbage = garbageMin
 	}
-	return int(max(gcPercent, garbageMin*100/max(live, 1<<20)))
+	return int(max(gcPercent, garbage*100/max(live, garbageMinIdle)))
 }

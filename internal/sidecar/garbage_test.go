@@ -20,9 +20,10 @@ func TestOnlyABusyAgentHasMuchGarbage(t *testing.T) {
 		{time.Millisecond, 4 << 20, 8 << 20, 50}, // the start
 		{time.Minute, 4 << 20, 16 << 20, 50},
 		{time.Second, 8 << 20, 16 << 20, 200},
-		{time.Second, 0, 1 << 20, 1600},
+		{time.Second, 0, 1 << 20, 800},
 		{time.Second, 1 << 30, 1 << 30, 50},
 		{2 * time.Minute, 4 << 20, 1 << 20, 50},
+		{2 * time.Minute, 1 << 20, 1 << 20, 100},
 	} {
 		now, allocated = now.Add(step.after), allocated+step.allocates
 		if got := c.percent(now, step.live, allocated); got != step.want {
