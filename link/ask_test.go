@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -114,6 +115,7 @@ func TestAskPastDeadConnection(t *testing.T) {
 		if err := ask(); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(replaceEvery)
 		n.cut()
 		if err := ask(); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("asked nobody: %v", err)
@@ -122,6 +124,35 @@ func TestAskPastDeadConnection(t *testing.T) {
 			t.Errorf("asked anew: %v", err)
 		}
 	})
+}
+
+// A peer that is too busy to answer must not get a new connection, with its TLS handshake, for each
+// question. Nor may a slow handshake be abandoned and repeated.
+func TestBusyPeerGetsFewHandshakes(t *testing.T) {
+	for _, handshake := range []time.Duration{0, 3 * time.Second} {
+		bubble(t, func(t *testing.T, n *testNet, _ *Client) {
+			defer n.serving(t, "a", &handler{answer: hang})()
+			var handshakes atomic.Int32
+			c := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
+				handshakes.Add(1)
+				select {
+				case <-time.After(handshake):
+					return n.dial(ctx, addr)
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+			})
+			defer c.Close()
+			for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(100 * time.Millisecond) {
+				ctx, cancel := context.WithTimeout(t.Context(), 250*time.Millisecond)
+				_, _ = c.Ask(ctx, "a", question())
+				cancel()
+			}
+			if got := handshakes.Load(); got > 12 {
+				t.Errorf("%d handshakes of %v in a minute", got, handshake)
+			}
+		})
+	}
 }
 
 // TestAskIdle: if an address was not asked for a while, its connection is closed. The
@@ -211,7 +242,7 @@ func TestRetiredPeerIsClosedByTheLast(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, c *Client) {
 		defer n.serving(t, "a", &handler{answer: func(ctx context.Context, q *linkpb.Question) (*linkpb.Answer, error) {
 			if q.From == "slow" {
-				time.Sleep(2 * time.Second)
+				time.Sleep(2 * replaceEvery)
 				return &linkpb.Answer{}, nil
 			}
 			return hang(ctx, q)
@@ -222,7 +253,7 @@ func TestRetiredPeerIsClosedByTheLast(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), replaceEvery+time.Second)
 		defer cancel()
 		if _, err := c.Ask(ctx, "a", question()); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)

@@ -20,7 +20,7 @@ import (
 // have arrived.
 var ErrClosed = errors.New("link closed")
 
-// DialFunc connects to an address.
+// DialFunc connects to an address. See ConnectTimeout.
 type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
 // Client implements Network with gRPC. Each link has its own connection, so that Ask calls never
@@ -56,7 +56,7 @@ func (c *Client) connect(addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+addr,
 		grpc.WithContextDialer(c.dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // dial secures the connections
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: redial.backoff, MinConnectTimeout: redial.attempt}),
+		grpc.WithConnectParams(redial),
 		grpc.WithKeepaliveParams(clientKeepalive),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),

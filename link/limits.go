@@ -3,6 +3,7 @@ package link
 import (
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/keepalive"
 )
@@ -36,6 +37,9 @@ const (
 	peersMax = 64
 	// idleTimeout is how long a connection may be unused before gRPC closes it.
 	idleTimeout = 30 * time.Second
+	// replaceEvery is how often Ask may replace a silent connection to one address. The peer may only
+	// be busy, and each new connection costs it a TLS handshake.
+	replaceEvery = 5 * time.Second
 
 	// helloTimeout is how long a new connection may take to identify itself as Raft or gRPC, and
 	// how long an agent may take to send its hello.
@@ -52,12 +56,16 @@ const (
 	pingTimeout = 5 * time.Second
 )
 
-// redial is gRPC's reconnect backoff and connect timeout. The timeout is only one second, because
-// after packet loss a new attempt is faster than TCP's retransmission.
-var redial = struct {
-	backoff backoff.Config
-	attempt time.Duration
-}{backoff.Config{BaseDelay: 25 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 250 * time.Millisecond}, time.Second}
+// ConnectTimeout is the timeout that a DialFunc should set for the TCP connect alone. After packet
+// loss, a new attempt is faster than TCP's retransmission.
+const ConnectTimeout = time.Second
+
+// redial is gRPC's reconnect backoff, and its timeout for one attempt including the TLS handshake. A
+// busy peer gets much time for that: if agents gave up and retried, their handshakes would keep it busy.
+var redial = grpc.ConnectParams{
+	Backoff:           backoff.Config{BaseDelay: 25 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 250 * time.Millisecond},
+	MinConnectTimeout: helloTimeout,
+}
 
 var clientKeepalive = keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout, PermitWithoutStream: true}
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
@@ -29,8 +30,9 @@ type peers struct {
 }
 
 type peer struct {
-	addr string
-	conn *grpc.ClientConn
+	addr    string
+	conn    *grpc.ClientConn
+	created time.Time
 	// answers counts the questions that were answered on this connection.
 	answers   atomic.Uint64
 	questions int    // calls in flight
@@ -66,7 +68,7 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 		if err != nil {
 			return nil, err
 		}
-		p = &peer{addr: addr, conn: conn}
+		p = &peer{addr: addr, conn: conn, created: time.Now()}
 		ps.known[addr] = p
 	}
 	ps.uses++
@@ -88,12 +90,12 @@ func (ps *peers) leastRecentlyUsed() (oldest *peer) {
 
 // release returns a peer to the pool. silent is true if the call timed out and the peer answered
 // nothing else meanwhile. An established connection is then replaced, because it may be dead and
-// TCP takes many seconds to notice. A connection that is still being set up is kept, or it would
+// TCP takes many seconds to notice (but see replaceEvery). A connection that is still being set up is kept, or it would
 // never complete on a slow network.
 func (ps *peers) release(p *peer, silent bool) {
 	ps.mu.Lock()
 	p.questions--
-	if silent && ps.known[p.addr] == p && p.conn.GetState() == connectivity.Ready {
+	if silent && ps.known[p.addr] == p && p.conn.GetState() == connectivity.Ready && time.Since(p.created) >= replaceEvery {
 		ps.retired[p] = true
 		delete(ps.known, p.addr)
 	}

@@ -169,7 +169,7 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	d.mux = link.NewMux(d.peer, id, d.trust.Accept)
-	d.client = link.NewClient(d.dial)
+	d.client = link.NewClient(d.dialer(link.ConnectTimeout))
 	d.undo = append(d.undo, d.client.Close)
 
 	cfg := agent.Config{
@@ -264,7 +264,7 @@ func (d *Daemon) openStores() (*hraft.Stores, error) {
 func (d *Daemon) transport(raft.ServerID) raft.Transport {
 	address := func(id raft.ServerID) (string, bool) { return d.pool.Address(string(id)) }
 	stream := func(p link.Protocol) hraft.Stream {
-		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.dial}
+		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.dialer(0)}
 	}
 	return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, address, d.log)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/service"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/trust"
 )
 
@@ -82,11 +83,14 @@ func watchExpiry(ctx context.Context, soon func() bool, warn func()) {
 	}
 }
 
-// dial connects to another agent, with mutual authentication.
-func (d *Daemon) dial(ctx context.Context, addr string) (net.Conn, error) {
-	return d.trust.Dial(ctx, addr, func(ctx context.Context, addr string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-	})
+// dialer returns a function that connects to another agent, with mutual authentication. timeout
+// limits only the TCP connect; 0 means no limit.
+func (d *Daemon) dialer(timeout time.Duration) link.DialFunc {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		return d.trust.Dial(ctx, addr, func(ctx context.Context, addr string) (net.Conn, error) {
+			return (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", addr)
+		})
+	}
 }
 
 // security describes the keys and the certificate for the status.

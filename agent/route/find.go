@@ -50,6 +50,8 @@ type poll struct {
 type search struct {
 	*Router
 	links uint64 // the number of the latest connection attempt
+	// dialTimeout is the timeout for the next attempt if the latest one has timed out, or else 0.
+	dialTimeout time.Duration
 	// next is the leader to try next: one found during the previous link, or the hint from an agent
 	// that refused a link.
 	next target

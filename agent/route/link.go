@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// dialTimeout limits one attempt to connect to the leader.
-	dialTimeout = time.Second
+	// dialTimeout limits one attempt to connect to the leader. It doubles after each timeout, up to
+	// dialTimeoutMax. Otherwise a busy leader would spend its time on handshakes that agents abandon.
+	dialTimeout    = time.Second
+	dialTimeoutMax = 4 * time.Second
 	// relinksMax caps the backoff of reconnects to a leader that answers no heartbeats. The
 	// connection may be hung, so the first reconnect comes after two thirds of a TTL. The leader
 	// may also just be slow, and a reconnect discards answers in flight, so each further one waits
@@ -87,9 +89,14 @@ func (s *search) dial(ctx context.Context, to target) (link.UpConn, *linkpb.Welc
 		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: s.cfg.ClusterID(),
 		Agent: s.cfg.Name, Incarnation: s.cfg.Incarnation, Link: s.links, Server: s.cfg.Server(),
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	timeout := max(s.dialTimeout, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return s.cfg.Network.Dial(ctx, to.address, hello)
+	conn, welcome, err := s.cfg.Network.Dial(ctx, to.address, hello)
+	if s.dialTimeout = 0; err != nil && ctx.Err() != nil {
+		s.dialTimeout = min(2*timeout, dialTimeoutMax)
+	}
+	return conn, welcome, err
 }
 
 // watchBeats closes the link when ctx ends, or when heartbeats stay unanswered and a poll finds a

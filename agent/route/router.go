@@ -18,11 +18,14 @@ import (
 
 // The backoff doubles from backoffMin to backoffMax, with a jitter of 50%. For each agent in
 // gossip, backoffMax grows by backoffPerAgent and backoffMin by a tenth of that, so the load on the
-// voters does not grow with the cluster.
+// voters does not grow with the cluster. After patientTries, each further failure adds that share
+// again, up to sharesMax: the polls themselves may be what overloads the voters.
 const (
 	backoffMin      = 10 * time.Millisecond
 	backoffMax      = 100 * time.Millisecond
 	backoffPerAgent = time.Millisecond
+	patientTries    = 5
+	sharesMax       = 16
 )
 
 // ErrEnded means that the Router does not run any more.
@@ -157,7 +160,7 @@ func (r *Router) Run(ctx context.Context) error {
 // retryDelay returns the jittered backoff after this many failed attempts (see backoffMin).
 func (r *Router) retryDelay(tries int) time.Duration {
 	share := time.Duration(len(r.cfg.Gossip.Members())) * backoffPerAgent
-	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share)
+	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share*time.Duration(min(max(tries-patientTries, 1), sharesMax)))
 	return d/2 + rand.N(d)
 }
 

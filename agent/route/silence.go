@@ -14,7 +14,7 @@ import (
 const (
 	suspectAfter = 250 * time.Millisecond
 	suspectAsked = 2
-	suspectTries = 10
+	suspectTries = patientTries
 )
 
 // awaitSuccessor returns a leader with a higher term, as soon as the current one is silent and a

@@ -1,0 +1,61 @@
+package route
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// A large cluster polls often during an election, and seldom in a long outage. A small one always polls often.
+func TestPollsSlowDownInALongOutage(t *testing.T) {
+	for _, c := range []struct {
+		agents, tries int
+		least, most   time.Duration
+	}{
+		{200, 5, 150 * time.Millisecond, 450 * time.Millisecond},
+		{200, 1000, 1650 * time.Millisecond, 5 * time.Second},
+		{5, 1000, 50 * time.Millisecond, 300 * time.Millisecond},
+	} {
+		if got := New(Config{Gossip: make(crowd, c.agents)}).retryDelay(c.tries); got < c.least || got > c.most {
+			t.Errorf("%d agents, after %d failures: waits for %v, want %v to %v", c.agents, c.tries, got, c.least, c.most)
+		}
+	}
+}
+
+// busy is a network whose leader needs some time to accept a link.
+type busy struct {
+	link.Network
+	needs time.Duration
+}
+
+func (n *busy) Dial(ctx context.Context, _ string, _ *linkpb.Hello) (link.UpConn, *linkpb.Welcome, error) {
+	select {
+	case <-time.After(n.needs):
+		return nil, &linkpb.Welcome{}, nil
+	case <-ctx.Done():
+		return nil, nil, ctx.Err()
+	}
+}
+
+// A busy leader gets more time with each attempt. After a success, a hung one is given up quickly again.
+func TestBusyLeaderGetsMoreTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := &busy{}
+		s := &search{Router: New(Config{Network: net, ClusterID: func() string { return "c" }, Server: func() *linkpb.HelloServer { return nil }})}
+		var seconds []time.Duration
+		for _, needs := range []time.Duration{3, 3, 3, 60, 60, 60, 60} {
+			net.needs = needs * time.Second
+			began := time.Now()
+			_, _, _ = s.dial(t.Context(), target{address: "leader"})
+			seconds = append(seconds, time.Since(began)/time.Second)
+		}
+		if want := []time.Duration{1, 2, 3, 1, 2, 4, 4}; !slices.Equal(seconds, want) {
+			t.Errorf("the attempts took %d seconds, want %d", seconds, want)
+		}
+	})
+}
