@@ -124,7 +124,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.router = route.New(route.Config{
 		Self: self, ClusterID: a.ClusterID, Server: a.server, Network: cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Parts: uplink.Parts{a.sessions, a.plain},
-		Sessions: a.sessions, Log: cfg.Log,
+		Sessions: a.sessions, InUse: a.inUse, Log: cfg.Log,
 	})
 	a.stale = query.NewStale(query.StaleConfig{
 		Name: cfg.Name, ClusterID: a.ClusterID, Replica: a.raft.Replica, Places: a.router.Voters, Network: cfg.Network,
@@ -138,6 +138,13 @@ func (a *Agent) server() *linkpb.HelloServer {
 		Id: a.ServerID(), Address: a.cfg.Address, Zone: a.cfg.Zone, Forwarder: a.cfg.Bootstrap.Forwarder,
 		Version: command.VersionNewest, VersionFirst: a.bootstrap.VersionFirst(), Software: a.cfg.Software,
 	}
+}
+
+// inUse reports whether this host has a session, or a plain hold or wait.
+func (a *Agent) inUse() bool {
+	sessions, _, _ := a.sessions.Count()
+	waits, holds := a.plain.Count()
+	return sessions+waits+holds > 0
 }
 
 // report adds the status of this agent's Raft server, disk and startup to a heartbeat.

@@ -11,18 +11,21 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// A large cluster polls often during an election, and seldom in a long outage. A small one always polls often.
+// In a long outage, the unused agents of a large cluster poll less often.
 func TestPollsSlowDownInALongOutage(t *testing.T) {
 	for _, c := range []struct {
+		inUse         bool
 		agents, tries int
-		least, most   time.Duration
+		want          time.Duration
 	}{
-		{200, 5, 150 * time.Millisecond, 450 * time.Millisecond},
-		{200, 1000, 1650 * time.Millisecond, 5 * time.Second},
-		{5, 1000, 50 * time.Millisecond, 300 * time.Millisecond},
+		{false, 200, slowAfter, 300 * time.Millisecond},
+		{false, 200, 1000, 2300 * time.Millisecond},
+		{true, 200, 1000, 300 * time.Millisecond},
+		{false, 5, 1000, 185 * time.Millisecond},
 	} {
-		if got := New(Config{Gossip: make(crowd, c.agents)}).retryDelay(c.tries); got < c.least || got > c.most {
-			t.Errorf("%d agents, after %d failures: waits for %v, want %v to %v", c.agents, c.tries, got, c.least, c.most)
+		r := New(Config{Gossip: make(crowd, c.agents), InUse: func() bool { return c.inUse }})
+		if got := r.retryDelay(c.tries); got < c.want/2 || got > c.want*3/2 {
+			t.Errorf("%+v: waits for %v", c, got)
 		}
 	}
 }

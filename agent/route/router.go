@@ -18,14 +18,20 @@ import (
 
 // The backoff doubles from backoffMin to backoffMax, with a jitter of 50%. For each agent in
 // gossip, backoffMax grows by backoffPerAgent and backoffMin by a tenth of that, so the load on the
-// voters does not grow with the cluster. After patientTries, each further failure adds that share
-// again, up to sharesMax: the polls themselves may be what overloads the voters.
+// voters does not grow with the cluster.
 const (
 	backoffMin      = 10 * time.Millisecond
 	backoffMax      = 100 * time.Millisecond
 	backoffPerAgent = time.Millisecond
-	patientTries    = 5
-	sharesMax       = 16
+)
+
+// The polls themselves may be what overloads the voters. So after slowAfter failures, an agent that
+// no application uses adds backoffPerAgent again for each of the next slowSteps, up to slowdownMax.
+// Other agents do not, because their leases depend on finding the leader quickly.
+const (
+	slowAfter   = 5
+	slowSteps   = 16
+	slowdownMax = 2 * time.Second
 )
 
 // ErrEnded means that the Router does not run any more.
@@ -46,7 +52,9 @@ type Config struct {
 	// Parts are the parts of the agent that use the link.
 	Parts    uplink.Parts
 	Sessions Sessions
-	Log      *slog.Logger
+	// InUse reports whether this host has a session, or a plain hold or wait.
+	InUse func() bool
+	Log   *slog.Logger
 }
 
 // Gossip lists the other agents. Its answers may be stale, so they are only hints.
@@ -133,7 +141,9 @@ func (r *Router) Run(ctx context.Context) error {
 		to := s.next
 		s.next = target{}
 		var p *poll
-		if to.address == "" && r.cfg.ClusterID() != "" {
+		if r.cfg.ClusterID() == "" {
+			tries = min(tries, slowAfter) // waiting for a cluster is no failure
+		} else if to.address == "" {
 			p = s.ask(ctx)
 			to = p.leader
 		}
@@ -160,7 +170,10 @@ func (r *Router) Run(ctx context.Context) error {
 // retryDelay returns the jittered backoff after this many failed attempts (see backoffMin).
 func (r *Router) retryDelay(tries int) time.Duration {
 	share := time.Duration(len(r.cfg.Gossip.Members())) * backoffPerAgent
-	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share*time.Duration(min(max(tries-patientTries, 1), sharesMax)))
+	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share)
+	if tries > slowAfter && !r.cfg.InUse() {
+		d += min(share*time.Duration(min(tries-slowAfter, slowSteps)), slowdownMax)
+	}
 	return d/2 + rand.N(d)
 }
 

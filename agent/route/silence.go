@@ -14,7 +14,7 @@ import (
 const (
 	suspectAfter = 250 * time.Millisecond
 	suspectAsked = 2
-	suspectTries = patientTries
+	suspectTries = slowAfter
 )
 
 // awaitSuccessor returns a leader with a higher term, as soon as the current one is silent and a
