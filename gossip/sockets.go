@@ -16,7 +16,7 @@ import (
 )
 
 // memberlist's NetTransport is not used, because it allocates 64 KiB for each packet. That would be
-// most of an idle agent's garbage.
+// the largest source of garbage in an idle agent.
 
 const (
 	// bindTries is how many random ports are tried. The port must be free for both UDP and TCP.

@@ -89,9 +89,9 @@ func (ps *peers) leastRecentlyUsed() (oldest *peer) {
 }
 
 // release returns a peer to the pool. silent is true if the call timed out and the peer answered
-// nothing else meanwhile. An established connection is then replaced, because it may be dead and
-// TCP takes many seconds to notice (but see replaceEvery). A connection that is still being set up is kept, or it would
-// never complete on a slow network.
+// nothing else meanwhile. An established connection is then replaced, at most once per
+// replaceEvery, because it may be dead and TCP takes many seconds to notice. A connection that is
+// still being set up is kept, or it would never complete on a slow network.
 func (ps *peers) release(p *peer, silent bool) {
 	ps.mu.Lock()
 	p.questions--

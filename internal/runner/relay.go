@@ -61,7 +61,8 @@ func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *li
 			since := first.Add(-sameWithin)
 			toGroup := w.saw(s).After(since) && own[s].After(since)
 			// SIGCONT discards a pending SIGTSTP, so after a quick "fg" the witness may have missed
-			// Ctrl-Z. If the job were suspended now, nothing would continue it.
+			// Ctrl-Z. If the job were suspended now, nothing would continue it. The price is that a
+			// SIGTSTP sent only to this process is ignored for sameWithin after "fg".
 			if s == syscall.SIGTSTP && !toGroup && w.saw(syscall.SIGCONT).After(since) {
 				continue
 			}
