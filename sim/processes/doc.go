@@ -56,7 +56,7 @@
 //	RAFTLOCK_DEATHS    how many of twelve agents die in TestDeadVotersAreReplaced: 7 in a
 //	                   long run, otherwise 2
 //	RAFTLOCK_FIREWALL  makes TestFirewall try all rules, and says how long each lasts: 6s
-//	                   in a long run; otherwise it tries three rules for 4s
+//	                   in a long run; otherwise it tries two rules for 4s
 //	RAFTLOCK_FIRE      how long TestUnderFire injects faults; by default 45s
 //	RAFTLOCK_SEED      the seed of TestUnderFire; by default a new one, which is printed
 //	RAFTLOCK_KEEP      a directory for the agents' logs and state, which is not deleted
