@@ -44,7 +44,7 @@ func (c *Cluster) settledLeader() (leader *Member, term uint64, others []*Member
 		c.waitReach(m, api.Reason_REASON_OK, 10*time.Second)
 	}
 	leader = c.Leader()
-	return leader, leader.node().Term(), slices.DeleteFunc(slices.Clone(c.Voters), func(m *Member) bool { return m == leader })
+	return leader, leader.node().Term(), c.votersBut(leader)
 }
 
 // pauseAt returns the longest time without a grant at an agent, during a fault and for six seconds after it.

@@ -26,12 +26,10 @@ func TestStoryMistakenClusterIsGone(t *testing.T) {
 		c.must("recover", err)
 		c.Wait(time.Minute, "second cluster", func() bool { return cut.Agent().ClusterID() == result.ClusterID && cut.Agent().Leading() })
 		undo()
-		for _, m := range c.Voters { // each of them sees the new cluster before it reaches its leader
-			if m != cut {
-				m.Host.Restart()
-				c.Wait(time.Minute, m.Host.Name+" that votes again", func() bool { return m.node() != nil && m.Agent().Reach() == api.Reason_REASON_OK })
-				time.Sleep(5 * time.Second)
-			}
+		for _, m := range c.votersBut(cut) { // each of them sees the new cluster before it reaches its leader
+			m.Host.Restart()
+			c.Wait(time.Minute, m.Host.Name+" that votes again", func() bool { return m.node() != nil && m.Agent().Reach() == api.Reason_REASON_OK })
+			time.Sleep(5 * time.Second)
 		}
 
 		fresh := c.Forwarders[1]
@@ -45,15 +43,11 @@ func TestStoryMistakenClusterIsGone(t *testing.T) {
 
 		cut.Host.PowerOff()
 		c.Wait(time.Minute, "new host that has joined the old cluster", func() bool { return fresh.Agent().ClusterID() == old })
-		for _, m := range c.Voters {
-			if m != cut {
-				m.Host.PowerOff()
-			}
+		for _, m := range c.votersBut(cut) {
+			m.Host.PowerOff()
 		}
-		for _, m := range c.Voters {
-			if m != cut {
-				m.Host.Restart()
-			}
+		for _, m := range c.votersBut(cut) {
+			m.Host.Restart()
 		}
 		if l := c.WaitLeader(time.Minute); l.Agent().ClusterID() != old {
 			c.Fatal("the leader belongs to %s, not to %s", l.Agent().ClusterID(), old)

@@ -59,10 +59,8 @@ func TestStoryGossipForgets(t *testing.T) {
 		a := c.open(c.Forwarders[0], "a", 20*time.Second)
 		h := c.lock(a, "x")
 		for _, m := range c.Voters {
-			for _, o := range c.Voters {
-				if o != m {
-					c.Pool.Hide(m.Host, o.Host, true)
-				}
+			for _, o := range c.votersBut(m) {
+				c.Pool.Hide(m.Host, o.Host, true)
 			}
 		}
 		old := c.Leader()

@@ -100,17 +100,13 @@ func TestStoryPlainWaitIsOver(t *testing.T) {
 		if took := c.W.Now() - began; took < 2*time.Second || took > 3*time.Second || c.waiters("x") != 0 {
 			c.Fatal("told after %v, with %d waiters left", took, c.waiters("x"))
 		}
-		var alone [][]*Host
-		for _, m := range c.Voters {
-			alone = append(alone, []*Host{m.Host})
-		}
 		told := make(chan error, 1)
 		go func() {
 			_, err := b.Acquire(ctx, plainFor("p", 30*time.Second, 3*time.Second))
 			told <- err
 		}()
 		c.Wait(time.Second, "p waits", func() bool { return c.waiters("x") == 1 })
-		c.W.Net.Partition(alone...)
+		c.splitVoters()
 		c.refusedFor("nobody knows", <-told, "NO_QUORUM", "unknown")
 		c.W.Net.Heal()
 		c.Wait(20*time.Second, "the cancel is applied", func() bool { return c.token("x") != 0 && c.waiters("x") == 0 })
@@ -158,11 +154,7 @@ func TestStoryPlainShortWaitWithoutQuorum(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 		defer cancel()
 		b := c.plainAPI(c.Forwarders[1])
-		var alone [][]*Host
-		for _, m := range c.Voters {
-			alone = append(alone, []*Host{m.Host})
-		}
-		c.W.Net.Partition(alone...)
+		c.splitVoters()
 		// The second call is quick, because the agent knows of the outage by then.
 		for _, limit := range []time.Duration{11 * time.Second, time.Second} {
 			began := c.W.Now()

@@ -29,11 +29,7 @@ func TestStoryPlainRepetitionTakesNothingBack(t *testing.T) {
 		q.RequestId = "r"
 		first, err := a.Acquire(ctx, q)
 		c.must("acquire", err)
-		var alone [][]*Host
-		for _, m := range c.Voters {
-			alone = append(alone, []*Host{m.Host})
-		}
-		c.W.Net.Partition(alone...)
+		c.splitVoters()
 		_, err = a.Acquire(ctx, q)
 		c.refusedFor("repeated without a quorum", err, "NO_QUORUM", "unknown")
 		c.W.Net.Heal()

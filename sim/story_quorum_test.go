@@ -22,11 +22,7 @@ func TestStoryQuorumGone(t *testing.T) {
 		raw := c.attach(c.Forwarders[0], "raw", ttl)
 		c.acquire(raw, 2, "y")
 		got := c.queue(context.Background(), b, "x")
-		var alone [][]*Host
-		for _, m := range c.Voters {
-			alone = append(alone, []*Host{m.Host})
-		}
-		c.W.Net.Partition(alone...)
+		c.splitVoters()
 		time.Sleep(ttl + 2*time.Second)
 		if h.Valid() {
 			c.Fatal("valid %v after the quorum was gone", ttl+2*time.Second)
@@ -115,10 +111,8 @@ func TestStoryTransferOverHungConnections(t *testing.T) {
 		}
 		c.W.OnFrame(func(f *Frame) Action {
 			if f.Kind == "raft/TimeoutNow" {
-				for _, m := range c.Voters {
-					if m != old {
-						c.W.Net.Cut(m.Host, old.Host)
-					}
+				for _, m := range c.votersBut(old) {
+					c.W.Net.Cut(m.Host, old.Host)
 				}
 			}
 			return Deliver
@@ -175,12 +169,7 @@ func TestStoryAddressReused(t *testing.T) {
 		old := c.Leader()
 		agent := c.linked("raw")
 		defer agent.Close()
-		var others []*Member
-		for _, m := range c.Voters {
-			if m != old {
-				others = append(others, m)
-			}
-		}
+		others := c.votersBut(old)
 		c.caughtUp(others[1]) // it can be elected then, although nobody reaches it
 		c.W.Net.Partition([]*Host{old.Host, others[0].Host, agent.host})
 		c.W.MoveAddr(others[1].Host.Addr(), others[0].Host)
@@ -202,12 +191,7 @@ func TestStoryTwoVotersKilled(t *testing.T) {
 	story(t, func(c *Cluster) {
 		const ttl = 10 * time.Second
 		leader := c.Leader()
-		var others []*Member
-		for _, m := range c.Voters {
-			if m != leader {
-				others = append(others, m)
-			}
-		}
+		others := c.votersBut(leader)
 		f1, f2 := c.Forwarders[0], c.Forwarders[1]
 		h := c.lock(c.open(f1, "holder", ttl), "x")
 		first, second := c.open(f1, "first", ttl), c.open(f2, "second", ttl)

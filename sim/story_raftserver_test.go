@@ -81,11 +81,3 @@ func TestStoryRaftServerIsStoppedTwice(t *testing.T) {
 		c.must("lock", <-locked)
 	}, func(cfg *ClusterConfig) { cfg.Voters = 3 })
 }
-
-// otherThan returns a voter other than m.
-func (c *Cluster) otherThan(m *Member) *Member {
-	if c.Voters[0] == m {
-		return c.Voters[1]
-	}
-	return c.Voters[0]
-}

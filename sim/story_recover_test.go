@@ -21,10 +21,8 @@ func (c *Cluster) loseVoters() (left *Member) {
 	left = c.otherThan(c.Leader())
 	c.caughtUp(left)
 	time.Sleep(2 * time.Second) // the last entry is known to be committed everywhere
-	for _, m := range c.Voters {
-		if m != left {
-			m.Host.PowerOff()
-		}
+	for _, m := range c.votersBut(left) {
+		m.Host.PowerOff()
 	}
 	c.leaderless()
 	return left
@@ -70,10 +68,8 @@ func TestStoryRecover(t *testing.T) {
 		c.must("unlock", held.Unlock(context.Background()))
 
 		// The lost voters come back after all. They could make the old cluster work again.
-		for _, m := range c.Voters {
-			if m != left {
-				m.Host.Restart()
-			}
+		for _, m := range c.votersBut(left) {
+			m.Host.Restart()
 		}
 		time.Sleep(time.Minute)
 		for _, m := range c.Voters {
@@ -112,11 +108,9 @@ func TestStoryLostVotersFindOnlyEachOther(t *testing.T) {
 		_, err := left.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
 		c.must("recover", err)
 		c.Wait(time.Minute, "leader of the new cluster", func() bool { return left.Agent().Leading() })
-		for _, m := range c.Voters {
-			if m != left {
-				c.hideFrom(m, append(c.Forwarders, left)...)
-				m.Host.Restart()
-			}
+		for _, m := range c.votersBut(left) {
+			c.hideFrom(m, append(c.Forwarders, left)...)
+			m.Host.Restart()
 		}
 		for range 30 {
 			time.Sleep(time.Second)
@@ -178,10 +172,8 @@ func TestStoryRecoveryWaitsForTheLastLease(t *testing.T) {
 		undo := c.W.Net.Isolate(left.Host)
 		held := c.lock(holder, "x")
 		index := leader.node().LastIndex()
-		for _, m := range c.Voters {
-			if m != left {
-				m.Host.PowerOff()
-			}
+		for _, m := range c.votersBut(left) {
+			m.Host.PowerOff()
 		}
 		undo()
 		c.W.Net.Isolate(c.Forwarders[0].Host)
@@ -218,19 +210,15 @@ func TestStoryLeaderWhileTheRecoveryWaits(t *testing.T) {
 			recovered <- err
 		}()
 		time.Sleep(10 * time.Second) // of the minute for which the command waits
-		for _, m := range c.Voters {
-			if m != left {
-				m.Host.Restart()
-			}
+		for _, m := range c.votersBut(left) {
+			m.Host.Restart()
 		}
 		time.Sleep(20 * time.Second) // they have a leader, and left has its entries
 		undo := c.W.Net.Isolate(left.Host)
 		time.Sleep(5 * time.Second) // left does not lead any more, if it did
 		held := c.lock(holder, "x")
-		for _, m := range c.Voters {
-			if m != left {
-				m.Host.PowerOff()
-			}
+		for _, m := range c.votersBut(left) {
+			m.Host.PowerOff()
 		}
 		c.W.Net.Isolate(c.Forwarders[0].Host)
 		undo()
@@ -254,10 +242,8 @@ func TestStoryRecoveryOfHostsThatWereCutOff(t *testing.T) {
 		undo := c.W.Net.Partition([]*Host{left.Host, c.Forwarders[1].Host})
 		time.Sleep(2 * time.Minute) // longer than every lease
 		held := c.lock(holder, "x")
-		for _, m := range c.Voters {
-			if m != left {
-				m.Host.PowerOff()
-			}
+		for _, m := range c.votersBut(left) {
+			m.Host.PowerOff()
 		}
 		c.W.Net.Isolate(c.Forwarders[0].Host)
 		undo()
@@ -416,17 +402,13 @@ func TestStoryDisown(t *testing.T) {
 		_, err := left.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
 		c.must("recover", err)
 		c.WaitLeader(time.Minute)
-		for _, m := range c.Voters {
-			if m != left {
-				m.Host.Restart()
-			}
+		for _, m := range c.votersBut(left) {
+			m.Host.Restart()
 		}
 		time.Sleep(20 * time.Second)
 		left.Host.PowerOff()
-		for _, m := range c.Voters { // they remember it, although the new cluster is out of view
-			if m != left {
-				m.Host.Restart()
-			}
+		for _, m := range c.votersBut(left) { // they remember it, although the new cluster is out of view
+			m.Host.Restart()
 		}
 		time.Sleep(20 * time.Second)
 		for _, m := range c.Voters {

@@ -16,12 +16,7 @@ func TestStoryAddressReusedCommits(t *testing.T) {
 		agent := c.linked("raw")
 		defer agent.Close()
 		at := c.result(agent, agent.Open(1, 1, time.Minute)).Attachment
-		var others []*Member
-		for _, m := range c.Voters {
-			if m != old {
-				others = append(others, m)
-			}
-		}
+		others := c.votersBut(old)
 		c.caughtUp(others[1]) // it can be elected then, although nobody reaches it
 		c.W.Net.Partition([]*Host{old.Host, others[0].Host, agent.host})
 		c.W.MoveAddr(others[1].Host.Addr(), others[0].Host)

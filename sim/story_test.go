@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -107,4 +108,21 @@ func (c *Cluster) take(got <-chan *Handle, within time.Duration) *Handle {
 		c.Fatal("no grant within %v", within)
 	}
 	return nil
+}
+
+// votersBut returns all voters except m.
+func (c *Cluster) votersBut(m *Member) []*Member {
+	return slices.DeleteFunc(slices.Clone(c.Voters), func(o *Member) bool { return o == m })
+}
+
+// otherThan returns a voter other than m.
+func (c *Cluster) otherThan(m *Member) *Member { return c.votersBut(m)[0] }
+
+// splitVoters cuts each voter off from all other hosts.
+func (c *Cluster) splitVoters() {
+	var alone [][]*Host
+	for _, m := range c.Voters {
+		alone = append(alone, []*Host{m.Host})
+	}
+	c.W.Net.Partition(alone...)
 }

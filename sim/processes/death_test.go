@@ -47,6 +47,14 @@ func killHolder(c *cluster, name string, how spawn, kept bool) time.Duration {
 		child := holder.must(order{Do: "keep"}).PID
 		t.Cleanup(func() { _ = unix.Kill(child, unix.SIGKILL) })
 	}
+	return killAndGrant(c, name, ttl, first.Token, holder, next)
+}
+
+// killAndGrant lets next wait for the lock that holder has with the given token, and kills holder.
+// It returns the time from the kill to the grant.
+func killAndGrant(c *cluster, name string, ttl time.Duration, token uint64, holder, next *application) time.Duration {
+	t := c.t
+	t.Helper()
 	granted := next.wait(name, 1)
 	killed := clock()
 	holder.proc.signal(t, unix.SIGKILL)
@@ -55,8 +63,8 @@ func killHolder(c *cluster, name string, how spawn, kept bool) time.Duration {
 	switch {
 	case second.Ended < killed:
 		t.Fatalf("granted %s before the kill", killed-second.Ended)
-	case second.Token <= first.Token:
-		t.Fatalf("token %d after %d", second.Token, first.Token)
+	case second.Token <= token:
+		t.Fatalf("token %d after %d", second.Token, token)
 	case took > ttl/2:
 		t.Fatalf("granted %s after the kill: that was the lease", took)
 	}

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -46,8 +44,8 @@ func TestPythonAndGo(t *testing.T) {
 				if n%2 == 1 {
 					from, to = to, from
 				}
-				took = append(took, killAcross(c, fmt.Sprintf("across/%s/%d", t.Name(), n), ttl, test.holder(from), test.next(to)))
-				c.dismiss()
+				name, holder, next := fmt.Sprintf("across/%s/%d", t.Name(), n), test.holder(from), test.next(to)
+				took = append(took, killAndGrant(c, name, ttl, holder.lock(name).Token, holder, next))
 			}
 			figure(t, "from the holder's kill to the next one's grant: %s", spread(took))
 		})
@@ -60,26 +58,6 @@ func pythonApplication(ttl time.Duration) func(*agent) *application {
 
 func goApplication(ttl time.Duration) func(*agent) *application {
 	return func(a *agent) *application { return a.application().open(ttl) }
-}
-
-func killAcross(c *cluster, name string, ttl time.Duration, holder, next *application) time.Duration {
-	t := c.t
-	t.Helper()
-	first := holder.lock(name)
-	granted := next.wait(name, 1)
-	killed := clock()
-	holder.proc.signal(t, unix.SIGKILL)
-	second := c.good(granted, "the next one's lock")
-	took := second.Ended - killed
-	switch {
-	case second.Ended < killed:
-		t.Fatalf("granted %s before the kill", killed-second.Ended)
-	case second.Token <= first.Token:
-		t.Fatalf("token %d after %d", second.Token, first.Token)
-	case took > ttl/2:
-		t.Fatalf("granted %s after the kill: that was the lease", took)
-	}
-	return took
 }
 
 // A Python process forks while it holds a lock, so the child has a copy of the handle.
