@@ -89,7 +89,7 @@ func TestCombinedReads(t *testing.T) {
 			a.get = func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 				return found(alone), nil
 			}
-			serveReads(t, path, a)
+			serveAgent(t, path, a)
 			got, err := getBoth(t, clientOf(t, path), soon(t), Stale())
 			if !errors.Is(err, tt.want) || got.Token != tt.token || err == nil && got.Name != "a" || err != nil && !strings.Contains(err.Error(), `get "a"`) {
 				t.Errorf("%+v, %v", got, err)
@@ -131,7 +131,7 @@ func TestCombinedReadsThatHang(t *testing.T) {
 	a.get = func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		return found(alone), nil
 	}
-	serveReads(t, path, a)
+	serveAgent(t, path, a)
 	c := clientOf(t, path)
 	ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
 	defer cancel()
@@ -160,7 +160,7 @@ func BenchmarkGet(b *testing.B) {
 	a.get = func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		return found(alone), nil
 	}
-	serveReads(b, path, a)
+	serveAgent(b, path, a)
 	for _, readers := range []int{1, 16} {
 		b.Run(fmt.Sprint(readers), func(b *testing.B) {
 			c := clientOf(b, path)

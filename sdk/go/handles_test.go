@@ -248,19 +248,6 @@ func (m *handleModel) check() {
 	}
 }
 
-// Others may share the lock as soon as the request is on its way, so the handle must not claim to be alone.
-func TestUnansweredDowngradeCountsAsShared(t *testing.T) {
-	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		l := mustLock(t, s, "a")
-		f.with(func() { f.deaf = true })
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := l.Downgrade(ctx); !errors.Is(err, context.DeadlineExceeded) || !l.Shared() {
-			t.Errorf("%v; shared: %v", err, l.Shared())
-		}
-	})
-}
-
 // The outer caller has done its work, so the minimum time must stay.
 func TestDiscardOfAnInnerHandleKeepsTheMinimumTime(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {

@@ -423,6 +423,9 @@ func TestConversionOutlivesItsCaller(t *testing.T) {
 		if err := l.Downgrade(ctx); !errors.Is(err, context.DeadlineExceeded) || appliedOf(err) != AppliedUnknown {
 			t.Errorf("%v", err)
 		}
+		if !l.Shared() {
+			t.Error("the handle claims to be alone, although others may share the lock by now")
+		}
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := l.Upgrade(short); !errors.Is(err, context.DeadlineExceeded) || appliedOf(err) != AppliedNo {

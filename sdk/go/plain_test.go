@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -80,14 +78,7 @@ func attend(t *testing.T, answers ...error) (*clerk, *Client) {
 func attended(t *testing.T, agent raftlockv1.RaftLockServer) *Client {
 	t.Helper()
 	path := socketPath(t)
-	lis, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := grpc.NewServer()
-	raftlockv1.RegisterRaftLockServer(server, agent)
-	go func() { _ = server.Serve(lis) }()
-	t.Cleanup(server.Stop)
+	serveAgent(t, path, agent)
 	client, err := NewClient(WithSocket(path), WithClock(func() time.Duration { return 40 * time.Second }))
 	if err != nil {
 		t.Fatal(err)

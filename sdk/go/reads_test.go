@@ -45,10 +45,10 @@ func (l *librarian) Status(context.Context, *raftlockv1.StatusRequest) (*raftloc
 	return l.status, nil
 }
 
-// serve listens at path until the test ends or stop is called.
-func (l *librarian) serve(t testing.TB, path string) (stop func()) { return serveReads(t, path, l) }
+func (l *librarian) serve(t testing.TB, path string) (stop func()) { return serveAgent(t, path, l) }
 
-func serveReads(t testing.TB, path string, agent raftlockv1.RaftLockServer) (stop func()) {
+// serveAgent listens at path until the test ends or stop is called.
+func serveAgent(t testing.TB, path string, agent raftlockv1.RaftLockServer) (stop func()) {
 	t.Helper()
 	lis, err := net.Listen("unix", path)
 	if err != nil {

@@ -3,14 +3,12 @@ package raftlock
 import (
 	"context"
 	"errors"
-	"net"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
-	"google.golang.org/grpc"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
@@ -69,7 +67,7 @@ func TestOverTheSocket(t *testing.T) {
 	}
 	f := newFake(t)
 	f.real = clock
-	server := serveSocket(t, path, f)
+	stop := serveAgent(t, path, &gateway{agent: f})
 	s := <-opened
 	l, err := s.Lock(ctx, "a")
 	if err != nil || !l.Valid() {
@@ -77,27 +75,15 @@ func TestOverTheSocket(t *testing.T) {
 	}
 
 	// The agent restarts.
-	server.Stop()
-	server = serveSocket(t, path, f)
-	defer server.Stop()
+	stop()
+	stop = serveAgent(t, path, &gateway{agent: f})
+	defer stop()
 	if err := l.Unlock(ctx); err != nil {
 		t.Errorf("unlock: %v", err)
 	}
 	if err := s.Close(ctx); err != nil {
 		t.Errorf("close: %v", err)
 	}
-}
-
-func serveSocket(t *testing.T, path string, f *fake) *grpc.Server {
-	t.Helper()
-	lis, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := grpc.NewServer()
-	raftlockv1.RegisterRaftLockServer(server, &gateway{agent: f})
-	go func() { _ = server.Serve(lis) }()
-	return server
 }
 
 func TestNobodyOnTheSocket(t *testing.T) {
