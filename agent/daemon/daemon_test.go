@@ -57,6 +57,15 @@ func within(t *testing.T) context.Context {
 	return ctx
 }
 
+func openSession(ctx context.Context, t *testing.T, o Options, opts ...raftlock.Option) *raftlock.Session {
+	t.Helper()
+	s, err := raftlock.NewSession(ctx, append(opts, raftlock.WithSocket(o.Socket))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
 func TestOneHost(t *testing.T) {
 	o := alone(t)
 	o.HTTP = "127.0.0.1:0"
@@ -69,10 +78,7 @@ func TestOneHost(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatal("it is not told that locks can be had")
 	}
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openSession(ctx, t, o)
 	first, err := s.Lock(ctx, "x")
 	if err != nil {
 		t.Fatal(err)

@@ -8,8 +8,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // token runs an agent, acquires and releases a lock, and returns the lock's fencing
@@ -18,10 +16,7 @@ func token(t *testing.T, o Options) uint64 {
 	t.Helper()
 	defer start(t, o)()
 	ctx := within(t)
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openSession(ctx, t, o)
 	held, err := s.Lock(ctx, "x")
 	if err != nil {
 		t.Fatal(err)

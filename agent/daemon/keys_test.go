@@ -79,10 +79,7 @@ func TestKeyIsReplaced(t *testing.T) {
 	write(t, o.KeyFile, old)
 	ctx := within(t)
 	defer start(t, o)()
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openSession(ctx, t, o)
 	held, err := s.Lock(ctx, "x")
 	if err != nil {
 		t.Fatal(err)

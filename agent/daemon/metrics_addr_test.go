@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -63,10 +62,7 @@ func TestMetricsAddrShowsNoLocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	runUntilCleanup(t, d.Run)
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openSession(ctx, t, o)
 	defer func() { _ = s.Close(ctx) }()
 	if _, err := s.Lock(ctx, "payroll"); err != nil {
 		t.Fatal(err)

@@ -113,14 +113,8 @@ func TestMetricsMove(t *testing.T) {
 	o.Telemetry = tel
 	ctx := within(t)
 	defer start(t, o)()
-	a, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket), raftlock.WithTTL(5*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	a := openSession(ctx, t, o, raftlock.WithTTL(5*time.Second))
+	b := openSession(ctx, t, o)
 	was := scrape(t, o.Socket)
 	t.Run("raft of one voter", func(t *testing.T) {
 		for name, want := range map[string]float64{

@@ -43,15 +43,7 @@ func underPolicy(t *testing.T, text string) *ruled {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- d.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	})
+	runUntilCleanup(t, d.Run)
 	r := &ruled{d, t, within(t), o}
 	select {
 	case <-reached:
@@ -145,10 +137,7 @@ func TestPolicyOnEveryWay(t *testing.T) {
   who: anyone
   may: read
 `)
-	session, err := raftlock.NewSession(r.ctx, raftlock.WithSocket(r.opt.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	session := openSession(r.ctx, t, r.opt)
 	defer session.Close(r.ctx)
 	client := r.client()
 	get := func(overTCP bool) func(string) string {
@@ -230,10 +219,7 @@ func TestPolicyEndsWaits(t *testing.T) {
 	if reason := r.post(false, "acquire", "x", "holder"); reason != "" {
 		t.Fatal(reason)
 	}
-	session, err := raftlock.NewSession(r.ctx, raftlock.WithSocket(r.opt.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	session := openSession(r.ctx, t, r.opt)
 	defer session.Close(r.ctx)
 	reasons := make(chan string)
 	go func() {
@@ -417,10 +403,7 @@ quotas:
 - who: http
   requests-per-second: 3
 `)
-	session, err := raftlock.NewSession(r.ctx, raftlock.WithSocket(r.opt.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	session := openSession(r.ctx, t, r.opt)
 	defer session.Close(r.ctx)
 	if _, err := raftlock.NewSession(r.ctx, raftlock.WithSocket(r.opt.Socket)); reasonOf(t, err) != "LIMIT" {
 		t.Errorf("a second session: %v", err)
@@ -478,10 +461,7 @@ quotas:
 - who: anyone
   held: 2
 `)
-	session, err := raftlock.NewSession(r.ctx, raftlock.WithSocket(r.opt.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	session := openSession(r.ctx, t, r.opt)
 	defer session.Close(r.ctx)
 	acquire := func(lock, want string) {
 		t.Helper()

@@ -6,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // The Raft server of an agent can be stopped and started while the agent runs, as often as the
@@ -24,10 +22,7 @@ func TestRaftServerStartsAgain(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- d.Run(run) }()
 	ctx := within(t)
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openSession(ctx, t, o)
 	held, err := s.Lock(ctx, "x")
 	if err != nil {
 		t.Fatal(err)

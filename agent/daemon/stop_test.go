@@ -14,11 +14,7 @@ func TestStoppingAgentAwaitsHolders(t *testing.T) {
 	o.AwaitHolders, o.Log = time.Hour, slog.New(slog.NewTextHandler(log, nil))
 	stop := start(t, o)
 	open := func() *raftlock.Session {
-		s, err := raftlock.NewSession(ctx, raftlock.WithSocket(o.Socket), raftlock.WithTTL(time.Hour)) // no lease ends during the restart
-		if err != nil {
-			t.Fatal(err)
-		}
-		return s
+		return openSession(ctx, t, o, raftlock.WithTTL(time.Hour)) // no lease ends during the restart
 	}
 	idle, holder := open(), open()
 	if _, err := holder.Lock(ctx, "x"); err != nil {

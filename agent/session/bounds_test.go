@@ -41,9 +41,7 @@ func TestHostileListsBreakNoLink(t *testing.T) {
 			holdersSide(t, func(t *testing.T, s *side) {
 				a := s.opened(usualTTL)
 				say(a)
-				select {
-				case <-a.closed:
-				default:
+				if !isClosed(a.closed) {
 					t.Error("the stream goes on")
 				}
 				s.relink()
@@ -93,17 +91,11 @@ func TestSilentStreamIsClosed(t *testing.T) {
 		silent, speaks := s.connect(nil), s.opened(usualTTL)
 		time.Sleep(firstTimeout)
 		synctest.Wait()
-		for a, open := range map[*app]bool{silent: false, speaks: true} {
-			select {
-			case <-a.closed:
-				if open {
-					t.Error("who spoke was closed")
-				}
-			default:
-				if !open {
-					t.Error("who said nothing stays")
-				}
-			}
+		if isClosed(speaks.closed) {
+			t.Error("who spoke was closed")
+		}
+		if !isClosed(silent.closed) {
+			t.Error("who said nothing stays")
 		}
 	})
 }

@@ -197,9 +197,7 @@ func TestJoinRefused(t *testing.T) {
 				if r.GetReason() != tt.want || r.Detail == "" {
 					t.Fatalf("told %v", r)
 				}
-				select {
-				case <-b.closed:
-				default:
+				if !isClosed(b.closed) {
 					t.Error("the stream goes on")
 				}
 			})
@@ -314,9 +312,7 @@ func TestJoinedOfASessionThatMoved(t *testing.T) {
 			if all := x.heard(); len(all) != 0 {
 				t.Errorf("told %v", all)
 			}
-			select {
-			case <-x.closed:
-			default:
+			if !isClosed(x.closed) {
 				t.Error("the stream goes on")
 			}
 		}
@@ -657,9 +653,7 @@ func TestJoinedStreamTakesBeatsOnly(t *testing.T) {
 		if all := s.proposals(); len(all) != 0 {
 			t.Fatalf("asked for %v", all)
 		}
-		select {
-		case <-b.closed:
-		default:
+		if !isClosed(b.closed) {
 			t.Error("the stream goes on")
 		}
 	})
