@@ -47,7 +47,7 @@ func (n *Node) CommittedState() (*fsm.State, error) {
 	}
 	for ; next <= last; next++ {
 		var l raft.Log
-		if err := n.cfg.Logs.GetLog(next, &l); err != nil {
+		if err := n.raft.GetLog(next, &l); err != nil {
 			return nil, fmt.Errorf("read Raft log entry %d: %w", next, err)
 		}
 		if l.Type == raft.LogCommand {

@@ -20,6 +20,29 @@ func committed(t *testing.T, m *member, lock string) bool {
 	return there
 }
 
+// A server that has stored no applied index yet uses its whole log, whose last entry the leader's
+// disk may still be writing.
+func TestCommittedStateWhileTheLeaderWrites(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, nil)
+		defer c.close()
+		m, l := c.leader()
+		if err := m.disk.SetUint64([]byte(storedApplied), 0); err != nil {
+			t.Fatal(err)
+		}
+		written := make(chan struct{})
+		m.disk.Change(func() { m.disk.Hold = written })
+		answers := make(chan answer, 1)
+		go func() { answers <- propose(t, l, acquire("x")) }()
+		time.Sleep(10 * time.Millisecond)
+		if _, err := m.node.CommittedState(); err != nil {
+			t.Error(err)
+		}
+		close(written)
+		<-answers
+	})
+}
+
 // Of three servers, two are gone. The third one is restarted and has no leader, so it has
 // applied nothing but its last snapshot. Its committed state still has every grant.
 func TestCommittedStateAfterARestart(t *testing.T) {

@@ -105,11 +105,16 @@ func (r *Raft) LastEntry() (term, index uint64) {
 	return term, last
 }
 
+// GetLog reads a log entry, even one that the leader is still writing to its disk.
+func (r *Raft) GetLog(index uint64, l *raft.Log) error {
+	return logStore{r.cfg.Logs, r}.GetLog(index, l)
+}
+
 // TermOf returns the term of the entry at index, from the log or the end of the newest snapshot. It
 // returns 0 if neither has it, or on a read error.
 func (r *Raft) TermOf(index uint64) uint64 {
 	var l raft.Log
-	if err := (logStore{r.cfg.Logs, r}).GetLog(index, &l); err == nil {
+	if err := r.GetLog(index, &l); err == nil {
 		return l.Term
 	} else if !errors.Is(err, raft.ErrLogNotFound) {
 		return 0
