@@ -83,6 +83,7 @@ func TestStoryCloneFromBeforeTheVote(t *testing.T) {
 			backup := m.Host.Disk.Backup()
 			c.otherThan(c.Leader()).Host.PowerOff()
 			c.waitVoters(3, 4*replaceAfter)
+			c.Wait(replaceAfter, "the removal of the dead standbys", func() bool { _, standbys := c.roles(); return len(standbys) == 0 })
 
 			clone := c.addMember("clone")
 			clone.Host.Disk.Restore(backup)

@@ -101,8 +101,12 @@ type contended struct {
 }
 
 func (c *Cluster) contend(holder, waiter *Member) contended {
-	held := c.lock(c.open(holder, "holder", ttlOfMembers), "x")
-	return contended{c, held, c.queue(context.Background(), c.open(waiter, "waiter", ttlOfMembers), "x")}
+	return c.contendFor(ttlOfMembers, holder, waiter)
+}
+
+func (c *Cluster) contendFor(ttl time.Duration, holder, waiter *Member) contended {
+	held := c.lock(c.open(holder, "holder", ttl), "x")
+	return contended{c, held, c.queue(context.Background(), c.open(waiter, "waiter", ttl), "x")}
 }
 
 // end checks that the lock was held all the time, and that the application that waits is the
@@ -191,7 +195,8 @@ func TestStoryVoterIsMadeAnew(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			story(t, func(c *Cluster) {
-				lock := c.contend(c.Forwarders[0], c.Forwarders[0])
+				// After a restart of most voters, an election takes several rounds.
+				lock := c.contendFor(3*ttlOfMembers, c.Forwarders[0], c.Forwarders[0])
 				m := c.otherThan(c.Leader())
 				m.Host.Crash()
 				c.W.NewAddr(m.Host)
