@@ -191,8 +191,9 @@ func TestStorySuccessorsFailToo(t *testing.T) {
 				closed, undo = next, c.W.Net.Firewall("into the leader", Wall{}, into(next))
 			}
 		}
-		// Each of the three can give up after 0, 5, 15 and 35 s.
-		if n := closed.node().Term() - term; n < 3 || n > 13 {
+		// Each of the three can give up after 0, 5, 15 and 35 s, and starts again if it got a link by luck.
+		// Without the backoff there is an election every second or two.
+		if n := closed.node().Term() - term; n < 3 || n > 25 {
 			c.Fatal("%d elections in a minute", n)
 		}
 	}, asShipped(3))
