@@ -46,7 +46,7 @@ TEST_TIMEOUT ?= 20m
 AT_ONCE ?= $(shell echo $$((2 * $$(nproc))))
 
 # The race detector runs only on packages with goroutines. The core (fsm, lease) has none.
-RACE_DIRS     ?= agent cmd consensus gossip link sdk/go sim trust uds
+RACE_DIRS     ?= agent consensus gossip internal link sdk/go sim trust uds
 RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
 
 FUZZ_TIME  ?= 20s
