@@ -254,7 +254,7 @@ func (p *Pool) Run(ctx context.Context) error {
 		return ErrRan
 	}
 	events := make(chan serf.Event, eventsMax)
-	s, sockets, err := p.start(ctx, events)
+	s, network, err := p.start(ctx, events)
 	if err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func (p *Pool) Run(ctx context.Context) error {
 		// never do.
 		_, err := s.Memberlist().Join([]string{address})
 		// memberlist flattens errors to text, so get the original error from the transport.
-		if stranger := sockets.takeStranger(address); err != nil && stranger != nil {
+		if stranger := network.takeStranger(address); err != nil && stranger != nil {
 			return stranger
 		}
 		return err

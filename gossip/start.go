@@ -42,13 +42,13 @@ func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf,
 			return nil, nil, fmt.Errorf("resolve the gossip address to advertise: %w: change --advertise", err)
 		}
 	}
-	port, err := listen(bind, p.cfg.Port)
+	sockets, err := listen(bind, p.cfg.Port)
 	if err != nil {
 		return nil, nil, err
 	}
-	sockets := newTransport(ctx, port, p)
-	sockets.start()
-	at := netip.AddrPortFrom(advertise, uint16(port.port()))
+	network := newTransport(ctx, sockets, p)
+	network.start()
+	at := netip.AddrPortFrom(advertise, uint16(sockets.port()))
 
 	p.mu.Lock()
 	p.self.gossip, p.self.card.started = at, time.Now().UnixMilli()
@@ -61,14 +61,14 @@ func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf,
 	c := p.serfConfig(at)
 	c.EventCh, c.Logger = events, logger
 	c.MemberlistConfig.Logger = logger
-	c.MemberlistConfig.BindAddr, c.MemberlistConfig.Transport = bind.String(), sockets
+	c.MemberlistConfig.BindAddr, c.MemberlistConfig.Transport = bind.String(), network
 	p.tune(c)
 	s, err := serf.Create(c)
 	if err != nil {
-		_ = sockets.Shutdown()
+		_ = network.Shutdown()
 		return nil, nil, fmt.Errorf("start gossip at %s: %w", at, err)
 	}
-	return s, sockets, nil
+	return s, network, nil
 }
 
 // serfConfig returns the configuration of Serf, without the parts that connect it to

@@ -93,7 +93,8 @@ func (s *search) dial(ctx context.Context, to target) (link.UpConn, *linkpb.Welc
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, welcome, err := s.cfg.Network.Dial(ctx, to.address, hello)
-	if s.dialTimeout = 0; err != nil && ctx.Err() != nil {
+	s.dialTimeout = 0
+	if err != nil && ctx.Err() != nil {
 		s.dialTimeout = min(2*timeout, dialTimeoutMax)
 	}
 	return conn, welcome, err

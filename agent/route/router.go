@@ -25,9 +25,9 @@ const (
 	backoffPerAgent = time.Millisecond
 )
 
-// The polls themselves may be what overloads the voters. So after slowAfter failures, an agent that
-// no application uses adds backoffPerAgent again for each of the next slowSteps, up to slowdownMax.
-// Other agents do not, because their leases depend on finding the leader quickly.
+// The polls themselves may be what overloads the voters. So if this host has no sessions or locks,
+// the backoff keeps growing after slowAfter failures: slowSteps times, by slowdownMax at most in all.
+// A host with leases keeps its pace, because they depend on finding the leader quickly.
 const (
 	slowAfter   = 5
 	slowSteps   = 16

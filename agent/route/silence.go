@@ -10,11 +10,10 @@ import (
 
 // If the leader sends nothing for suspectAfter while answers are outstanding, it may have been
 // replaced. Usually it is only slow, so the agent polls just suspectAsked voters at a time, with
-// the backoff that follows suspectTries failed attempts.
+// the backoff that follows slowAfter failed attempts.
 const (
 	suspectAfter = 250 * time.Millisecond
 	suspectAsked = 2
-	suspectTries = slowAfter
 )
 
 // awaitSuccessor returns a leader with a higher term, as soon as the current one is silent and a
@@ -33,7 +32,7 @@ func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) 
 			due = out.silent.C
 			continue
 		}
-		wait := s.retryDelay(suspectTries)
+		wait := s.retryDelay(slowAfter)
 		asking, cancel := context.WithTimeout(ctx, suspectAfter)
 		next = s.findLeader(asking, s.SomeVoters(), 1, s.term).leader
 		cancel()
