@@ -46,6 +46,7 @@ type Disk struct {
 	slower      int  // how many times as long as usual a write takes; 0 means 1
 	snapCrash   bool // see CrashInSnapshot
 	stableCrash bool
+	delay       time.Duration // see SetDelay
 	stallUntil  time.Duration
 	restalled   chan struct{} // closed when stallUntil changes
 }
@@ -215,6 +216,7 @@ func (v *volume) write(w *write) error {
 	fraction, chance, lies := d.rng.Float64(), d.rng.Float64(), d.rng.Float64() < 0.5
 	failing := chance < d.failing
 	due := world.Now() + time.Duration(max(1, d.slower))*(writeMin+time.Duration(fraction*float64(writeMax-writeMin)))
+	due += d.delay + d.h.cpuDelay
 	v.inFlight = append(v.inFlight, w)
 	world.mu.Unlock()
 

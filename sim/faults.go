@@ -99,6 +99,10 @@ var faults = []fault{
 	{"mute", 1, false, func(x *strike) { x.lasting(x.s.c.W.Net.Mute(x.member().Host)) }},
 	{"deaf", 1, false, func(x *strike) { x.lasting(x.s.c.W.Net.Deafen(x.member().Host)) }},
 	{"heartbeats only", 1, false, func(x *strike) { x.lasting(x.s.c.W.Net.HeartbeatsOnly(x.leader().Host)) }},
+	{"forget connections", 2, false, func(x *strike) {
+		x.s.c.W.Net.Forget(x.member().Host)
+		x.s.aftermath(x.s.c.W.Net.BreakAfter)
+	}},
 	{"hold messages", 1, false, func(x *strike) {
 		x.s.c.W.Net.HoldTo(x.member().Host, x.s.c.W.Now()+x.upTo(3*time.Second))
 		x.lasting(func() {})
@@ -150,6 +154,17 @@ var faults = []fault{
 		d := x.voter().Host.Disk
 		d.Slow(20 + x.rng.IntN(100))
 		x.lasting(func() { d.Slow(1) })
+	}},
+	{"slow disk of the leader", 1, false, func(x *strike) {
+		d := x.leader().Host.Disk
+		d.SetDelay(x.upTo(time.Second))
+		x.length *= 4 // often long enough for a hand-over
+		x.lasting(func() { d.SetDelay(0) })
+	}},
+	{"slow CPU", 1, false, func(x *strike) { x.starve(x.member()) }},
+	{"slow CPU of the leader", 1, false, func(x *strike) {
+		x.length *= 4
+		x.starve(x.leader())
 	}},
 	{"failing disk", 1, false, func(x *strike) {
 		d := x.member().Host.Disk
@@ -249,6 +264,11 @@ func (x *strike) crash(m *Member) {
 }
 
 func (x *strike) back(m *Member) { m.Host.RestartAfter(100*time.Millisecond + x.upTo(4*time.Second)) }
+
+func (x *strike) starve(m *Member) {
+	m.Host.SetCPUDelay(x.upTo(300 * time.Millisecond))
+	x.lasting(func() { m.Host.SetCPUDelay(0) })
+}
 
 func (x *strike) killOn(m *Member) {
 	for _, a := range x.s.alive(m) {

@@ -48,8 +48,9 @@ type Host struct {
 	inc       *incarnation
 	gate      chan struct{} // non-nil while paused, closed by Resume
 	holdUntil time.Duration
-	silent    bool // powered off: the host does not even refuse connections
-	lost      bool // see Lose
+	cpuDelay  time.Duration // see SetCPUDelay
+	silent    bool          // powered off: the host does not even refuse connections
+	lost      bool          // see Lose
 }
 
 // incarnation is the time from one start of a host's agent until its crash.

@@ -29,6 +29,7 @@ type Net struct {
 	rng                [][]*rand.Rand // one for each directed link, by the indexes of its hosts
 	cuts               []*cut
 	walls              []*wall
+	forgotten          map[pool]time.Duration // when each is replaced; 0 until it is used
 	minDelay, maxDelay time.Duration
 	loss               float64
 	straggling         float64
@@ -46,7 +47,7 @@ const (
 func newNet(w *World) *Net {
 	return &Net{
 		BreakAfter: 10 * time.Second, RPCTimeout: 700 * time.Millisecond, DialTimeout: 5 * time.Second,
-		w: w, minDelay: DelayLeast, maxDelay: DelayMost,
+		w: w, minDelay: DelayLeast, maxDelay: DelayMost, forgotten: make(map[pool]time.Duration),
 	}
 }
 
@@ -68,9 +69,9 @@ func (n *Net) plan(from, to *Host) (delay time.Duration, lost bool) {
 	r := n.rng[from.index][to.index]
 	fraction, late, chance, howLate := r.Float64(), r.Float64(), r.Float64(), r.Float64()
 	if from == to {
-		return 20*time.Microsecond + time.Duration(fraction*float64(100*time.Microsecond)), false
+		return to.cpuDelay + 20*time.Microsecond + time.Duration(fraction*float64(100*time.Microsecond)), false
 	}
-	delay = n.minDelay + time.Duration(fraction*float64(n.maxDelay-n.minDelay))
+	delay = to.cpuDelay + n.minDelay + time.Duration(fraction*float64(n.maxDelay-n.minDelay))
 	if late < n.straggling {
 		delay += time.Duration(howLate * float64(n.straggle))
 	}

@@ -13,6 +13,8 @@ type parcel struct {
 	from, to *Host
 	// heartbeat is true if HeartbeatsOnly lets it pass.
 	heartbeat bool
+	// wait is how long the datagram waits before it leaves.
+	wait time.Duration
 	// deliver is called when the datagram arrives. No locks are held then. It must not
 	// wait.
 	deliver func()
@@ -31,7 +33,7 @@ func (w *World) postLocked(p *parcel) {
 	if lost || w.closed || w.Net.blocked(p.from, p.to, p.heartbeat) {
 		return
 	}
-	w.at(w.Now()+delay, p.arrive)
+	w.at(w.Now()+p.wait+delay, p.arrive)
 }
 
 func (p *parcel) arrive() {
@@ -136,7 +138,7 @@ func (w *World) exchange(x *exchange) (any, error) {
 		time.AfterFunc(noRoute, func() { c.fail(ErrConnectionRefused) })
 	case wall != nil: // dropped
 	default:
-		w.post(&parcel{from: here.host, to: to, heartbeat: x.heartbeat, deliver: func() { w.serve(x, c, to) }})
+		w.post(&parcel{from: here.host, to: to, heartbeat: x.heartbeat, wait: w.Net.untilReplaced(x, to), deliver: func() { w.serve(x, c, to) }})
 		if !x.once {
 			w.repeat(x, to)
 		}
