@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 // Command raftlock-sidecar is the agent that runs on every host. Applications ask it for locks
 // over a Unix socket. Its flags and signals are in internal/sidecar, the agent in agent/daemon.

@@ -1,12 +1,10 @@
-//go:build linux
+//go:build linux || darwin
 
 package sidecar
 
 import (
 	"errors"
 	"fmt"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/agent/daemon"
 )
@@ -24,21 +22,4 @@ func alreadyRunning(err error, opt daemon.Options) error {
 		text += fmt.Sprintf("\nTo stop it: kill %d", pid)
 	}
 	return errors.New(text)
-}
-
-// listenerPID returns the id of the process that listens on a Unix socket.
-func listenerPID(path string) (pid int, err error) {
-	socket, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = unix.Close(socket) }()
-	if err := unix.Connect(socket, &unix.SockaddrUnix{Name: path}); err != nil {
-		return 0, err
-	}
-	peer, err := unix.GetsockoptUcred(socket, unix.SOL_SOCKET, unix.SO_PEERCRED)
-	if err != nil {
-		return 0, err
-	}
-	return int(peer.Pid), nil
 }

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package sidecar
 
@@ -187,6 +187,9 @@ func (f *flags) register(s *pflag.FlagSet) {
 
 func (f *flags) run(cmd *cobra.Command) error {
 	opt := f.opt
+	if err := supported(opt); err != nil {
+		return err
+	}
 	log, err := f.logger(cmd.ErrOrStderr())
 	if err := errors.Join(err, f.validate()); err != nil {
 		return err

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 // Package sidecar is the command raftlock-sidecar: its flags, settings, output and signals.
 // The agent itself is package agent/daemon.

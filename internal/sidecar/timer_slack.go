@@ -1,12 +1,9 @@
-//go:build linux
+//go:build linux && !portable
 
 package sidecar
 
 import (
-	"os"
-	"os/exec"
 	"runtime"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -43,17 +40,6 @@ func relaxTimers() {
 	}
 }
 
-// startAgain replaces this program with the one at path. It returns only if that fails.
-func startAgain(path string) {
-	// Go raises RLIMIT_NOFILE at startup, and even a failed Exec resets it. Restore the raised limit then.
-	var files syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
-		return
-	}
-	_ = syscall.Exec(path, os.Args, os.Environ())
-	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files)
-}
-
 // timerSlack returns this thread's timer slack, or 0 on error.
 func timerSlack() time.Duration {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
@@ -61,16 +47,4 @@ func timerSlack() time.Duration {
 		return 0
 	}
 	return time.Duration(slack)
-}
-
-// ownPath resolves os.Args[0], and reports whether that file is still the running executable. Another path, such as
-// /proc/self/exe, would change the name that ps shows and pkill looks for.
-func ownPath() (path string, found bool) {
-	path, err := exec.LookPath(os.Args[0])
-	if err != nil {
-		return "", false
-	}
-	named, namedErr := os.Stat(path)
-	running, runningErr := os.Stat("/proc/self/exe")
-	return path, namedErr == nil && runningErr == nil && os.SameFile(named, running)
 }

@@ -1,0 +1,23 @@
+//go:build darwin || (linux && portable)
+
+package sidecar
+
+import (
+	"errors"
+
+	"github.com/raftlock/raftlock/agent/daemon"
+)
+
+// supported returns an error unless the agent is for development. On macOS, a write
+// that the agent takes for durable may still be in the drive's cache.
+func supported(opt daemon.Options) error {
+	if !opt.Dev {
+		return errors.New("on macOS, the agent is for development only: give --dev or --test. A real cluster needs Linux")
+	}
+	return nil
+}
+
+// relaxTimers does nothing: only Linux has a timer slack.
+func relaxTimers() {}
+
+func listenerPID(string) (int, error) { return 0, errors.ErrUnsupported }
