@@ -104,6 +104,7 @@ type Host struct {
 	draining   bool          // new sessions and acquires are refused; see SetTurn
 	drainedAt  time.Duration // when the drain began or was cancelled
 	mayStop    bool          // see MayStop
+	cutOff     bool          // see SetCutOff
 	reach      api.Reason
 	// reachChanged is closed and replaced when reach changes.
 	reachChanged chan struct{}

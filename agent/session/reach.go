@@ -70,9 +70,21 @@ func (h *Host) SetReach(r api.Reason) {
 	h.setReach(r)
 }
 
+// SetCutOff(true) makes Reach return NO_QUORUM, whatever the router and the leader say. It is a
+// fault for the tests of applications (agent/faults).
+func (h *Host) SetCutOff(cutOff bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.cutOff = cutOff
+	h.setReach(h.reach)
+}
+
 // setReach tells every stream when the reason changes, including streams whose open is
 // not answered yet.
 func (h *Host) setReach(r api.Reason) {
+	if h.cutOff {
+		r = api.Reason_REASON_NO_QUORUM
+	}
 	if r == h.reach {
 		return
 	}
