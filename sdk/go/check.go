@@ -15,7 +15,6 @@ const (
 	nameBytesMax     = 512
 	metadataBytesMax = 4 << 10
 	permitsMax       = 4096
-	minimumTimeMax   = 24 * time.Hour
 )
 
 // checkName validates a lock name. Its errors omit the name, because the callers add it.
@@ -74,8 +73,8 @@ func checkPermits(parameter string, n int) error {
 }
 
 func checkMinimumTime(parameter string, d time.Duration) error {
-	if d < 0 || d > minimumTimeMax {
-		return invalid("%s must be 0 to 24h, got %v", parameter, d)
+	if d < 0 || d > HoldAtLeastMax {
+		return invalid("%s must be 0 to 366 days, got %v", parameter, d)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func TestKindsAreChecked(t *testing.T) {
 			"a negative minimum time":     func() (*Lock, error) { return s.Lock(t.Context(), "a", WithHoldAtLeast(-1)) },
 			"no maximum time":             func() (*Lock, error) { return s.Lock(t.Context(), "a", WithHoldAtMost(0)) },
 			"a negative maximum time":     func() (*Lock, error) { return s.RLock(t.Context(), "a", WithHoldAtMost(-time.Second)) },
-			"a long minimum time":         func() (*Lock, error) { return s.Lock(t.Context(), "a", WithHoldAtLeast(minimumTimeMax+1)) },
+			"a long minimum time":         func() (*Lock, error) { return s.Lock(t.Context(), "a", WithHoldAtLeast(HoldAtLeastMax+1)) },
 			"shared, with permits":        func() (*Lock, error) { return s.RLock(t.Context(), "a", WithPermits(2)) },
 			"shared, with no permits":     func() (*Lock, error) { return s.RLock(t.Context(), "a", WithPermits(0)) },
 			"shared, with a minimum time": func() (*Lock, error) { return s.RLock(t.Context(), "a", WithHoldAtLeast(1)) },

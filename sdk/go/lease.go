@@ -352,16 +352,19 @@ func (s *Session) watchDeadlines(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
+		last := ctx.Err() != nil // the session's end loses locks too, so look once more after it
 		pause, lost := s.checkDeadlines()
 		for _, l := range lost {
 			s.log.Warn("lock lost", "lock", l.name, "token", l.token, "error", l.err)
+		}
+		if last {
+			return
 		}
 		timer.Reset(pause)
 		select {
 		case <-s.wakeWatcher:
 		case <-timer.C:
 		case <-ctx.Done():
-			return
 		}
 	}
 }

@@ -47,7 +47,8 @@ func WithPermits(n int) LockOption {
 }
 
 // WithHoldAtLeast keeps the lock taken for at least d after the grant, even if its holder
-// unlocks it or dies before that. d is at most 24 hours.
+// unlocks it or dies before that. d is at most HoldAtLeastMax. More than 24 hours needs cluster
+// version 4; an older cluster refuses it.
 //
 // Suppose that cron starts the same job on fifty hosts in the same minute, and the job takes a
 // second. With TryLock and a minimum time of five minutes, one host runs the job, and the others

@@ -61,6 +61,9 @@ type Member struct {
 // (the secret is wrong), ErrLimit, ErrClock, and ctx's, which is also ErrNoQuorum or
 // ErrNoLeader if the agent reported that.
 func (c *Client) Join(ctx context.Context, pass Pass) (*Member, error) {
+	if c.cfg.noClock != nil {
+		return nil, fmt.Errorf("join session %s: %w", pass.Session(), c.cfg.noClock)
+	}
 	m := &Member{
 		cfg: c.cfg, pass: pass, pid: c.cfg.getpid(), log: c.cfg.log.With("session", pass.Session()),
 		joined: make(chan struct{}), done: make(chan struct{}), wakeSender: make(chan struct{}, 1),

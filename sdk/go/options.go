@@ -18,6 +18,8 @@ const (
 	TTLMin = 200 * time.Millisecond
 	// TTLMax is the longest TTL that a session can have.
 	TTLMax = 24 * time.Hour
+	// HoldAtLeastMax is the longest minimum time of a lock: a year.
+	HoldAtLeastMax = 366 * 24 * time.Hour
 	// DefaultTTL is long enough for locks to survive a leader's crash: an election takes
 	// up to 3 s.
 	DefaultTTL = 10 * time.Second
@@ -39,10 +41,12 @@ type config struct {
 	socket string
 	dialer func(context.Context) (Stream, error)
 	clock  func() time.Duration
-	ttl    time.Duration
-	rand   io.Reader
-	log    *slog.Logger
-	getpid func() int
+	// noClock says why this system has no clock to share with an agent, or is nil.
+	noClock error
+	ttl     time.Duration
+	rand    io.Reader
+	log     *slog.Logger
+	getpid  func() int
 	// tracers is nil for the global provider.
 	tracers trace.TracerProvider
 
@@ -100,7 +104,9 @@ func WithDialer(dial func(context.Context) (Stream, error)) Option {
 
 // WithClock replaces CLOCK_BOOTTIME. The agent must use the same clock. The clock must
 // never step back or block, and must be safe to call from any goroutine.
-func WithClock(clock func() time.Duration) Option { return func(c *config) { c.clock = clock } }
+func WithClock(clock func() time.Duration) Option {
+	return func(c *config) { c.clock, c.noClock = clock, nil }
+}
 
 // WithTTL sets the session's TTL: how long its locks stay held after the agent or the process stops
 // sending heartbeats. The default is DefaultTTL, the range TTLMin to 24 hours. If the TTL is
@@ -124,8 +130,12 @@ func WithLeaseOnExit() Option { return func(c *config) { c.leaseOnExit = true } 
 // two sessions the same bytes.
 func WithRand(r io.Reader) Option { return func(c *config) { c.rand = r } }
 
+// noLog is the logger if WithLogger was not given.
+var noLog = slog.New(slog.DiscardHandler)
+
 // WithLogger sets the logger for broken streams (level Debug), lost locks, and sessions
-// that were closed without an answer (both Warn). By default nothing is logged.
+// that were closed without an answer (both Warn). By default, a client's own session (Client.Lock)
+// logs to slog.Default(), and other sessions log nothing.
 func WithLogger(log *slog.Logger) Option { return func(c *config) { c.log = log } }
 
 func defaults() config {
@@ -155,16 +165,21 @@ func (c config) apply(opts []Option) (config, error) {
 		c.rand = rand.Reader
 	}
 	if c.log == nil {
-		c.log = slog.New(slog.DiscardHandler)
+		c.log = noLog
 	}
 	if c.clock == nil {
-		clock, err := hostClock()
-		if err != nil {
-			return c, err
+		if c.clock, c.noClock = hostClock(); c.noClock != nil {
+			c.clock = processClock()
 		}
-		c.clock = clock
 	}
 	return c, nil
+}
+
+// processClock returns a clock that only this process reads. It is enough for reads and for requests
+// without a session, but not for sessions.
+func processClock() func() time.Duration {
+	start := time.Now()
+	return func() time.Duration { return time.Since(start) }
 }
 
 // where names the agent in error messages.

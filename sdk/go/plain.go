@@ -302,8 +302,8 @@ func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) Plai
 		Deadline: toDuration(l.GetDeadlineNanos()), clock: c.cfg.clock,
 		Shared: l.GetMode() == raftlockv1.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetPermit())}
 	// A deadline more than a TTL ahead means that the agent reads a different clock (a time
-	// namespace). Compute the deadline from the request's send time instead.
-	if share := holderShare(p.TTL); p.Deadline > c.cfg.clock()+share {
+	// namespace). Then, and without a host clock, compute the deadline from the request's send time.
+	if share := holderShare(p.TTL); p.Deadline > c.cfg.clock()+share || c.cfg.noClock != nil && p.Deadline != 0 {
 		p.Deadline = asked + share
 	}
 	if at := l.GetExpiresUnixNanos(); at != 0 {

@@ -27,12 +27,12 @@ const (
 	unansweredMax = 1024
 )
 
-// Client is a client of this host's agent. Each session and each member has a connection of its
-// own, and is closed by its own Close. Reads and requests without a session share one connection:
-// the first of them opens it, and Client.Close closes it. If a client made no such request, there
-// is nothing to close. All methods are safe from any goroutine.
+// Client is a client of this host's agent. It takes locks in a session of its own, which it opens
+// again whenever it has ended. Reads and requests without a session share another connection. Both
+// are opened at their first use, and Client.Close closes them. All methods are safe from any goroutine.
 type Client struct {
 	cfg    config
+	own    ownSession
 	shared sharedConnection
 	// linearizable and stale batch concurrent calls of Get.
 	linearizable, stale combiner
@@ -40,7 +40,7 @@ type Client struct {
 }
 
 // NewClient checks the options and returns a client. It does not connect; the client's
-// methods do. Errors: ErrInvalid, ErrClock.
+// methods do. Errors: ErrInvalid.
 func NewClient(opts ...Option) (*Client, error) {
 	cfg, err := defaults().apply(opts)
 	if err != nil {
@@ -81,6 +81,7 @@ type Session struct {
 	log        *slog.Logger
 	tracer     trace.Tracer
 	pid        int
+	owner      *Client // the client whose own session this is, or nil
 
 	opened      chan struct{} // closed by the first Attached
 	done        chan struct{} // closed by finish
@@ -121,14 +122,36 @@ type Session struct {
 	err     error // why the session has ended
 }
 
-// Session opens a session. It waits until the agent runs and the cluster answers, or
+// Session opens a session that the caller owns. Once it has ended, all its calls fail. Most programs
+// want Client.Lock instead, which replaces an ended session.
+//
+// Session waits until the agent runs and the cluster answers, or
 // until ctx ends. In the second case the error names the socket and what went wrong last,
 // and it is also ErrNoQuorum or ErrNoLeader if the agent reported that. Errors:
 // ErrDenied, ErrLimit, ErrInvalid, ErrClock, ctx's. If opening failed, the session may
 // still exist in the cluster for one TTL, but it holds nothing.
 func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) {
 	cfg, err := c.cfg.apply(opts)
-	if err = cmp.Or(err, checkTTL(ttlOption, cfg.ttl)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	s, err := newSession(cfg)
+	if err != nil {
+		return nil, err
+	}
+	s.start(ctx)
+	if err := s.awaitOpen(ctx); err != nil {
+		s.stop()
+		s.goroutines.Wait()
+		s.finish(err)
+		return nil, err
+	}
+	return s, nil
+}
+
+// newSession returns a session that is not started yet.
+func newSession(cfg config) (*Session, error) {
+	if err := cmp.Or(checkTTL(ttlOption, cfg.ttl), cfg.noClock); err != nil {
 		return nil, err
 	}
 	s := &Session{
@@ -145,13 +168,6 @@ func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) 
 	}
 	s.log = cfg.log.With("session", hex.EncodeToString(s.id))
 	s.tracer = cfg.tracer()
-	s.start(ctx)
-	if err := s.awaitOpen(ctx); err != nil {
-		s.stop()
-		s.goroutines.Wait()
-		s.finish(err)
-		return nil, err
-	}
 	return s, nil
 }
 

@@ -124,10 +124,11 @@ func (r *sharedConnection) isClosed() bool {
 	return r.closed
 }
 
-// Close closes the connection that is shared by reads and by requests without a session.
-// From then on they fail with ErrClosed, including those that are in progress. Sessions
-// and members have connections of their own, which stay open. Safe to repeat.
-func (c *Client) Close() error { return c.shared.close() }
+// Close ends the client's own session, which releases the locks of Client.Lock and the like. It waits
+// a few seconds at most for the cluster. From then on, lock calls, reads and requests without a
+// session fail with ErrClosed, including those that are in progress. Sessions from Client.Session, and
+// members, stay open. Safe to repeat.
+func (c *Client) Close() error { return errors.Join(c.shared.close(), c.own.close()) }
 
 // repetition says whether a request may be sent again if the connection broke before its
 // answer.

@@ -1,14 +1,14 @@
 // Package election elects one of several processes as the leader, and tells all of them who
 // leads.
 //
-//	e := election.New(client, session, "scheduler")
-//	if err := e.Campaign(ctx, "10.0.0.7:8080"); err != nil { // returns when this process leads
-//		return err
-//	}
-//	defer e.Resign(ctx)
-//	token, err := e.Token() // send it with every write; the store refuses lower ones
-//	...
-//	work(e.Context(), token) // the context ends when this process no longer leads
+//	e := election.New(client, nil, "scheduler")
+//	err := e.Run(ctx, "10.0.0.7:8080", func(ctx context.Context, term *raftlock.Lock) error {
+//		token, err := term.Token() // send it with every write; the store refuses lower ones
+//		...
+//		return work(ctx, token) // ctx ends when this process no longer leads
+//	})
+//
+// Run campaigns again after each term. Campaign and Resign are its single steps.
 //
 // The leader is the holder of a lock, so a leader has the same guarantees as a holder. At most one
 // process leads at a time: Leads and Token compare the clock with the lock's deadline each time
@@ -87,9 +87,10 @@ type Election struct {
 	lock *raftlock.Lock
 }
 
-// New returns an Election for the lock with this name. Processes with the same name compete. If
-// the session ends, this process no longer leads, and needs a new Election with a new session. The
-// client is only used to read who leads.
+// New returns an Election for the lock with this name. Processes with the same name compete.
+//
+// session is usually nil: the election then uses the client's own session (see Client.Lock), and
+// outlasts outages. With another session, the Election is useless once that session has ended.
 func New(client *raftlock.Client, session *raftlock.Session, name string) *Election {
 	return &Election{client: client, session: session, name: name}
 }
@@ -101,14 +102,24 @@ func (e *Election) Campaign(ctx context.Context, value string) error {
 	if leads, err := e.publish(ctx, value); leads {
 		return err
 	}
-	l, err := e.session.Lock(ctx, e.name, raftlock.WithMetadata(map[string]string{valueKey: value}))
+	_, err := e.win(ctx, value)
+	return err
+}
+
+// win waits for the lock, and makes it the current term.
+func (e *Election) win(ctx context.Context, value string) (*raftlock.Lock, error) {
+	lock := e.client.Lock
+	if e.session != nil {
+		lock = e.session.Lock
+	}
+	l, err := lock(ctx, e.name, raftlock.WithMetadata(map[string]string{valueKey: value}))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.lock = l
-	return nil
+	return l, nil
 }
 
 // Proclaim publishes a new value of the leader. Errors: ErrNoLeader if this process does not

@@ -1,0 +1,192 @@
+package raftlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// reopenPause is how long a call waits before it is repeated in a new session.
+const reopenPause = 50 * time.Millisecond
+
+// ownSession is the session in which a Client takes locks itself.
+type ownSession struct {
+	mu      sync.Mutex // guards all of it
+	session *Session   // nil before the first lock call; it may be still opening, or have ended
+	closed  bool
+}
+
+// Lock takes the lock, as Session.Lock does, in a session that the client opens at the first call.
+//
+// If that session ends, for example after an outage or a pause longer than the TTL, its locks are
+// lost and stay lost. The client then opens another. Calls that were waiting go on in the new
+// session, at the end of the queue. So one Client serves a process for its whole life.
+//
+// Errors: those of Session.Lock and Client.Session, but ErrClosed instead of ErrSessionEnded.
+func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	return c.take(ctx, (*Session).Lock, name, opts)
+}
+
+// TryLock is Session.TryLock in the client's own session; see Client.Lock. Like every lock call, it
+// waits for the agent and the cluster until ctx ends.
+func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	return c.take(ctx, (*Session).TryLock, name, opts)
+}
+
+// RLock is Session.RLock in the client's own session; see Client.Lock.
+func (c *Client) RLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	return c.take(ctx, (*Session).RLock, name, opts)
+}
+
+// TryRLock is Session.TryRLock in the client's own session; see Client.Lock.
+func (c *Client) TryRLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	return c.take(ctx, (*Session).TryRLock, name, opts)
+}
+
+// LockAgain is Session.LockAgain for locks that this client took in its own session; see Client.Lock.
+func (c *Client) LockAgain(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	if h, ok := ctx.Value(heldKey{name}).(*Lock); ok && h.session.owner == c {
+		return h.session.LockAgain(ctx, name, opts...)
+	}
+	return c.Lock(ctx, name, opts...)
+}
+
+// LockAll is Session.LockAll in the client's own session; see Client.Lock.
+func (c *Client) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
+	return inOwnSession(ctx, c, names, opts, func(s *Session) (Locks, error) { return s.LockAll(ctx, names, opts...) })
+}
+
+type lockCall = func(*Session, context.Context, string, ...LockOption) (*Lock, error)
+
+func (c *Client) take(ctx context.Context, call lockCall, name string, opts []LockOption) (*Lock, error) {
+	return inOwnSession(ctx, c, []string{name}, opts, func(s *Session) (*Lock, error) { return call(s, ctx, name, opts...) })
+}
+
+// inOwnSession makes a lock call in the client's session, and repeats it whenever that session ends.
+func inOwnSession[T any](ctx context.Context, c *Client, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
+	var none T
+	for {
+		s, err := c.openOwnSession(ctx, names, opts)
+		if err == nil {
+			var taken T
+			if taken, err = call(s); err == nil {
+				return taken, nil
+			}
+			if !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
+				return none, err
+			}
+		} else if !errors.Is(err, ErrExpired) && !errors.Is(err, ErrNotFound) { // else it ended while it was opened
+			return none, err
+		}
+		select {
+		case <-time.After(reopenPause):
+		case <-ctx.Done(): // the next round returns the error
+		}
+	}
+}
+
+// openOwnSession returns the client's session when it is open. If it has to wait, it checks the
+// request for these locks first, so that a mistake is reported without an agent.
+func (c *Client) openOwnSession(ctx context.Context, names []string, opts []LockOption) (*Session, error) {
+	if s := c.own.ifOpen(); s != nil && ctx.Err() == nil {
+		return s, nil
+	}
+	for _, name := range names {
+		if err := newLockRequest(&raftlockv1.Acquire{Lock: name}, opts).err; err != nil {
+			return nil, fmt.Errorf("lock %q: %w", name, err)
+		}
+	}
+	s, err := c.startOwnSession()
+	if err == nil {
+		err = s.awaitOpen(ctx)
+	}
+	switch e, isError := errors.AsType[*Error](err); {
+	case c.own.isClosed():
+		err = ErrClosed
+	case err == nil && ctx.Err() == nil:
+		return s, nil
+	case ctx.Err() != nil && (err == nil || isError && e.Applied != AppliedNo):
+		err = s.cancelledError("", AppliedNo, ctx.Err()) // whatever became of the session, no lock was requested
+	}
+	if len(names) == 1 {
+		return nil, fmt.Errorf("lock %q: %w", names[0], err)
+	}
+	return nil, fmt.Errorf("lock %q: %w", names, err)
+}
+
+// startOwnSession returns the client's session, or starts one. All callers share the opening, and it
+// outlives their contexts: callers with short deadlines get a session too.
+func (c *Client) startOwnSession() (*Session, error) {
+	c.own.mu.Lock()
+	defer c.own.mu.Unlock()
+	if c.own.closed {
+		return nil, ErrClosed
+	}
+	if s := c.own.session; s != nil && s.Err() == nil {
+		return s, nil
+	}
+	cfg := c.cfg
+	cfg.log = c.Logger()
+	s, err := newSession(cfg)
+	if err != nil {
+		return nil, err
+	}
+	s.owner, c.own.session = c, s
+	s.start(context.Background())
+	return s, nil
+}
+
+// Logger returns the logger of WithLogger, or else slog.Default(). The client's own session and the
+// packages built on the client log to it.
+func (c *Client) Logger() *slog.Logger {
+	if c.cfg.log == noLog {
+		return slog.Default()
+	}
+	return c.cfg.log
+}
+
+// ifOpen returns the session if it takes requests, and otherwise nil.
+func (o *ownSession) ifOpen() *Session {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	s := o.session
+	if s == nil || o.closed {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.attachedOnce || s.refusal != nil || s.checkOpen() != nil {
+		return nil
+	}
+	return s
+}
+
+func (o *ownSession) isClosed() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.closed
+}
+
+// close ends the session, and waits at most graceMax for the cluster.
+func (o *ownSession) close() error {
+	o.mu.Lock()
+	s := o.session
+	o.closed = true
+	o.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	if !s.attachedOnce { // it holds nothing, so do not wait for an agent
+		s.finishLocked(refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed"))
+	}
+	s.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), graceMax)
+	defer cancel()
+	return s.Close(ctx)
+}

@@ -1,0 +1,195 @@
+package raftlock
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// fakes is an agent that a client can open several sessions with: a fake knows only one.
+type fakes struct {
+	t       *testing.T
+	host    *host
+	current atomic.Pointer[fake]
+}
+
+// expire ends the session, and lets the next one begin with a new fake.
+func (a *fakes) expire() *fake {
+	next := newFake(a.t)
+	next.host = a.host
+	if old := a.current.Swap(next); old != nil {
+		old.tellEnded(raftlockv1.Reason_REASON_EXPIRED)
+	}
+	return next
+}
+
+func withClient(t *testing.T, story func(t *testing.T, a *fakes, c *Client, log *logBook), opts ...Option) {
+	synctest.Test(t, func(t *testing.T) {
+		a, log := &fakes{t: t, host: newHost()}, new(logBook)
+		a.expire()
+		c, err := NewClient(append(opts, WithClock(a.host.now), WithLogger(log.logger()),
+			WithDialer(func(ctx context.Context) (Stream, error) { return a.current.Load().dial(ctx) }))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = c.Close() }()
+		story(t, a, c, log)
+	})
+}
+
+func TestClientOpensAnotherSession(t *testing.T) {
+	calls := map[string]func(*Client, context.Context, string, ...LockOption) (*Lock, error){
+		"Lock": (*Client).Lock, "TryLock": (*Client).TryLock, "RLock": (*Client).RLock,
+		"TryRLock": (*Client).TryRLock, "LockAgain": (*Client).LockAgain,
+		"LockAll": func(c *Client, ctx context.Context, name string, _ ...LockOption) (*Lock, error) {
+			all, err := c.LockAll(ctx, []string{name, "other"})
+			if err != nil {
+				return nil, err
+			}
+			return all[0], nil
+		},
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
+				first, err := call(c, t.Context(), "a")
+				if err != nil {
+					t.Fatal(err)
+				}
+				a.expire()
+				second, err := call(c, t.Context(), "a") // the client may not have heard of the end yet
+				if err != nil || !second.Valid() || first.Valid() {
+					t.Fatalf("after the session's end: %v; the first handle is valid: %v", err, first.Valid())
+				}
+				if _, err := c.LockAgain(first.Context(), "a"); !errors.Is(err, ErrLost) {
+					t.Errorf("entered a lost lock: %v", err)
+				}
+				synctest.Wait()
+				if !log.has("lock lost", "lock=a", "expired") {
+					t.Errorf("the loss is not logged: %s", log)
+				}
+			})
+		})
+	}
+}
+
+func TestClientWaitsOnInAnotherSession(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		a.current.Load().strangerTakes("a")
+		got := make(chan error)
+		go func() { _, err := c.Lock(t.Context(), "a"); got <- err }()
+		synctest.Wait()
+		next := a.expire()
+		if err := <-got; err != nil || next.holder("a") == 0 {
+			t.Errorf("the waiting call: %v", err)
+		}
+	})
+}
+
+// The agent comes late. Callers with short deadlines share one opening, which outlives them.
+func TestClientOpensOneSession(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		f := a.current.Load()
+		f.with(func() { f.shy = true })
+		var callers sync.WaitGroup
+		for range 5 {
+			callers.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				_, err := c.TryLock(ctx, "a")
+				if e, _ := errors.AsType[*Error](err); !errors.Is(err, context.DeadlineExceeded) || e.Applied != AppliedNo || !strings.HasPrefix(err.Error(), `lock "a"`) {
+					t.Errorf("without an answer: %v", err)
+				}
+			})
+		}
+		callers.Wait()
+		if _, err := c.Lock(t.Context(), "a", WithPermits(0)); !errors.Is(err, ErrInvalid) {
+			t.Errorf("a mistake without an agent: %v", err)
+		}
+		f.with(func() { f.shy = false })
+		f.breakStream()
+		if _, err := c.TryLock(t.Context(), "a"); err != nil {
+			t.Error(err)
+		}
+		if sent := f.sent(); !slices.Equal(sent, []string{"open", "open", "acquire"}) {
+			t.Errorf("sent %v", sent)
+		}
+	})
+}
+
+func TestClientOutlivesARefusedSession(t *testing.T) {
+	for want, refuse := range map[error]func(*raftlockv1.Attached){
+		ErrLimit: func(a *raftlockv1.Attached) { a.Reason = raftlockv1.Reason_REASON_LIMIT },
+		ErrClock: func(a *raftlockv1.Attached) { a.ClockNanos = 1 },
+	} {
+		withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+			a.current.Load().attach = refuse
+			if _, err := c.Lock(t.Context(), "a"); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+			a.expire()
+			if _, err := c.Lock(t.Context(), "a"); err != nil {
+				t.Errorf("after %v: %v", want, err)
+			}
+		})
+	}
+}
+
+func TestClientCloseEndsOnlyItsOwnSession(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		other := newFake(t)
+		other.host = a.host
+		s, err := c.Session(t.Context(), WithDialer(other.dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = s.Close(t.Context()) }()
+		kept := mustLock(t, s, "a")
+		own, err := c.Lock(t.Context(), "b")
+		if err != nil {
+			t.Fatal(err)
+		}
+		waiting := make(chan error)
+		go func() { _, err := c.Lock(t.Context(), "b"); waiting <- err }()
+		synctest.Wait()
+		if err := errors.Join(c.Close(), c.Close()); err != nil || own.Valid() || !kept.Valid() || a.current.Load().leftovers() != nil {
+			t.Errorf("close: %v; valid: its own %v, the other %v", err, own.Valid(), kept.Valid())
+		}
+		_, late := c.TryLock(t.Context(), "c")
+		if err := <-waiting; !errors.Is(err, ErrClosed) || !errors.Is(late, ErrClosed) {
+			t.Errorf("a waiting call: %v; a later one: %v", err, late)
+		}
+	})
+}
+
+func TestClientCloseWithoutAnAgent(t *testing.T) {
+	for _, opened := range []bool{false, true} {
+		withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+			f, limit := a.current.Load(), time.Duration(0)
+			if opened {
+				if _, err := c.Lock(t.Context(), "a"); err != nil {
+					t.Fatal(err)
+				}
+				limit = graceMax
+				defer f.breakStream()
+			}
+			f.with(func() { f.away, f.deaf = true, true })
+			waiting := make(chan error)
+			go func() { _, err := c.Lock(t.Context(), "b"); waiting <- err }()
+			synctest.Wait()
+			began := time.Now()
+			_ = c.Close()
+			if took, err := time.Since(began), <-waiting; took > limit || !errors.Is(err, ErrClosed) {
+				t.Errorf("close took %v; the waiting call: %v", took, err)
+			}
+		}, WithTTL(time.Hour))
+	}
+}
