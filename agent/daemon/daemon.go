@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftlock/raftlock/agent"
+	"github.com/raftlock/raftlock/agent/faults"
 	"github.com/raftlock/raftlock/agent/membership"
 	"github.com/raftlock/raftlock/agent/recovery"
 	"github.com/raftlock/raftlock/agent/service"
@@ -31,13 +32,8 @@ import (
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
-const (
-	// transferTimeout limits how long a stopping leader tries to hand leadership over.
-	transferTimeout = 2 * time.Second
-	// devStill is how long gossip membership must be stable before --dev bootstraps its cluster. It
-	// is short, because no other agent will appear.
-	devStill = 100 * time.Millisecond
-)
+// transferTimeout limits how long a stopping leader tries to hand leadership over.
+const transferTimeout = 2 * time.Second
 
 // Daemon is an agent, with everything that it needs on its host.
 type Daemon struct {
@@ -61,6 +57,8 @@ type Daemon struct {
 	http    *httpServer // nil: none
 	metrics *httpServer // nil: none
 	rules   *rules      // nil: there is no policy
+
+	cuttable *faults.Network // the network of a test agent; otherwise nil
 
 	// undo holds the cleanup functions for what Open has opened. They run in reverse order if Open
 	// fails. Run does its own cleanup.
@@ -199,9 +197,6 @@ func (d *Daemon) openAgent() error {
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial = d.opt.Expect, d.opt.Initial
 	cfg.Bootstrap.Forwarder, cfg.Bootstrap.Strangers = d.opt.Role == RoleForwarder, d.pool.Strangers
-	if d.opt.Dev {
-		cfg.Bootstrap.Still = devStill
-	}
 	cfg.Consensus.HeartbeatTimeout = heartbeatsMissed * d.opt.HeartbeatInterval
 	cfg.Consensus.ElectionTimeout = d.opt.ElectionTimeout
 	// Use the longest leader lease that Raft allows. Safety never depends on this lease, and a
@@ -209,6 +204,7 @@ func (d *Daemon) openAgent() error {
 	cfg.Consensus.LeaderLease = cfg.Consensus.HeartbeatTimeout
 	cfg.Consensus.SnapshotInterval = d.opt.SnapshotInterval
 	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
+	d.adaptToDev(&cfg)
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("create the agent: %w", err)
 	}
@@ -367,6 +363,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	}
 	core := []*part{
 		begin("agent", d.agent.Run),
+		begin("first election", d.electSoon),
 		begin("application socket", d.app.Run),
 		begin("administrator's socket", d.admin.Run),
 	}

@@ -18,6 +18,8 @@
 // stopping, and its status. It feeds the watchdog only after agent.Agent.Progress has
 // answered (docs/decisions/0013).
 //
+// [RunTest] runs a daemon that an application's tests control.
+//
 // Goroutines: Run starts one for each part (gossip, keys, the two halves of the peer port, the
 // agent, each socket, HTTP, policy, health, watchdog, status, data directory), and waits for all
 // of them.

@@ -115,6 +115,8 @@ type Options struct {
 	SnapshotInterval time.Duration
 	// Dev: the cluster is this host alone, on loopback.
 	Dev bool
+	// test: the agent accepts faults. Only RunTest sets it.
+	test bool
 	// Reached, if not nil, is called once, when the sockets are served and a leader is first
 	// reachable. It must return quickly, because it blocks health reporting.
 	Reached func()

@@ -21,6 +21,9 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
 		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())
 	}
+	if d.opt.Dev {
+		cfg.LeaveTimeout = devLeave
+	}
 	return gossip.New(cfg)
 }
 

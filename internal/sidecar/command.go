@@ -30,6 +30,7 @@ const (
 type flags struct {
 	opt       daemon.Options
 	devDir    string
+	test      bool
 	logLevel  string
 	logFormat string
 	auditLog  string
@@ -56,6 +57,9 @@ func newCommand() *cobra.Command {
 func newCommandWith(env map[string]string, standard string) *cobra.Command {
 	f := newFlags()
 	prepare := func(cmd *cobra.Command) (string, error) {
+		if f.test {
+			return "", errors.New("--test has no settings to check or show: remove it")
+		}
 		path, remarks, err := load(cmd.Flags(), env, f.origins, standard)
 		f.warnings = remarks
 		if err != nil {
@@ -90,6 +94,9 @@ Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.test {
+				return f.runTest(cmd)
+			}
 			if _, err := prepare(cmd); err != nil {
 				return err
 			}
@@ -182,6 +189,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&f.auditLog, "audit-log", "", "file that records taken, released, lost and refused locks")
 	s.BoolVar(&o.Dev, "dev", false, "run a one-agent cluster on loopback")
 	s.StringVar(&f.devDir, "dev-dir", "", "directory for the data and sockets of --dev (default: ~/.local/state/raftlock-dev)")
+	s.BoolVar(&f.test, "test", false, "run a temporary agent for an application's tests, until standard input closes; ignores variables and the file")
 	acceptManyForms(s)
 }
 

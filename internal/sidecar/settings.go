@@ -26,8 +26,8 @@ const (
 // variable and by a key of the file. The exceptions below only make
 // sense for a single invocation.
 var (
-	notInEnvironment = []string{"help", "version"}
-	notInFile        = []string{"help", "version", "config", "dev", "dev-dir"}
+	notInEnvironment = []string{"help", "version", "test"}
+	notInFile        = []string{"help", "version", "config", "dev", "dev-dir", "test"}
 )
 
 // origins maps each setting to its source, such as a flag, a variable or file:line.
