@@ -16,6 +16,7 @@ import pytest
 import raftlock
 
 ROOT = Path(__file__).resolve().parents[3]
+os.environ.setdefault("RAFTLOCK_SIDECAR", str(ROOT / "bin" / "raftlock-sidecar"))
 
 # Tests with random cases use these seeds, which are the same each time. `make search` looks for unknown
 # bugs: it sets RAFTLOCK_SEED to a new number, and the seeds begin there.
@@ -34,7 +35,7 @@ class Agent:
         self.process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
-        binary = Path(os.environ.get("RAFTLOCK_SIDECAR", ROOT / "bin" / "raftlock-sidecar"))
+        binary = Path(os.environ["RAFTLOCK_SIDECAR"])
         assert binary.exists(), f"{binary} is missing: make build"
         flags = ["--dev", "--dev-dir", self.directory, "--bind", self.address]
         flags += ["--gossip-port", "7946", "--peer-port", "7950"]

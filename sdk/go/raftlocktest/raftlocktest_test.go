@@ -1,0 +1,134 @@
+package raftlocktest_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
+	"github.com/raftlock/raftlock/tests/devagent"
+)
+
+func TestMain(m *testing.M) {
+	bin, err := os.MkdirTemp("", "raftlocktest")
+	if err == nil {
+		defer func() { _ = os.RemoveAll(bin) }()
+		err = devagent.Programs("../../..", bin)
+	}
+	if err != nil || os.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar")) != nil {
+		panic(err)
+	}
+	m.Run()
+}
+
+func TestLoseTakesTheLockFromAllHoldersDuringAnOutage(t *testing.T) {
+	agent := raftlocktest.Start(t)
+	first, second := agent.Hold("a", raftlock.WithPermits(2)), agent.Hold("a", raftlock.WithPermits(2))
+	other := agent.Hold("b")
+	agent.Disconnect()
+	agent.Lose(first)
+	<-second.Lost()
+	if first.Valid() || !other.Valid() {
+		t.Errorf("the lost lock is valid: %v; the other one: %v", first.Valid(), other.Valid())
+	}
+	agent.Reconnect()
+	next := agent.Hold("a")
+	agent.Lose(first)
+	expect(t, next.Unlock(t.Context()), nil)
+}
+
+// The request reaches the leader after its caller has given up, and must not start the minimum time.
+func TestRequestThatWasHeldBackLeavesNothing(t *testing.T) {
+	agent := raftlocktest.Start(t)
+	client := agent.Client()
+	_, err := client.Lock(t.Context(), "opens the session")
+	expect(t, err, nil)
+	agent.Disconnect()
+	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	expect(t, report(short, client, noWork), context.DeadlineExceeded)
+	agent.Reconnect()
+	expect(t, report(t.Context(), client, noWork), nil)
+}
+
+func TestExpireEndsEverySession(t *testing.T) {
+	agent := raftlocktest.Start(t)
+	client := agent.Client()
+	session, err := client.Session(t.Context(), raftlock.WithTTL(time.Minute))
+	expect(t, err, nil)
+	lock, err := session.Lock(t.Context(), "a")
+	expect(t, err, nil)
+	_, err = client.Acquire(t.Context(), raftlock.PlainAcquire{Lock: "plain", Owner: "me", TTL: time.Minute})
+	expect(t, err, nil)
+	agent.Expire()
+	agent.Hold("a")
+	agent.Hold("plain")
+	<-lock.Lost()
+	_, err = session.TryLock(t.Context(), "b")
+	expect(t, err, raftlock.ErrExpired)
+}
+
+func TestResetFreesEverythingAndKeepsSessions(t *testing.T) {
+	agent := raftlocktest.Start(t)
+	client := agent.Client()
+	session, err := client.Session(t.Context())
+	expect(t, err, nil)
+	for i := range 150 { // more than one page
+		_, err := session.Lock(t.Context(), fmt.Sprint(i), raftlock.WithHoldAtLeast(time.Hour))
+		expect(t, err, nil)
+	}
+	expect(t, report(t.Context(), client, noWork), nil)
+	waiter, err := client.Session(t.Context())
+	expect(t, err, nil)
+	waited := make(chan error)
+	go func() { _, err := waiter.Lock(t.Context(), "7"); waited <- err }()
+	for info := (raftlock.LockInfo{}); info.Waiters == 0; expect(t, err, nil) {
+		info, err = client.Get(t.Context(), "7")
+	}
+	agent.Disconnect()
+	agent.Reset()
+	expect(t, <-waited, raftlock.ErrExpired)
+	if page, err := client.List(t.Context(), raftlock.Filter{}); err != nil || len(page.Locks) > 0 {
+		t.Errorf("%d locks are left: %v", len(page.Locks), err)
+	}
+	expect(t, session.Close(t.Context()), nil)
+}
+
+// failing records why a test fails.
+type failing struct {
+	testing.TB
+	said string
+}
+
+func (f *failing) Errorf(format string, args ...any) { f.said += fmt.Sprintf(format, args...) }
+func (f *failing) Fatalf(format string, args ...any) { f.Errorf(format, args...); runtime.Goexit() }
+
+func TestMistakesAreExplained(t *testing.T) {
+	for want, mistake := range map[string]func(testing.TB){
+		"nobody holds the lock": func(t testing.TB) { raftlocktest.Start(t).LoseName("free") },
+		"unknown flag":          func(t testing.TB) { raftlocktest.Start(t, "--nonsense") },
+		"RAFTLOCK_SIDECAR":      func(t testing.TB) { t.Setenv("RAFTLOCK_SIDECAR", "./missing"); raftlocktest.Start(t) },
+		"released": func(t testing.TB) {
+			agent := raftlocktest.Start(t)
+			lock := agent.Hold("a")
+			_ = lock.Unlock(t.Context())
+			agent.Lose(lock)
+		},
+	} {
+		f, done := &failing{}, make(chan struct{})
+		t.Run(want, func(t *testing.T) {
+			f.TB = t
+			go func() { defer close(done); mistake(f) }()
+			<-done
+		})
+		if !strings.Contains(f.said, want) {
+			t.Errorf("it says %q, and not %q", f.said, want)
+		}
+	}
+}
