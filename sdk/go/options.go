@@ -25,13 +25,6 @@ const (
 	DefaultTTL = 10 * time.Second
 	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/raftlock.sock"
-	// podSocket is the path inside a pod: its containers share a directory, not a single
-	// socket.
-	podSocket = "/run/raftlock/raftlock.sock"
-
-	// socketPathMax is the longest path, in bytes, that fits into the kernel's
-	// sockaddr_un.
-	socketPathMax = 107
 
 	// ttlOption names the parameter of WithTTL in errors.
 	ttlOption = "WithTTL: the TTL"
@@ -61,12 +54,13 @@ type Option func(*config)
 
 // Socket returns the path of the agent's socket. If the environment variable
 // RAFTLOCK_SOCKET is set, it names the path. Otherwise the path is DefaultSocket, or
-// /run/raftlock/raftlock.sock (the path in a pod) if only that one exists.
+// /run/raftlock/raftlock.sock (the path in a pod) if only that one exists. On macOS it is the
+// socket of "make run", ~/.local/state/raftlock-dev/raftlock.sock.
 func Socket() string {
 	if named := os.Getenv("RAFTLOCK_SOCKET"); named != "" {
 		return SocketPath(named)
 	}
-	return firstExisting(DefaultSocket, podSocket)
+	return firstExisting(usualSockets()...)
 }
 
 // SocketPath converts a Unix socket address, as other tools write it, to a path: for
@@ -133,9 +127,9 @@ func WithRand(r io.Reader) Option { return func(c *config) { c.rand = r } }
 // noLog is the logger if WithLogger was not given.
 var noLog = slog.New(slog.DiscardHandler)
 
-// WithLogger sets the logger for broken streams (level Debug), lost locks, and sessions
-// that were closed without an answer (both Warn). By default, a client's own session (Client.Lock)
-// logs to slog.Default(), and other sessions log nothing.
+// WithLogger sets the logger for broken streams (level Debug), and for lost locks, long waits for a
+// lock that the same session holds, and sessions that were closed without an answer (Warn). By default,
+// a client's own session (Client.Lock) logs to slog.Default(), and other sessions log nothing.
 func WithLogger(log *slog.Logger) Option { return func(c *config) { c.log = log } }
 
 func defaults() config {
