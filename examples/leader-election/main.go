@@ -66,49 +66,37 @@ func candidate(number int, withoutLock bool) error {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	session, err := client.Session(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = session.Close(ctx) }()
 	fmt.Println("stands")
 	if withoutLock {
 		fmt.Println("leads", 0)
 		<-ctx.Done()
 		return nil
 	}
-
-	e := election.New(client, session, lockName)
-	// Other processes read this value with e.Leader. Usually it is the leader's address.
-	if err := e.Campaign(ctx, fmt.Sprint("candidate ", number)); err != nil {
+	// Other processes read this value with Election.Leader. Usually it is the leader's address.
+	value := fmt.Sprint("candidate ", number)
+	if err := election.New(client, nil, lockName).Run(ctx, value, lead); ctx.Err() == nil {
 		return err
 	}
-	defer func() { _ = e.Resign(ctx) }()
-	token, err := e.Token()
-	if err != nil {
-		return err // leadership is already lost; a real application would campaign again
-	}
-	fmt.Println("leads", token)
-	lead(e)
 	return nil
 }
 
-// lead does the work that only the leader may do, one step at a time. Before each step it
-// checks that it still leads. If a step writes to another system, it must send the token
+// lead does the work that only the leader may do, one step at a time, until the term ends. Before each
+// step it checks that it still leads. If a step writes to another system, it must send the token
 // too, because the process can be paused between this check and the write.
-func lead(e *election.Election) {
-	steps := time.NewTicker(50 * time.Millisecond)
-	defer steps.Stop()
-	for {
+func lead(ctx context.Context, held *raftlock.Lock) error {
+	token, err := held.Token()
+	if err != nil {
+		return err
+	}
+	fmt.Println("leads", token)
+	for held.Valid() {
 		select {
-		case <-e.Context().Done():
-			return
-		case <-steps.C:
-			if !e.Leads() {
-				return
-			}
+		case <-ctx.Done():
+			return nil
+		case <-time.After(50 * time.Millisecond):
 		}
 	}
+	return nil
 }
 
 // said is a line that a candidate has printed.

@@ -1,20 +1,24 @@
 // Package raftlock is the Go client of a RaftLock agent. A lock is free
 // milliseconds after its holder dies, and every grant has a fencing token.
 //
-//	session, err := raftlock.NewSession(ctx)
+//	client, err := raftlock.NewClient()
 //	...
-//	defer session.Close(ctx)
-//	lock, err := session.Lock(ctx, "nightly-report")
+//	defer client.Close()
+//	lock, err := client.Lock(ctx, "nightly-report")
 //	...
 //	defer lock.Unlock(ctx)
 //	token, err := lock.Token() // send it with every write; the store refuses lower ones
+//
+// Locks belong to a session, which ends after an outage or a pause longer than its TTL. A Client
+// then opens another. Client.Session returns a session that is not replaced, for programs that need
+// a second TTL or a Pass.
 //
 // # What it promises
 //
 // If a Lock says that it is valid, the lock was held at that moment. Valid, Token
 // and Unlock compare the host's clock with the lock's deadline each time they are
 // called, and nobody else is granted the lock before that deadline. A lock that was
-// lost stays lost: to go on, call Session.Lock again, which returns a new Lock with
+// lost stays lost: to go on, call Client.Lock again, which returns a new Lock with
 // a new token.
 //
 // A request is applied at most once, even if the connection breaks and the request
@@ -36,30 +40,32 @@
 //
 // # Exec
 //
-// Close every session before syscall.Exec. The agent sees no exit and keeps the sessions, but the
+// Close every client and session before syscall.Exec. The agent sees no exit and keeps the sessions, but the
 // new program cannot resume them. Their locks would block everybody, the new program included,
 // until the TTL has passed. Child processes (os/exec) need no such care.
 //
 // # Other kinds of locks
 //
-// Session.RLock takes a lock that others can share. These options change how a lock is held:
+// Client.RLock takes a lock that others can share. These options change how a lock is held:
 // WithPermits (by several callers, each with a number of its own), WithHoldAtLeast (not free before
 // a certain time, for jobs that start on many hosts at once), and WithHoldAtMost (lost after a
-// certain time). Session.LockAll takes several locks. Client.Watch reports who acquires and
+// certain time). Client.LockAll takes several locks. Client.Watch reports who acquires and
 // releases locks. Package election elects a leader, and docs/kinds.md says when to use what.
 //
 // # Clocks
 //
-// Deadlines are readings of CLOCK_BOOTTIME, which all processes of a host share. If
+// Deadlines are readings of CLOCK_BOOTTIME (CLOCK_MONOTONIC_RAW on macOS), which all processes of a
+// host share. If
 // the process and its agent read different clocks (in a time namespace), opening a
-// session fails with ErrClock.
+// session fails with ErrClock. So it does on other systems, where only reads and requests without a
+// session work.
 //
 // # Goroutines
 //
 // A Session has three goroutines, and Close waits for all of them: run (dials, sends, sends
 // heartbeats), a reader for the current stream, and watchDeadlines (marks locks as lost when their
-// deadline passes, and logs it). A Member has two: run and a reader. A Client has none of its own;
-// those of its shared connection belong to gRPC and end with Client.Close.
+// deadline passes, and logs it). A Member has two: run and a reader. A Client has those of its own session,
+// and gRPC's for its shared connection. They end with Client.Close.
 //
 // The SDK calls your logger, your dialer and your tracer provider only while it holds no
 // mutex. The functions of WithClock and WithRand may be called with a mutex held, so they must not
@@ -79,7 +85,7 @@
 // Client.Acquire, Renew and Release are for short-lived programs. The lock
 // belongs to an owner, a name that the caller chooses: two processes with the same
 // owner share it. If the holder dies, the lock stays held until its TTL has passed. A
-// program that runs as long as it holds the lock should use a Session.
+// program that runs as long as it holds the lock should use Client.Lock.
 //
 // # Auditing the lease logic
 //

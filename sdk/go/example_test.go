@@ -20,13 +20,13 @@ func write(_ context.Context, token uint64) error {
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	session, err := raftlock.NewSession(ctx) // one session is enough for the whole process
+	client, err := raftlock.NewClient() // one client is enough for the whole process
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer session.Close(ctx)
+	defer client.Close()
 
-	lock, err := session.Lock(ctx, "nightly-report")
+	lock, err := client.Lock(ctx, "nightly-report")
 	if err != nil {
 		log.Print(err)
 		return

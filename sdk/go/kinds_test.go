@@ -246,6 +246,14 @@ func TestUndoneGrantsKeepNoMinimumTime(t *testing.T) {
 			}
 			synctest.Wait()
 		},
+		"one of several when the session is closed": func(t *testing.T, f *fake, s *Session) {
+			f.strangerTakes("b")
+			time.AfterFunc(time.Millisecond, func() { _ = s.Close(t.Context()) })
+			if _, err := s.LockAll(t.Context(), []string{"a", "b"}, anHour); !errors.Is(err, ErrSessionEnded) {
+				t.Errorf("%v", err)
+			}
+			synctest.Wait()
+		},
 		"given up without a connection": func(t *testing.T, f *fake, s *Session) {
 			f.strangerTakes("a")
 			ctx, cancel := context.WithCancel(t.Context())

@@ -3,6 +3,7 @@ package raftlock
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -48,6 +49,7 @@ type Lock struct {
 	wanted        Wanted            // who asked for the release, and why
 	convert       *conversion       // the unanswered conversion, or nil
 	returned      bool              // Lock has returned the handle, so work may have begun
+	blocking      bool              // a call that waits for this hold was logged
 	unlocked      bool              // this handle was unlocked
 	unlockedEarly bool              // unlocked while another handle (LockAgain) kept the lock
 	entered       []*Lock           // the handles from LockAgain that are not unlocked
@@ -90,6 +92,7 @@ type pendingAcquire struct {
 	name string
 	lock *Lock
 	err  error // why the lock could not be requested
+	part bool  // the lock is one of several, which LockAll returns later
 }
 
 // startAcquire requests a lock, and does not wait.
@@ -110,11 +113,8 @@ func (s *Session) startAcquire(ctx context.Context, r lockRequest) pendingAcquir
 func (a pendingAcquire) wait(ctx context.Context) (*Lock, error) {
 	l, err := a.lock, a.err
 	if err == nil {
-		select {
-		case <-l.decided:
-		case <-ctx.Done():
-		}
-		err = l.session.finishAcquire(ctx, l)
+		l.awaitDecision(ctx)
+		err = l.session.finishAcquire(ctx, l, a.part)
 	}
 	if err != nil {
 		l, err = nil, fmt.Errorf("lock %q: %w", a.name, err)
@@ -163,13 +163,13 @@ func (l *Lock) makeContext(ctx context.Context) {
 
 // finishAcquire returns nil if the lock is held by now, and otherwise the caller's error. If ctx
 // ended first, it cancels the request, which also ends its wait in the cluster.
-func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
+func (s *Session) finishAcquire(ctx context.Context, l *Lock, part bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.loseExpired(s.cfg.clock())
 	switch l.state {
 	case lockHeld:
-		l.returned = true
+		l.returned = !part
 		return nil
 	case lockEnded:
 		return l.err
@@ -202,10 +202,8 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock) error {
 
 // holderOf describes the holder of a lock, for the error of a wait that timed out.
 func (s *Session) holderOf(name string) string {
-	for _, l := range s.locks {
-		if l.name == name && l.state == lockHeld {
-			return "this session holds it itself, in this goroutine or another one (nested calls need LockAgain)"
-		}
+	if s.heldLock(name) != nil {
+		return "this session holds it itself, in this goroutine or another one (nested calls need LockAgain)"
 	}
 	return "somebody else holds it"
 }
@@ -223,6 +221,12 @@ func (s *Session) checkOpen() error {
 
 // Name returns the lock's name.
 func (l *Lock) Name() string { return l.name }
+
+// String returns the text `lock "name"`.
+func (l *Lock) String() string { return fmt.Sprintf("lock %q", l.name) }
+
+// LogValue makes slog log a Lock as its name.
+func (l *Lock) LogValue() slog.Value { return slog.StringValue(l.name) }
 
 // Lost is closed when the lock is lost, including when its session ends. Goroutine scheduling can
 // delay that slightly past the deadline. Valid is never late.

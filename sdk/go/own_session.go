@@ -69,19 +69,15 @@ func (c *Client) take(ctx context.Context, call lockCall, name string, opts []Lo
 
 // inOwnSession makes a lock call in the client's session, and repeats it whenever that session ends.
 func inOwnSession[T any](ctx context.Context, c *Client, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
-	var none T
+	var taken T
 	for {
 		s, err := c.openOwnSession(ctx, names, opts)
+		ended := errors.Is(err, ErrNotFound) // it expired while it was opened
 		if err == nil {
-			var taken T
-			if taken, err = call(s); err == nil {
-				return taken, nil
-			}
-			if !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
-				return none, err
-			}
-		} else if !errors.Is(err, ErrExpired) && !errors.Is(err, ErrNotFound) { // else it ended while it was opened
-			return none, err
+			taken, err = call(s)
+		}
+		if !ended && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
+			return taken, err
 		}
 		select {
 		case <-time.After(reopenPause):
@@ -104,6 +100,9 @@ func (c *Client) openOwnSession(ctx context.Context, names []string, opts []Lock
 	s, err := c.startOwnSession()
 	if err == nil {
 		err = s.awaitOpen(ctx)
+	}
+	if refusal, ok := errors.AsType[*errorThatAlsoMatches](err); ok {
+		err = fmt.Errorf("open a session with %s: %w", c.cfg.where(), refusal.error) // without ErrSessionEnded
 	}
 	switch e, isError := errors.AsType[*Error](err); {
 	case c.own.isClosed():

@@ -244,6 +244,9 @@ func (s *Session) withConnectionErrorLocked(err error) error {
 	return fmt.Errorf("no connection to %s%s: %w: %w", s.cfg.where(), hint, s.downErr, err)
 }
 
+// String returns the session's id, as reads and logs show it, and never its secret.
+func (s *Session) String() string { return "session " + hex.EncodeToString(s.id) }
+
 // Done is closed when the session has ended: it was closed, it expired or was ended, or
 // it was resumed elsewhere. All of its locks are lost then.
 func (s *Session) Done() <-chan struct{} { return s.done }

@@ -89,7 +89,9 @@ func (c *collector) collect(ctx context.Context) error {
 func (c *collector) start(ctx context.Context, a *raftlockv1.Acquire) pendingAcquire {
 	r := newLockRequest(a, c.opts)
 	r.atMost = 0 // finish starts the maximum time, for all locks at once
-	return c.session.startAcquire(ctx, r)
+	call := c.session.startAcquire(ctx, r)
+	call.part = true
+	return call
 }
 
 // waitFor acquires one lock. After a timeout of up to keepFor, it releases the locks collected so
@@ -162,8 +164,11 @@ func (c *collector) finish(names []string, atMost time.Duration) (Locks, error) 
 		if err := l.notHeld(); err != nil {
 			return nil, fmt.Errorf("lock %q: lost while the other locks were taken: %w", name, err)
 		}
-		s.startMaximumTime(l, atMost, now)
 		locks = append(locks, l)
+	}
+	for _, l := range locks {
+		l.returned = true
+		s.startMaximumTime(l, atMost, now)
 	}
 	return locks, nil
 }

@@ -17,25 +17,16 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	session, err := client.Session(ctx)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer session.Close(ctx)
 
-	scheduler := election.New(client, session, "scheduler")
-	for {
-		if err := scheduler.Campaign(ctx, "10.0.0.7:8080"); err != nil { // returns when this process leads
-			log.Print(err)
-			return
-		}
-		term := scheduler.Context()
-		for term.Err() == nil {
-			token, err := scheduler.Token()
+	err = election.New(client, nil, "scheduler").Run(ctx, "10.0.0.7:8080", func(ctx context.Context, term *raftlock.Lock) error {
+		for ctx.Err() == nil {
+			token, err := term.Token()
 			if err != nil {
-				break // the term has ended
+				return err // the term has ended, and Run campaigns again
 			}
 			fmt.Println("plan a job with token", token)
 		}
-	}
+		return nil
+	})
+	log.Print(err)
 }

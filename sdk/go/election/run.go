@@ -8,6 +8,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/sdk/go/internal/failure"
 )
 
 // campaignEvery is the shortest time between the starts of two campaigns of Run.
@@ -37,7 +38,7 @@ func (e *Election) Run(ctx context.Context, value string, work func(ctx context.
 				return err
 			}
 		case ctx.Err() != nil:
-		case e.isPermanent(err):
+		case failure.Permanent(err):
 			return err
 		default:
 			e.log().Warn("campaign failed, and will be repeated", "lock", e.name, "error", err)
@@ -84,16 +85,6 @@ func isRevoked(l *raftlock.Lock) bool {
 	default:
 		return false
 	}
-}
-
-// isPermanent reports whether another campaign would fail like this one.
-func (e *Election) isPermanent(err error) bool {
-	for _, permanent := range []error{raftlock.ErrInvalid, raftlock.ErrDenied, raftlock.ErrClock, raftlock.ErrClosed, raftlock.ErrForked} {
-		if errors.Is(err, permanent) {
-			return true
-		}
-	}
-	return e.session != nil && e.session.Err() != nil
 }
 
 func (e *Election) log() *slog.Logger {

@@ -19,11 +19,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	session, err := client.Session(ctx)
-	if err != nil {
-		log.Fatal(err)
-	}
-	lock, ctx := kubelock.New(ctx, client, session, "my-operator", os.Getenv("POD_NAME"))
+	lock, ctx := kubelock.New(ctx, client, nil, "my-operator", os.Getenv("POD_NAME"))
 	leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{
 		Lock:          lock,
 		LeaseDuration: 15 * time.Second,

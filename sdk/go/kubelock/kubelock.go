@@ -1,7 +1,7 @@
 // Package kubelock lets the leader election of Kubernetes' client-go use a RaftLock lock in place
 // of a Lease object. It is a module of its own, so that client-go is no dependency of the SDK.
 //
-//	lock, ctx := kubelock.New(ctx, client, session, "my-operator", identity)
+//	lock, ctx := kubelock.New(ctx, client, nil, "my-operator", identity)
 //	leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{ // with the new ctx
 //		Lock:          lock,
 //		LeaseDuration: 15 * time.Second,
@@ -32,16 +32,16 @@
 //
 // # How long a term lasts
 //
-// The TTL of the session decides how long a leader without an agent keeps the lock. The durations
+// The TTL of the client or session decides how long a leader without an agent keeps the lock. The durations
 // in the elector's configuration do not change that.
 //
 // The session keeps renewing the lock even after the elector has ended. If the process exits, the
-// lock is free at once. A process that goes on has to close the session when its work has stopped.
+// lock is free at once. A process that goes on has to close the client or session when its work has stopped.
 // With ReleaseOnCancel, the elector releases the lock as soon as its context ends, and does not
 // wait until your work has stopped.
 //
-// A lost lock stays lost. To be a candidate again, call New again, with a new session if the old
-// one has ended. Most operators exit instead, and are started again.
+// A lost lock stays lost. To be a candidate again, call New again. Most operators exit instead, and
+// are started again.
 package kubelock
 
 import (
@@ -88,9 +88,12 @@ type Lock struct {
 var _ resourcelock.Interface = (*Lock)(nil)
 
 // New returns the lock with this name for an elector, and the context with which the elector must
-// run. That context ends with ctx, when the lock is lost or revoked, and when a candidate's session
-// has ended; context.Cause says why. identity is what other candidates see, and must be unique, for
-// example the name of the pod.
+// run. That context ends with ctx, when the lock is lost or revoked, and when a candidate's client is
+// closed or its session has ended; context.Cause says why. identity is what other candidates see, and
+// must be unique, for example the name of the pod.
+//
+// session is usually nil: the candidate then uses the client's own session (see Client.Lock), and
+// outlasts outages.
 func New(ctx context.Context, client *raftlock.Client, session *raftlock.Session, name, identity string) (*Lock, context.Context) {
 	ctx, end := context.WithCancelCause(ctx)
 	return &Lock{client: client, session: session, name: name, identity: identity, end: end}, ctx
@@ -197,9 +200,13 @@ func (l *Lock) Create(ctx context.Context, record resourcelock.LeaderElectionRec
 	wait, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	go l.lookForNewLeader(wait, stop)
-	lock, err := l.session.Lock(wait, l.name, raftlock.WithMetadata(map[string]string{identityKey: l.identity}))
+	take := l.client.Lock
+	if l.session != nil {
+		take = l.session.Lock
+	}
+	lock, err := take(wait, l.name, raftlock.WithMetadata(map[string]string{identityKey: l.identity}))
 	switch {
-	case errors.Is(err, raftlock.ErrSessionEnded):
+	case errors.Is(err, raftlock.ErrSessionEnded), errors.Is(err, raftlock.ErrClosed):
 		l.lose(err) // without a session, the elector would retry forever
 		return err
 	case err != nil && context.Cause(wait) != nil:

@@ -1,23 +1,24 @@
-// Package locker makes a RaftLock lock a sync.Locker, for code that wants one.
+// Package locker puts RaftLock behind interfaces that have no handle: Locker is a sync.Locker, and
+// Named has Lock(ctx, name) and Unlock(ctx, name).
 //
-//	var mu sync.Locker = locker.New(session, "nightly-report", nil)
+//	var mu sync.Locker = locker.ForClient(client, "nightly-report", nil)
 //	mu.Lock()
 //	defer mu.Unlock()
 //
-// Prefer raftlock.Session.Lock where you can: it takes a context and returns errors.
+// Prefer raftlock.Client.Lock where you can: it takes a context and returns errors.
 //
-// # What happens when something fails
+// # What a Locker does when something fails
 //
 // By default a failure ends the process, because a sync.Locker cannot return errors, and the code
 // between Lock and Unlock does not check that it still holds the lock:
 //
-//   - If the lock can never be acquired, Lock panics. That happens if the session has ended, the name is
-//     not allowed, or this user may not take the lock. If somebody else holds the lock, if
-//     there is no leader, or if a limit is reached, Lock goes on waiting, without end.
+//   - If the lock can never be acquired, Lock panics. That happens if the client is closed, the session
+//     given to New has ended, the name is not allowed, or this user may not take the lock. If somebody
+//     else holds the lock, if there is no agent or leader, or if a limit is reached, Lock goes on waiting, without end.
 //   - If the lock is lost before Unlock, the Locker panics, usually on a goroutine of its own.
 //     Nothing can recover from a panic there, so the process ends.
 //
-// If you give New a function, the Locker calls it when the lock is lost, instead of panicking. The
+// If you give it a function, the Locker calls it when the lock is lost, instead of panicking. The
 // code between Lock and Unlock then goes on without the lock, unless your function stops it.
 //
 // # What it does not promise
@@ -28,23 +29,23 @@ package locker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/sdk/go/internal/failure"
 )
 
-// retryAfter is the delay before a request that hit a limit is retried.
+// retryAfter is the delay before a failed request is retried.
 const retryAfter = 100 * time.Millisecond
 
 // Locker is a sync.Locker. Goroutines may share one: they also wait for each other, in no
 // particular order.
 type Locker struct {
-	session *raftlock.Session
-	name    string
-	lost    func(error)
+	take func(context.Context, string, ...raftlock.LockOption) (*raftlock.Lock, error)
+	name string
+	lost func(error)
 
 	// here is a local mutex, held from Lock to Unlock. It keeps this process's goroutines mutually
 	// exclusive even if the distributed lock is lost.
@@ -62,16 +63,29 @@ type hold struct {
 	unwatch func() bool
 }
 
-// New returns a Locker for the lock with this name. If the lock is lost between Lock and Unlock,
-// lost is called once, on a goroutine of its own or by Unlock. If lost is nil, the process ends.
-func New(session *raftlock.Session, name string, lost func(error)) *Locker {
-	if lost == nil {
-		lost = func(err error) {
-			panic(fmt.Sprintf("locker: lock %q was lost while the code it protects was running: %v", name, err))
-		}
-	}
-	return &Locker{session: session, name: name, lost: lost}
+// ForClient returns a Locker for the lock with this name. It uses Client.Lock, so it outlasts outages.
+// If the lock is lost between Lock and Unlock, lost is called once, on a goroutine of its own or by
+// Unlock. If lost is nil, the process ends.
+func ForClient(client *raftlock.Client, name string, lost func(error)) *Locker {
+	return &Locker{take: client.Lock, name: name, lost: orPanic(name, lost)}
 }
+
+// New is like ForClient, but uses a session. Once that session has ended, Lock panics.
+func New(session *raftlock.Session, name string, lost func(error)) *Locker {
+	return &Locker{take: session.Lock, name: name, lost: orPanic(name, lost)}
+}
+
+func orPanic(name string, lost func(error)) func(error) {
+	if lost != nil {
+		return lost
+	}
+	return func(err error) {
+		panic(fmt.Sprintf("locker: lock %q was lost while the code it protects was running: %v", name, err))
+	}
+}
+
+// String returns the text `lock "name"`.
+func (l *Locker) String() string { return fmt.Sprintf("lock %q", l.name) }
 
 // Lock waits until this Locker holds the lock. It panics if that can never happen.
 func (l *Locker) Lock() {
@@ -91,18 +105,11 @@ func (l *Locker) Lock() {
 // obtain takes the lock. It retries temporary errors, and returns only permanent ones.
 func (l *Locker) obtain() (*raftlock.Lock, error) {
 	for {
-		lock, err := l.session.Lock(context.Background(), l.name)
-		switch {
-		case err == nil:
-			return lock, nil
-		case errors.Is(err, raftlock.ErrSessionEnded):
-			return nil, err
-		case errors.Is(err, raftlock.ErrLost): // the grant came too late
-		case errors.Is(err, raftlock.ErrQueueFull), errors.Is(err, raftlock.ErrLimit), errors.Is(err, raftlock.ErrRateLimited):
-			time.Sleep(retryAfter)
-		default:
-			return nil, err
+		lock, err := l.take(context.Background(), l.name)
+		if err == nil || failure.Permanent(err) {
+			return lock, err
 		}
+		time.Sleep(retryAfter)
 	}
 }
 

@@ -1,0 +1,62 @@
+package raftlock
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// ownHoldAfter is how long a call waits for one hold of its own session before that is logged.
+	// Shorter waits are normal among goroutines.
+	ownHoldAfter = 5 * time.Second
+	// nestedAfter replaces it if the call's context comes from that hold.
+	nestedAfter = time.Second
+)
+
+// awaitDecision returns when the acquire is decided or ctx ends. Meanwhile it warns if the call waits
+// for a hold of its own session, which may be a deadlock.
+func (l *Lock) awaitDecision(ctx context.Context) {
+	patience := ownHoldAfter
+	if ctx.Value(heldKey{l.name}) != nil {
+		patience = nestedAfter
+	}
+	timer := time.NewTimer(patience)
+	defer timer.Stop()
+	for {
+		select {
+		case <-l.decided:
+			return
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		if token := l.session.newlyBlocking(l, patience); token != 0 {
+			l.session.log.Warn("waiting for a lock that this process holds itself; a nested call needs LockAgain",
+				"lock", l.name, "token", token)
+		}
+		timer.Reset(ownHoldAfter)
+	}
+}
+
+// newlyBlocking returns the token of a hold of this session that has kept waiter in the queue for this
+// long, or 0. It returns each hold only once.
+func (s *Session) newlyBlocking(waiter *Lock, long time.Duration) (token uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.heldLock(waiter.name)
+	if waiter.state != lockWaiting || h == nil || h.blocking || s.cfg.clock()-h.granted < long {
+		return 0
+	}
+	h.blocking = true
+	return h.token
+}
+
+// heldLock returns the session's oldest hold of this lock, or nil.
+func (s *Session) heldLock(name string) (oldest *Lock) {
+	for _, l := range s.locks {
+		if l.name == name && l.state == lockHeld && (oldest == nil || l.seq < oldest.seq) {
+			oldest = l
+		}
+	}
+	return oldest
+}

@@ -1,0 +1,42 @@
+package raftlock
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestWaitForItsOwnHoldIsLogged(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
+		a.current.Load().strangerTakes("theirs")
+		held := granted(t)(c.Lock(t.Context(), "mine"))
+		nested := granted(t)(c.Lock(t.Context(), "nested"))
+		for _, step := range []struct {
+			ctx      context.Context
+			name     string
+			wait     time.Duration
+			warnings int
+		}{
+			{t.Context(), "theirs", time.Minute, 0},
+			{t.Context(), "mine", ownHoldAfter - 1, 0},
+			{t.Context(), "mine", time.Minute, 1},
+			{t.Context(), "mine", time.Minute, 1},
+			{nested.Context(), "nested", 2 * nestedAfter, 2},
+		} {
+			ctx, cancel := context.WithTimeout(step.ctx, step.wait)
+			_, _ = c.Lock(ctx, step.name)
+			cancel()
+			if got := strings.Count(log.String(), "holds itself"); got != step.warnings {
+				t.Errorf("after waiting %v for %q: %d warnings, want %d", step.wait, step.name, got, step.warnings)
+			}
+		}
+		if !log.has("holds itself", "lock=mine") {
+			t.Errorf("the lock is not named: %s", log)
+		}
+		if got, want := fmt.Sprintf("%v %+v", held, held.session), fmt.Sprintf(`lock "mine" session %x`, held.session.id); got != want {
+			t.Errorf("printed as %s", got)
+		}
+	})
+}
