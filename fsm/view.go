@@ -75,6 +75,8 @@ type Wait struct {
 	// By is the waiter. Its token and permit are 0.
 	By       *command.Holder
 	Priority int32
+	// Arrival numbers the waits of all locks in the order in which they began.
+	Arrival uint64
 }
 
 // Queue returns the first waits for a lock, at most limit of them, in the order in which they
@@ -84,7 +86,7 @@ func (v *View) Queue(name string, limit int) (waits []Wait) {
 		if req.lock != name || len(waits) == limit {
 			return false
 		}
-		waits = append(waits, Wait{By: v.holder(req), Priority: req.priority})
+		waits = append(waits, Wait{By: v.holder(req), Priority: req.priority, Arrival: req.order})
 		return true
 	})
 	return waits

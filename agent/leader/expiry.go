@@ -39,6 +39,7 @@ func (l *Leader) sweep() {
 		}
 		l.endExpired()
 		l.noteHoldTimes()
+		l.noteArrivals()
 		l.mu.Lock()
 		next, some := l.leases.Next()
 		l.mu.Unlock()

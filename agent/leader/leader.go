@@ -52,6 +52,8 @@ type Leader struct {
 	timed  timedHolds
 	ticker ticker
 	holds  holdTimes
+	// arrivals says when waits began.
+	arrivals arrivals
 	// releases has the plain releases that are in the queue of proposals. See admitRelease.
 	releases map[*command.Command]*linkpb.Propose
 	traces   *holderTraces // the traces of the requests that hold a lock or wait for one

@@ -7,8 +7,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// addTimes adds to read results what only the leader knows: remaining lease times, process liveness
-// and expected waits. It skips stale reads, and sessions that have ended since the read.
+// addTimes adds to read results what only the leader knows: remaining lease times, process liveness,
+// and past and expected waits. It skips stale reads, and sessions that have ended since the read.
 func (l *Leader) addTimes(answers ...*linkpb.QueryAnswer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -29,6 +29,9 @@ func (l *Leader) addTimes(answers ...*linkpb.QueryAnswer) {
 					h.LeaseLeftNanos = l.leaseLeft(fsm.ID(id), now)
 					h.Process = uint32(l.leases.Process(fsm.ID(id), now))
 				}
+			}
+			for _, w := range lock.Queue {
+				w.WaitedNanos = uint64(l.arrivals.waited(w.Arrival, now))
 			}
 			l.holds.estimate(lock, now)
 		}

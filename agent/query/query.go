@@ -30,29 +30,35 @@ func AnswerAll(ctx context.Context, r *consensus.Node, all []*linkpb.Query) []*l
 			continue
 		}
 		answers[i] = answerFrom(view, q)
+		if q.Counts {
+			answers[i].Counts = counts(r)
+		}
 	}
 	return answers
 }
 
+func counts(r *consensus.Node) *linkpb.LockCounts {
+	var c fsm.Counts
+	r.Inspect(func(s *fsm.State) { c = s.Counts() })
+	return &linkpb.LockCounts{Locks: uint64(c.Locks), Waits: uint64(c.Waits), Plain: uint64(c.Plain), Kept: uint64(c.Kept)}
+}
+
 // answerFrom reads from a view of the state.
 func answerFrom(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
-	a, upkeep := &linkpb.QueryAnswer{Id: q.Id, Stale: q.Stale, Ok: true, Index: view.Index()}, q.Upkeep
+	a := &linkpb.QueryAnswer{Id: q.Id, Stale: q.Stale, Ok: true, Index: view.Index()}
 	switch q := q.Query.(type) {
 	case *linkpb.Query_Get:
 		if i, ok := view.Get(q.Get.Lock); ok {
-			l := lockInfo(i)
+			l := lockInfo(i, view)
 			if q.Get.People {
 				addPeople(l, view, peopleMax)
-			}
-			if upkeep {
-				addIdentities(l, view)
 			}
 			a.Locks = append(a.Locks, l)
 		}
 	case *linkpb.Query_List:
 		page, next := view.List(filter(q.List))
 		for _, i := range page {
-			l := lockInfo(i)
+			l := lockInfo(i, view)
 			if q.List.People {
 				addPeople(l, view, peopleInListMax)
 			}
@@ -101,13 +107,16 @@ func sessionInfo(i fsm.SessionInfo) *linkpb.SessionInfo {
 	return out
 }
 
-func lockInfo(i fsm.LockInfo) *linkpb.LockInfo {
+func lockInfo(i fsm.LockInfo, view *fsm.View) *linkpb.LockInfo {
 	l := &linkpb.LockInfo{
 		Lock: i.Lock, Holder: i.Holder, Revoked: i.Revoked, Waiters: i.Waiters,
 		Metadata: i.Metadata, TtlNanos: i.TTLNanos, Identity: i.Identity, Holders: i.Holders,
 	}
+	if l.Identity == "" { // the lock is only kept
+		l.Identity = view.User(i.Holder)
+	}
 	for _, h := range i.HeldBy {
-		l.HeldBy = append(l.HeldBy, &linkpb.LockHolder{Holder: h})
+		l.HeldBy = append(l.HeldBy, &linkpb.LockHolder{Holder: h, Identity: view.User(h)})
 	}
 	return l
 }
@@ -121,27 +130,17 @@ const (
 	locksWithPeopleMax = 100
 )
 
-// addIdentities adds the acquiring user to each hold of a lock with several holders.
-func addIdentities(l *linkpb.LockInfo, view *fsm.View) {
-	for _, h := range l.HeldBy {
-		if id := h.Holder.Session; len(id) == len(fsm.ID{}) {
-			sess, _ := view.Session(fsm.ID(id))
-			h.Identity = sess.Identity
-		}
-	}
-}
-
 // addPeople adds a lock's holders and waiters, up to limit of each, and the lock that each holder
 // is itself waiting for.
 func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
 	if len(l.HeldBy) == 0 {
-		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder}}
+		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity}}
 	}
 	l.HeldBy = l.HeldBy[:min(limit, len(l.HeldBy))]
 	for _, h := range l.HeldBy {
 		h.WaitsFor, h.WaitsForOwner = view.WaitsFor(h.Holder.Session)
 	}
 	for _, w := range view.Queue(l.Lock, limit) {
-		l.Queue = append(l.Queue, &linkpb.LockWaiter{Waiter: w.By, Priority: w.Priority})
+		l.Queue = append(l.Queue, &linkpb.LockWaiter{Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/raftlock/raftlock/agent/plain"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -24,6 +25,9 @@ const (
 	orderPoll    = 250 * time.Millisecond
 )
 
+// byAdministrator is who has revoked a lock through the administrator's socket.
+const byAdministrator = "administrator"
+
 // Admin serves the administrator's socket: the gRPC service raftlock.v1.Admin.
 type Admin struct {
 	api.UnimplementedAdminServer
@@ -35,7 +39,7 @@ func NewAdmin(s *API) *Admin { return &Admin{s: s} }
 
 // ForceRelease takes a lock away from its holder.
 func (d *Admin) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*api.ForceReleaseResponse, error) {
-	return d.s.forceRelease(ctx, q, "administrator")
+	return d.s.forceRelease(ctx, q, byAdministrator)
 }
 
 // ForgetFounder abandons an unfinished bootstrap whose coordinating agent (the founder) is gone for
@@ -82,6 +86,15 @@ func (d *Admin) RemoveServer(ctx context.Context, q *api.RemoveServerRequest) (*
 		return nil, err
 	}
 	id, err := d.findGone(now, q.Name)
+	if status.Code(err) == codes.FailedPrecondition { // the leader may not have noticed yet that the host is off
+		d.follow(ctx, func(m *linkpb.MembersAnswer) bool {
+			if m.GetVersion() != 0 { // otherwise the leader has not answered
+				now = m
+				id, err = d.findGone(now, q.Name)
+			}
+			return err == nil
+		})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +112,7 @@ func (d *Admin) RemoveServer(ctx context.Context, q *api.RemoveServerRequest) (*
 }
 
 // findGone resolves a name or id to the id of an unreachable Raft server, which may already have
-// been removed. Names can be ambiguous, because a host with a replaced disk is a new server.
+// been removed, also by a drain. Names can be ambiguous, because a host with a replaced disk is a new server.
 func (d *Admin) findGone(m *linkpb.MembersAnswer, name string) (id string, err error) {
 	seen := d.s.cfg.Seen()
 	names := make(map[string]string)
@@ -127,7 +140,7 @@ func (d *Admin) findGone(m *linkpb.MembersAnswer, name string) (id string, err e
 	case len(alive) > 0:
 		return "", notNow(alive[0] + " is still running; run raftlock admin drain on that host. " +
 			"If it has just failed, try again in a few seconds")
-	case known >= 0 && seen[known].Alive && slices.ContainsFunc(m.Others, func(s *linkpb.RaftServer) bool { return s.Name == seen[known].Name }):
+	case known >= 0 && seen[known].Alive && slices.ContainsFunc(m.Others, func(s *linkpb.RaftServer) bool { return s.Name == seen[known].Name && !s.Leaving }):
 		return "", notNow(name + " is neither a voter nor a standby, so there is nothing to remove; just stop its agent")
 	case known >= 0:
 		return seen[known].ServerID, nil

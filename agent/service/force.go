@@ -54,5 +54,6 @@ func (s *API) forceRelease(ctx context.Context, q *api.ForceReleaseRequest, by s
 	}
 	s.log.Warn("lock force-released", "lock", q.Lock, "token", holder.Token, "now", q.Now, "by", by)
 	s.record(ctx, audit.Event{What: audit.Forced, Lock: q.Lock, Token: holder.Token, Owner: holder.Owner})
-	return &api.ForceReleaseResponse{Held: true, Token: holder.Token, Unused: holder.Process == api.Process_PROCESS_GONE}, nil
+	unused := holder.Process == api.Process_PROCESS_GONE
+	return &api.ForceReleaseResponse{Held: true, Token: holder.Token, Unused: unused, Plain: !unused && len(holder.Session) == 0}, nil
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// reclaim asks a lock's holders to release it, or revokes their holds. It returns the first
-// affected holder, or nil if the lock is free or r's token does not match.
+// reclaim asks a lock's holders to release it, or revokes their holds. It returns an affected
+// holder, if possible one without a session, or nil if the lock is free or r's token does not match.
 //
 // It reads the current holders first and names them in the command, so that a retry cannot affect a
 // later holder.
@@ -25,16 +25,29 @@ func (s *API) reclaim(ctx context.Context, r *command.Reclaim) (*api.Holder, err
 	if holder == nil {
 		return nil, nil
 	}
+	if held, err := s.proposeReclaim(ctx, r); !held {
+		return nil, err
+	}
+	for _, h := range read.Lock.HeldBy {
+		if len(r.Holder) == 0 && (r.Token == 0 || h.Token == r.Token) && len(h.Session) == 0 && h.Process != api.Process_PROCESS_GONE {
+			return h, nil
+		}
+	}
+	return holder, nil
+}
+
+// proposeReclaim has the cluster apply r, and reports whether the hold that it names still existed.
+func (s *API) proposeReclaim(ctx context.Context, r *command.Reclaim) (held bool, err error) {
 	answer, err := s.a.Plain().Propose(ctx, reclaimCommand(r))
 	switch {
 	case err != nil:
-		return nil, s.refusal(err, changes)
+		return false, s.refusal(err, changes)
 	case answer.Code == command.Code_CODE_OK:
-		return holder, nil
+		return true, nil
 	case answer.Code == command.Code_CODE_STALE_TOKEN, answer.Code == command.Code_CODE_NOT_FOUND:
-		return nil, nil // the holder released it in the meantime
+		return false, nil // the holder released it in the meantime
 	}
-	return nil, refused(translate.Reason(answer.Code), translate.Detail(answer.Result))
+	return false, refused(translate.Reason(answer.Code), translate.Detail(answer.Result))
 }
 
 // nameHolders restricts r to the current holders of a lock, and returns the first one affected. If

@@ -351,14 +351,28 @@ func boundedBy(ctx context.Context, fallback time.Duration) (context.Context, co
 	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, answerMargin)))
 }
 
+// holderWithUser is apiHolder with the user, whose identity a replica has reported. An older replica
+// may report none, but the owner of a session is its user.
+func holderWithUser(lock string, h *command.Holder, identity string) *api.Holder {
+	out := apiHolder(lock, h)
+	if out == nil {
+		return nil
+	}
+	out.User = identity
+	if h.Agent != "" {
+		out.User = h.Owner
+	}
+	return out
+}
+
 func apiLock(l *linkpb.LockInfo) *api.LockInfo {
 	out := &api.LockInfo{
 		Name: l.Lock, Held: l.Holder != nil, Waiters: l.Waiters, Revoked: l.Revoked, TtlNanos: l.TtlNanos,
-		Holder: apiHolder(l.Lock, l.Holder), LeaseLeftNanos: l.LeaseLeftNanos,
+		Holder: holderWithUser(l.Lock, l.Holder, l.Identity), LeaseLeftNanos: l.LeaseLeftNanos,
 		Mode: api.Mode(l.Holder.GetMode()), Holders: l.Holders, KeptNanos: l.KeptNanos,
 	}
 	for _, h := range l.HeldBy {
-		holder := apiHolder(l.Lock, h.Holder)
+		holder := holderWithUser(l.Lock, h.Holder, h.Identity)
 		holder.WaitsFor, holder.WaitsForOwner = h.WaitsFor, h.WaitsForOwner
 		holder.LeaseLeftNanos, holder.HeldNanos = h.LeaseLeftNanos, h.HeldNanos
 		if len(holder.Session) > 0 {
@@ -367,8 +381,11 @@ func apiLock(l *linkpb.LockInfo) *api.LockInfo {
 		out.HeldBy = append(out.HeldBy, holder)
 	}
 	for _, w := range l.Queue {
-		by := apiHolder(l.Lock, w.Waiter)
-		out.Queue = append(out.Queue, &api.Waiter{Session: by.Session, Owner: by.Owner, Agent: by.Agent, Priority: w.Priority, Mode: api.Mode(w.Waiter.Mode), ExpectedWaitNanos: w.ExpectedWaitNanos})
+		by := holderWithUser(l.Lock, w.Waiter, w.Identity)
+		out.Queue = append(out.Queue, &api.Waiter{
+			Session: by.Session, Owner: by.Owner, Agent: by.Agent, User: by.User, Priority: w.Priority, Mode: api.Mode(w.Waiter.Mode),
+			WaitedNanos: w.WaitedNanos, ExpectedWaitNanos: w.ExpectedWaitNanos,
+		})
 	}
 	for _, p := range l.Metadata {
 		if out.Metadata == nil {

@@ -44,6 +44,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 		return nil, s.refusal(err, reads)
 	}
 	out.LeaderId, out.Term, out.HasQuorum = c.leaderID, c.term, c.hasQuorum
+	out.Totals = c.totals
 	out.Doing = cmp.Or(out.Doing, c.obstacle)
 	out.QuorumSize = quorum(c.members.GetServers())
 	out.Outlook, out.VotersWanted = c.members.GetOutlook(), c.members.GetVoters()
@@ -69,6 +70,7 @@ type cluster struct {
 	leaderID  string
 	term      uint64
 	hasQuorum bool // the leader has just proved that it still leads, and a majority can write
+	totals    *api.Totals
 	members   *linkpb.MembersAnswer
 	obstacle  string // see Agent.Survey
 }
@@ -105,17 +107,24 @@ func (s *API) askAboutCluster(ctx context.Context, c *cluster) {
 	leaderID, address, term, linked := s.a.LeaderLink()
 	var survey sync.WaitGroup
 	survey.Go(func() { c.members, c.obstacle = s.a.Survey(ctx, address) })
-	proven := linked && s.proven(ctx)
+	proven := false
+	if linked {
+		c.totals, proven = s.proven(ctx)
+	}
 	survey.Wait()
 	c.leaderID, c.term, c.hasQuorum = leaderID, term, proven && c.obstacle == ""
 }
 
 // proven reports whether a linearizable read succeeds, which shows that the leader has a quorum.
-func (s *API) proven(ctx context.Context) bool {
+// The read returns the totals, unless the leader is too old to count.
+func (s *API) proven(ctx context.Context) (*api.Totals, bool) {
 	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
 	defer cancel()
-	r, err := s.a.Plain().Query(ctx, &linkpb.Query{Query: &linkpb.Query_List{List: &linkpb.ListLocks{Limit: 1}}})
-	return err == nil && r.Ok
+	r, err := s.a.Plain().Query(ctx, &linkpb.Query{Counts: true, Query: &linkpb.Query_List{List: &linkpb.ListLocks{Limit: 1}}})
+	if c := r.GetCounts(); c != nil {
+		return &api.Totals{Locks: c.Locks, Waits: c.Waits, Plain: c.Plain, Kept: c.Kept}, true
+	}
+	return nil, err == nil && r.Ok
 }
 
 func quorum(members []*linkpb.RaftServer) uint32 {

@@ -224,7 +224,7 @@ func holdersOf(l *linkpb.LockInfo) []*linkpb.LockHolder {
 	if len(l.HeldBy) > 0 {
 		return l.HeldBy
 	}
-	return []*linkpb.LockHolder{{Holder: l.Holder}}
+	return []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity}}
 }
 
 // isGone reports whether the holder has left, and the lock is only kept for its minimum time.

@@ -75,25 +75,35 @@ func newForceRelease(g *global, a *admin) *cobra.Command {
 	req := &raftlockv1.ForceReleaseRequest{}
 	var yes bool
 	var session string
+	matching := &matchingHolds{admin: a}
 	cmd := &cobra.Command{
-		Use:   "force-release NAME",
-		Short: "Take a lock away from its holder",
-		Long: `The holder is notified and can no longer renew. The next waiter gets the lock when the
-holder releases it or its lease ends. With --now it gets the lock at once, while the
-holder may still be working: only fencing tokens protect the resource then.
+		Use:   "force-release {NAME | --pattern GLOB | --owner OWNER | --user USER}",
+		Short: "Take locks away from their holders",
+		Long: `The holder can no longer renew, and is notified if it has a session. The next waiter gets
+the lock when the holder releases it or its lease ends. With --now it gets the lock at once,
+while the holder may still be working: only fencing tokens protect the resource then.
 
 If there are several holders, the command asks before it revokes all. Select one with
 --token (permits) or --session (shared); raftlock get shows both.
 
-Users without access to the admin socket need permission from the agent's policy.
+Without NAME, it revokes the holds that match all filters. It shows them and asks first, and
+spares locks that are granted meanwhile. --timeout applies to each page of 1000 locks.
 
-Exit status 76: the lock is not held, or not with this token. Safe to repeat with --token.`,
+Users without access to the admin socket need NAME, and permission from the agent's policy.
+
+Exit status 76: the lock is not held, or not with this token; or nothing matches. Safe to
+repeat with --token.`,
 		Example: `  raftlock admin force-release nightly-report
   raftlock admin force-release nightly-report --token 4711 --why "it hangs"
-  raftlock admin force-release nightly-report --now --yes`,
-		Args:              oneLock,
+  raftlock admin force-release nightly-report --now --yes
+  raftlock admin force-release --user uid:1000@web-1 --plain --dry-run
+  raftlock admin force-release --pattern 'order/*' --owner job-7 --now`,
+		Args:              matching.args,
 		ValidArgsFunction: g.lockNames, // uses the application socket
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return matching.release(cmd, req, yes)
+			}
 			req.Lock = args[0]
 			if cmd.Flags().Changed("token") && req.Token == 0 {
 				return exit(runner.ExitUsage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
@@ -114,6 +124,7 @@ Exit status 76: the lock is not held, or not with this token. Safe to repeat wit
 	cmd.Flags().StringVar(&session, "session", "", "only from the holder with this session ID")
 	cmd.Flags().StringVar(&req.Why, "why", "", "reason, for the holder and the audit log")
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip confirmation")
+	matching.addFlags(cmd.Flags())
 	return cmd
 }
 
@@ -165,6 +176,9 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: free now; nobody was using it\n", plain(req.GetLock()))
 	case req.GetNow():
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: taken from the holder of token %d\n", plain(req.GetLock()), resp.GetToken())
+	case resp.GetPlain():
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: token %d is revoked, but a holder without a session cannot be notified; "+
+			"it cannot renew, and the lock is free when its lease ends, or at once with --now\n", plain(req.GetLock()), resp.GetToken())
 	default:
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the holder of token %d was told; the lock is free when it stops, or when its lease ends\n",
 			plain(req.GetLock()), resp.GetToken())

@@ -28,9 +28,9 @@ func newStatus(g *global) *cobra.Command {
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "status",
 		Short: "Show this agent and its cluster",
-		Long: `Shows health, leader, quorum, local sessions, keys, agents, unfinished changes and kernel
-limitations. Dead agents are only counted, except voters and standbys: raftlock members
-and --json list them.
+		Long: `Shows health, leader, quorum, local sessions, the cluster's locks, keys, agents, unfinished
+changes and kernel limitations. Dead agents are only counted, except voters and standbys:
+raftlock members and --json list them.
 
 Exit status: 0 healthy; 1 degraded (a voter is missing or catching up) or not granting
 locks; 2 no agent answers, or permission denied.
@@ -167,9 +167,9 @@ func report(w io.Writer, s raftlock.Status, v health, asJSON bool) error {
 	if s.Draining {
 		drained = ", being drained: it accepts no new locks"
 	}
-	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s%s\n",
+	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s%s%s\n",
 		plain(v.text), leaderText(s), plain(s.Agent), cmp.Or(v.role, "unknown"), plain(cmp.Or(s.Version, "not known")), drained, quorumText(s, v),
-		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
+		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), totalsLine(s.Totals), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func counted[N int | uint64](n N, one, many string) string {
 func changes(s raftlock.Status, v health) string {
 	var b strings.Builder
 	if others := otherVersions(s); len(others) > 0 {
-		fmt.Fprintf(&b, "upgrade:  not finished: %s\n", plain(strings.Join(others, ", ")))
+		fmt.Fprintf(&b, "upgrade:  %s: %s\n", upgradeState(s), plain(strings.Join(others, ", ")))
 	}
 	lines := slices.Clone(s.Outlook)
 	if others := outside(s); len(others) > 0 {
@@ -259,6 +259,29 @@ const agentsNamed = 5
 
 // versionOlder is the version shown for agents that are too old to report theirs.
 const versionOlder = "older"
+
+// upgradeState says what it means that versions differ. Only voters and standbys take part in an
+// upgrade.
+func upgradeState(s raftlock.Status) string {
+	versions := map[string]bool{}
+	for _, n := range s.Nodes {
+		if n.Alive && n.Version != "" && (n.Role == "voter" || n.Role == "standby") {
+			versions[n.Version] = true
+		}
+	}
+	if len(versions) != 1 || s.ClusterVersion < s.ClusterVersionPossible {
+		return "not finished"
+	}
+	return "voters and standbys agree, but a forwarder differs"
+}
+
+// totalsLine returns the line about the locks of the whole cluster, or "" if they are not known.
+func totalsLine(t *raftlock.Totals) string {
+	if t == nil {
+		return ""
+	}
+	return fmt.Sprintf("locks:    %d in the cluster (%d plain, %d kept), with %s\n", t.Locks, t.Plain, t.Kept, counted(t.Waits, "wait", "waits"))
+}
 
 // otherVersions names the live agents whose version differs from the local agent's. It skips agents
 // whose version is not known yet, as just after their start.

@@ -363,7 +363,7 @@ func (x FoundingAnswer_Standing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundingAnswer_Standing.Descriptor instead.
 func (FoundingAnswer_Standing) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51, 0}
 }
 
 type SnapshotRequest struct {
@@ -1204,7 +1204,9 @@ type Query struct {
 	Query isQuery_Query `protobuf_oneof:"query"`
 	// The read is for a release or renewal that names no version. It has its own limit, so other
 	// reads cannot crowd it out.
-	Upkeep        bool `protobuf:"varint,6,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
+	Upkeep bool `protobuf:"varint,6,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
+	// Also return QueryAnswer.counts. Not for stale reads.
+	Counts        bool `protobuf:"varint,8,opt,name=counts,proto3" json:"counts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1299,6 +1301,13 @@ func (x *Query) GetWatch() *WatchLocks {
 func (x *Query) GetUpkeep() bool {
 	if x != nil {
 		return x.Upkeep
+	}
+	return false
+}
+
+func (x *Query) GetCounts() bool {
+	if x != nil {
+		return x.Counts
 	}
 	return false
 }
@@ -2277,10 +2286,12 @@ type QueryAnswer struct {
 	Index uint64      `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
 	Locks []*LockInfo `protobuf:"bytes,6,rep,name=locks,proto3" json:"locks,omitempty"`
 	// Where the next page starts. Empty on the last page.
-	Next          string         `protobuf:"bytes,7,opt,name=next,proto3" json:"next,omitempty"`
-	Sessions      []*SessionInfo `protobuf:"bytes,8,rep,name=sessions,proto3" json:"sessions,omitempty"`
-	NextSession   []byte         `protobuf:"bytes,9,opt,name=next_session,json=nextSession,proto3" json:"next_session,omitempty"`
-	Changes       *LockChanges   `protobuf:"bytes,10,opt,name=changes,proto3" json:"changes,omitempty"`
+	Next        string         `protobuf:"bytes,7,opt,name=next,proto3" json:"next,omitempty"`
+	Sessions    []*SessionInfo `protobuf:"bytes,8,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	NextSession []byte         `protobuf:"bytes,9,opt,name=next_session,json=nextSession,proto3" json:"next_session,omitempty"`
+	Changes     *LockChanges   `protobuf:"bytes,10,opt,name=changes,proto3" json:"changes,omitempty"`
+	// Older leaders leave it out.
+	Counts        *LockCounts `protobuf:"bytes,11,opt,name=counts,proto3" json:"counts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2385,6 +2396,82 @@ func (x *QueryAnswer) GetChanges() *LockChanges {
 	return nil
 }
 
+func (x *QueryAnswer) GetCounts() *LockCounts {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+// LockCounts is fsm.Counts.
+type LockCounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Locks         uint64                 `protobuf:"varint,1,opt,name=locks,proto3" json:"locks,omitempty"`
+	Waits         uint64                 `protobuf:"varint,2,opt,name=waits,proto3" json:"waits,omitempty"`
+	Plain         uint64                 `protobuf:"varint,3,opt,name=plain,proto3" json:"plain,omitempty"`
+	Kept          uint64                 `protobuf:"varint,4,opt,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockCounts) Reset() {
+	*x = LockCounts{}
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockCounts) ProtoMessage() {}
+
+func (x *LockCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockCounts.ProtoReflect.Descriptor instead.
+func (*LockCounts) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *LockCounts) GetLocks() uint64 {
+	if x != nil {
+		return x.Locks
+	}
+	return 0
+}
+
+func (x *LockCounts) GetWaits() uint64 {
+	if x != nil {
+		return x.Waits
+	}
+	return 0
+}
+
+func (x *LockCounts) GetPlain() uint64 {
+	if x != nil {
+		return x.Plain
+	}
+	return 0
+}
+
+func (x *LockCounts) GetKept() uint64 {
+	if x != nil {
+		return x.Kept
+	}
+	return 0
+}
+
 type SessionInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       []byte                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -2398,7 +2485,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2497,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2510,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SessionInfo) GetSession() []byte {
@@ -2486,7 +2573,7 @@ type LockInfo struct {
 
 func (x *LockInfo) Reset() {
 	*x = LockInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2585,7 @@ func (x *LockInfo) String() string {
 func (*LockInfo) ProtoMessage() {}
 
 func (x *LockInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2598,7 @@ func (x *LockInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
 func (*LockInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LockInfo) GetLock() string {
@@ -2610,7 +2697,7 @@ type LockHolder struct {
 	LeaseLeftNanos *uint64 `protobuf:"varint,5,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
 	// How long the holder has had the lock, or 0 if it got the lock before this leadership.
 	HeldNanos uint64 `protobuf:"varint,6,opt,name=held_nanos,json=heldNanos,proto3" json:"held_nanos,omitempty"`
-	// The user who took the lock, as in LockInfo. Only reads with upkeep have it.
+	// The user who took the lock, as in LockInfo. Up to 0.3.0, only reads with upkeep have it.
 	Identity      string `protobuf:"bytes,7,opt,name=identity,proto3" json:"identity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2618,7 +2705,7 @@ type LockHolder struct {
 
 func (x *LockHolder) Reset() {
 	*x = LockHolder{}
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2717,7 @@ func (x *LockHolder) String() string {
 func (*LockHolder) ProtoMessage() {}
 
 func (x *LockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2730,7 @@ func (x *LockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockHolder.ProtoReflect.Descriptor instead.
 func (*LockHolder) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LockHolder) GetHolder() *command.Holder {
@@ -2702,13 +2789,18 @@ type LockWaiter struct {
 	Priority int32           `protobuf:"varint,2,opt,name=priority,proto3" json:"priority,omitempty"`
 	// The leader's estimate of the remaining wait, or 0 if it has none.
 	ExpectedWaitNanos uint64 `protobuf:"varint,3,opt,name=expected_wait_nanos,json=expectedWaitNanos,proto3" json:"expected_wait_nanos,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The user who waits, as in LockInfo.
+	Identity string `protobuf:"bytes,4,opt,name=identity,proto3" json:"identity,omitempty"`
+	// See fsm.Wait. From it the leader computes how long the wait has lasted at least.
+	Arrival       uint64 `protobuf:"varint,5,opt,name=arrival,proto3" json:"arrival,omitempty"`
+	WaitedNanos   uint64 `protobuf:"varint,6,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LockWaiter) Reset() {
 	*x = LockWaiter{}
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2812,7 @@ func (x *LockWaiter) String() string {
 func (*LockWaiter) ProtoMessage() {}
 
 func (x *LockWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2825,7 @@ func (x *LockWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockWaiter.ProtoReflect.Descriptor instead.
 func (*LockWaiter) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LockWaiter) GetWaiter() *command.Holder {
@@ -2757,6 +2849,27 @@ func (x *LockWaiter) GetExpectedWaitNanos() uint64 {
 	return 0
 }
 
+func (x *LockWaiter) GetIdentity() string {
+	if x != nil {
+		return x.Identity
+	}
+	return ""
+}
+
+func (x *LockWaiter) GetArrival() uint64 {
+	if x != nil {
+		return x.Arrival
+	}
+	return 0
+}
+
+func (x *LockWaiter) GetWaitedNanos() uint64 {
+	if x != nil {
+		return x.WaitedNanos
+	}
+	return 0
+}
+
 type Question struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the agent that asks, for logs.
@@ -2776,7 +2889,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +2901,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +2914,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Question) GetFrom() string {
@@ -2927,7 +3040,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3052,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3065,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Order) GetOrder() isOrder_Order {
@@ -3010,7 +3123,7 @@ type OrderAnswer struct {
 
 func (x *OrderAnswer) Reset() {
 	*x = OrderAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3135,7 @@ func (x *OrderAnswer) String() string {
 func (*OrderAnswer) ProtoMessage() {}
 
 func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3148,7 @@ func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderAnswer.ProtoReflect.Descriptor instead.
 func (*OrderAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OrderAnswer) GetOk() bool {
@@ -3067,7 +3180,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +3192,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +3205,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Recovery) GetRecovery() isRecovery_Recovery {
@@ -3145,7 +3258,7 @@ type Survey struct {
 
 func (x *Survey) Reset() {
 	*x = Survey{}
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3270,7 @@ func (x *Survey) String() string {
 func (*Survey) ProtoMessage() {}
 
 func (x *Survey) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3283,7 @@ func (x *Survey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survey.ProtoReflect.Descriptor instead.
 func (*Survey) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
 }
 
 // Follow tells an agent to leave the lost cluster, and to belong to the one that was made
@@ -3187,7 +3300,7 @@ type Follow struct {
 
 func (x *Follow) Reset() {
 	*x = Follow{}
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3312,7 @@ func (x *Follow) String() string {
 func (*Follow) ProtoMessage() {}
 
 func (x *Follow) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3325,7 @@ func (x *Follow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Follow.ProtoReflect.Descriptor instead.
 func (*Follow) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Follow) GetParent() string {
@@ -3268,7 +3381,7 @@ type RecoveryAnswer struct {
 
 func (x *RecoveryAnswer) Reset() {
 	*x = RecoveryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3393,7 @@ func (x *RecoveryAnswer) String() string {
 func (*RecoveryAnswer) ProtoMessage() {}
 
 func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3406,7 @@ func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryAnswer.ProtoReflect.Descriptor instead.
 func (*RecoveryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RecoveryAnswer) GetOk() bool {
@@ -3385,7 +3498,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3397,7 +3510,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3410,7 +3523,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Term) GetElection() bool {
@@ -3453,7 +3566,7 @@ type Twin struct {
 
 func (x *Twin) Reset() {
 	*x = Twin{}
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3578,7 @@ func (x *Twin) String() string {
 func (*Twin) ProtoMessage() {}
 
 func (x *Twin) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3591,7 @@ func (x *Twin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Twin.ProtoReflect.Descriptor instead.
 func (*Twin) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Twin) GetServerId() string {
@@ -3511,7 +3624,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3523,7 +3636,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3536,7 +3649,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
 }
 
 type MembersAnswer struct {
@@ -3557,7 +3670,7 @@ type MembersAnswer struct {
 
 func (x *MembersAnswer) Reset() {
 	*x = MembersAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3569,7 +3682,7 @@ func (x *MembersAnswer) String() string {
 func (*MembersAnswer) ProtoMessage() {}
 
 func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3582,7 +3695,7 @@ func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersAnswer.ProtoReflect.Descriptor instead.
 func (*MembersAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MembersAnswer) GetServers() []*RaftServer {
@@ -3657,7 +3770,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3669,7 +3782,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3682,7 +3795,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RaftServer) GetServerId() string {
@@ -3792,7 +3905,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3804,7 +3917,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3817,7 +3930,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Answer) GetClusterId() string {
@@ -3980,7 +4093,7 @@ type TermAnswer struct {
 
 func (x *TermAnswer) Reset() {
 	*x = TermAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4105,7 @@ func (x *TermAnswer) String() string {
 func (*TermAnswer) ProtoMessage() {}
 
 func (x *TermAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4118,7 @@ func (x *TermAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermAnswer.ProtoReflect.Descriptor instead.
 func (*TermAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TermAnswer) GetTerm() uint64 {
@@ -4097,7 +4210,7 @@ type LogEnd struct {
 
 func (x *LogEnd) Reset() {
 	*x = LogEnd{}
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4222,7 @@ func (x *LogEnd) String() string {
 func (*LogEnd) ProtoMessage() {}
 
 func (x *LogEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4235,7 @@ func (x *LogEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEnd.ProtoReflect.Descriptor instead.
 func (*LogEnd) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LogEnd) GetTerm() uint64 {
@@ -4155,7 +4268,7 @@ type Founding struct {
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4167,7 +4280,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4180,7 +4293,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Founding) GetFounding() isFounding_Founding {
@@ -4267,7 +4380,7 @@ type FoundingList struct {
 
 func (x *FoundingList) Reset() {
 	*x = FoundingList{}
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4392,7 @@ func (x *FoundingList) String() string {
 func (*FoundingList) ProtoMessage() {}
 
 func (x *FoundingList) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4405,7 @@ func (x *FoundingList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingList.ProtoReflect.Descriptor instead.
 func (*FoundingList) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FoundingList) GetClusterId() string {
@@ -4327,7 +4440,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4339,7 +4452,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4352,7 +4465,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FoundingMember) GetName() string {
@@ -4386,7 +4499,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4398,7 +4511,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4411,7 +4524,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Promise) GetList() *FoundingList {
@@ -4432,7 +4545,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4557,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4570,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Abandon) GetClusterId() string {
@@ -4478,7 +4591,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4490,7 +4603,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4503,7 +4616,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Start) GetClusterId() string {
@@ -4526,7 +4639,7 @@ type Inquire struct {
 
 func (x *Inquire) Reset() {
 	*x = Inquire{}
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4538,7 +4651,7 @@ func (x *Inquire) String() string {
 func (*Inquire) ProtoMessage() {}
 
 func (x *Inquire) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4551,7 +4664,7 @@ func (x *Inquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquire.ProtoReflect.Descriptor instead.
 func (*Inquire) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Inquire) GetClusterId() string {
@@ -4586,7 +4699,7 @@ type FoundingAnswer struct {
 
 func (x *FoundingAnswer) Reset() {
 	*x = FoundingAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4711,7 @@ func (x *FoundingAnswer) String() string {
 func (*FoundingAnswer) ProtoMessage() {}
 
 func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4611,7 +4724,7 @@ func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingAnswer.ProtoReflect.Descriptor instead.
 func (*FoundingAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FoundingAnswer) GetOk() bool {
@@ -4730,7 +4843,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vtraceparent\x18\x01 \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\x02 \x01(\tR\n" +
-	"tracestate\"\xa4\x02\n" +
+	"tracestate\"\xbc\x02\n" +
 	"\x05Query\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12-\n" +
@@ -4738,7 +4851,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04list\x18\x04 \x01(\v2\x1b.raftlock.link.v1.ListLocksH\x00R\x04list\x12<\n" +
 	"\bsessions\x18\x05 \x01(\v2\x1e.raftlock.link.v1.ListSessionsH\x00R\bsessions\x124\n" +
 	"\x05watch\x18\a \x01(\v2\x1c.raftlock.link.v1.WatchLocksH\x00R\x05watch\x12\x16\n" +
-	"\x06upkeep\x18\x06 \x01(\bR\x06upkeepB\a\n" +
+	"\x06upkeep\x18\x06 \x01(\bR\x06upkeep\x12\x16\n" +
+	"\x06counts\x18\b \x01(\bR\x06countsB\a\n" +
 	"\x05query\"5\n" +
 	"\aGetLock\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x16\n" +
@@ -4826,7 +4940,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05moved\x18\x05 \x01(\bH\x00R\x05moved\x12\x18\n" +
 	"\x06ending\x18\x06 \x01(\bH\x00R\x06ending\x12\x1a\n" +
 	"\astirred\x18\a \x01(\bH\x00R\astirredB\b\n" +
-	"\x06notice\"\xce\x02\n" +
+	"\x06notice\"\x84\x03\n" +
 	"\vQueryAnswer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x0e\n" +
 	"\x02ok\x18\x02 \x01(\bR\x02ok\x12\x16\n" +
@@ -4838,7 +4952,14 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\bsessions\x18\b \x03(\v2\x1d.raftlock.link.v1.SessionInfoR\bsessions\x12!\n" +
 	"\fnext_session\x18\t \x01(\fR\vnextSession\x127\n" +
 	"\achanges\x18\n" +
-	" \x01(\v2\x1d.raftlock.link.v1.LockChangesR\achanges\"\xc9\x01\n" +
+	" \x01(\v2\x1d.raftlock.link.v1.LockChangesR\achanges\x124\n" +
+	"\x06counts\x18\v \x01(\v2\x1c.raftlock.link.v1.LockCountsR\x06counts\"b\n" +
+	"\n" +
+	"LockCounts\x12\x14\n" +
+	"\x05locks\x18\x01 \x01(\x04R\x05locks\x12\x14\n" +
+	"\x05waits\x18\x02 \x01(\x04R\x05waits\x12\x14\n" +
+	"\x05plain\x18\x03 \x01(\x04R\x05plain\x12\x12\n" +
+	"\x04kept\x18\x04 \x01(\x04R\x04kept\"\xc9\x01\n" +
 	"\vSessionInfo\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -4873,12 +4994,15 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
 	"held_nanos\x18\x06 \x01(\x04R\theldNanos\x12\x1a\n" +
 	"\bidentity\x18\a \x01(\tR\bidentityB\x13\n" +
-	"\x11_lease_left_nanos\"\x8d\x01\n" +
+	"\x11_lease_left_nanos\"\xe6\x01\n" +
 	"\n" +
 	"LockWaiter\x123\n" +
 	"\x06waiter\x18\x01 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06waiter\x12\x1a\n" +
 	"\bpriority\x18\x02 \x01(\x05R\bpriority\x12.\n" +
-	"\x13expected_wait_nanos\x18\x03 \x01(\x04R\x11expectedWaitNanos\"\xe3\x02\n" +
+	"\x13expected_wait_nanos\x18\x03 \x01(\x04R\x11expectedWaitNanos\x12\x1a\n" +
+	"\bidentity\x18\x04 \x01(\tR\bidentity\x12\x18\n" +
+	"\aarrival\x18\x05 \x01(\x04R\aarrival\x12!\n" +
+	"\fwaited_nanos\x18\x06 \x01(\x04R\vwaitedNanos\"\xe3\x02\n" +
 	"\bQuestion\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12,\n" +
 	"\x04term\x18\x02 \x01(\v2\x16.raftlock.link.v1.TermH\x00R\x04term\x128\n" +
@@ -5051,7 +5175,7 @@ func file_link_linkpb_link_proto_rawDescGZIP() []byte {
 }
 
 var file_link_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_link_linkpb_link_proto_goTypes = []any{
 	(Membership)(0),              // 0: raftlock.link.v1.Membership
 	(Memory)(0),                  // 1: raftlock.link.v1.Memory
@@ -5083,41 +5207,42 @@ var file_link_linkpb_link_proto_goTypes = []any{
 	(*Proposed)(nil),             // 27: raftlock.link.v1.Proposed
 	(*Notice)(nil),               // 28: raftlock.link.v1.Notice
 	(*QueryAnswer)(nil),          // 29: raftlock.link.v1.QueryAnswer
-	(*SessionInfo)(nil),          // 30: raftlock.link.v1.SessionInfo
-	(*LockInfo)(nil),             // 31: raftlock.link.v1.LockInfo
-	(*LockHolder)(nil),           // 32: raftlock.link.v1.LockHolder
-	(*LockWaiter)(nil),           // 33: raftlock.link.v1.LockWaiter
-	(*Question)(nil),             // 34: raftlock.link.v1.Question
-	(*Order)(nil),                // 35: raftlock.link.v1.Order
-	(*OrderAnswer)(nil),          // 36: raftlock.link.v1.OrderAnswer
-	(*Recovery)(nil),             // 37: raftlock.link.v1.Recovery
-	(*Survey)(nil),               // 38: raftlock.link.v1.Survey
-	(*Follow)(nil),               // 39: raftlock.link.v1.Follow
-	(*RecoveryAnswer)(nil),       // 40: raftlock.link.v1.RecoveryAnswer
-	(*Term)(nil),                 // 41: raftlock.link.v1.Term
-	(*Twin)(nil),                 // 42: raftlock.link.v1.Twin
-	(*Members)(nil),              // 43: raftlock.link.v1.Members
-	(*MembersAnswer)(nil),        // 44: raftlock.link.v1.MembersAnswer
-	(*RaftServer)(nil),           // 45: raftlock.link.v1.RaftServer
-	(*Answer)(nil),               // 46: raftlock.link.v1.Answer
-	(*TermAnswer)(nil),           // 47: raftlock.link.v1.TermAnswer
-	(*LogEnd)(nil),               // 48: raftlock.link.v1.LogEnd
-	(*Founding)(nil),             // 49: raftlock.link.v1.Founding
-	(*FoundingList)(nil),         // 50: raftlock.link.v1.FoundingList
-	(*FoundingMember)(nil),       // 51: raftlock.link.v1.FoundingMember
-	(*Promise)(nil),              // 52: raftlock.link.v1.Promise
-	(*Abandon)(nil),              // 53: raftlock.link.v1.Abandon
-	(*Start)(nil),                // 54: raftlock.link.v1.Start
-	(*Inquire)(nil),              // 55: raftlock.link.v1.Inquire
-	(*FoundingAnswer)(nil),       // 56: raftlock.link.v1.FoundingAnswer
-	(*command.Command)(nil),      // 57: raftlock.command.v1.Command
-	(*command.Holder)(nil),       // 58: raftlock.command.v1.Holder
-	(command.Gone)(0),            // 59: raftlock.command.v1.Gone
-	(command.EndReason)(0),       // 60: raftlock.command.v1.EndReason
-	(*command.Pair)(nil),         // 61: raftlock.command.v1.Pair
-	(*command.Result)(nil),       // 62: raftlock.command.v1.Result
-	(*command.Standing)(nil),     // 63: raftlock.command.v1.Standing
-	(*command.Process)(nil),      // 64: raftlock.command.v1.Process
+	(*LockCounts)(nil),           // 30: raftlock.link.v1.LockCounts
+	(*SessionInfo)(nil),          // 31: raftlock.link.v1.SessionInfo
+	(*LockInfo)(nil),             // 32: raftlock.link.v1.LockInfo
+	(*LockHolder)(nil),           // 33: raftlock.link.v1.LockHolder
+	(*LockWaiter)(nil),           // 34: raftlock.link.v1.LockWaiter
+	(*Question)(nil),             // 35: raftlock.link.v1.Question
+	(*Order)(nil),                // 36: raftlock.link.v1.Order
+	(*OrderAnswer)(nil),          // 37: raftlock.link.v1.OrderAnswer
+	(*Recovery)(nil),             // 38: raftlock.link.v1.Recovery
+	(*Survey)(nil),               // 39: raftlock.link.v1.Survey
+	(*Follow)(nil),               // 40: raftlock.link.v1.Follow
+	(*RecoveryAnswer)(nil),       // 41: raftlock.link.v1.RecoveryAnswer
+	(*Term)(nil),                 // 42: raftlock.link.v1.Term
+	(*Twin)(nil),                 // 43: raftlock.link.v1.Twin
+	(*Members)(nil),              // 44: raftlock.link.v1.Members
+	(*MembersAnswer)(nil),        // 45: raftlock.link.v1.MembersAnswer
+	(*RaftServer)(nil),           // 46: raftlock.link.v1.RaftServer
+	(*Answer)(nil),               // 47: raftlock.link.v1.Answer
+	(*TermAnswer)(nil),           // 48: raftlock.link.v1.TermAnswer
+	(*LogEnd)(nil),               // 49: raftlock.link.v1.LogEnd
+	(*Founding)(nil),             // 50: raftlock.link.v1.Founding
+	(*FoundingList)(nil),         // 51: raftlock.link.v1.FoundingList
+	(*FoundingMember)(nil),       // 52: raftlock.link.v1.FoundingMember
+	(*Promise)(nil),              // 53: raftlock.link.v1.Promise
+	(*Abandon)(nil),              // 54: raftlock.link.v1.Abandon
+	(*Start)(nil),                // 55: raftlock.link.v1.Start
+	(*Inquire)(nil),              // 56: raftlock.link.v1.Inquire
+	(*FoundingAnswer)(nil),       // 57: raftlock.link.v1.FoundingAnswer
+	(*command.Command)(nil),      // 58: raftlock.command.v1.Command
+	(*command.Holder)(nil),       // 59: raftlock.command.v1.Holder
+	(command.Gone)(0),            // 60: raftlock.command.v1.Gone
+	(command.EndReason)(0),       // 61: raftlock.command.v1.EndReason
+	(*command.Pair)(nil),         // 62: raftlock.command.v1.Pair
+	(*command.Result)(nil),       // 63: raftlock.command.v1.Result
+	(*command.Standing)(nil),     // 64: raftlock.command.v1.Standing
+	(*command.Process)(nil),      // 65: raftlock.command.v1.Process
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
 	10, // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
@@ -5129,7 +5254,7 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	14, // 6: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
 	15, // 7: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
 	17, // 8: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
-	57, // 9: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
+	58, // 9: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
 	16, // 10: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
 	18, // 11: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
 	23, // 12: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
@@ -5140,71 +5265,72 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	20, // 17: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
 	20, // 18: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
 	3,  // 19: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	58, // 20: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	59, // 21: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	60, // 22: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	61, // 23: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	59, // 20: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	60, // 21: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	61, // 22: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	62, // 23: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
 	26, // 24: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
 	27, // 25: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
 	28, // 26: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
 	29, // 27: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
 	0,  // 28: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
 	4,  // 29: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	62, // 30: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	63, // 30: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
 	16, // 31: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	58, // 32: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	63, // 33: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	60, // 34: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
-	31, // 35: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
-	30, // 36: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
+	59, // 32: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	64, // 33: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	61, // 34: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	32, // 35: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
+	31, // 36: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
 	21, // 37: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
-	64, // 38: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	58, // 39: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	61, // 40: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
-	32, // 41: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
-	33, // 42: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	58, // 43: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	58, // 44: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
-	41, // 45: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	49, // 46: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
-	43, // 47: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
-	17, // 48: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
-	35, // 49: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
-	37, // 50: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
-	38, // 51: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
-	39, // 52: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
-	47, // 53: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	48, // 54: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	48, // 55: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	42, // 56: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	45, // 57: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	45, // 58: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	47, // 59: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	56, // 60: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	44, // 61: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	29, // 62: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	36, // 63: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	40, // 64: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	1,  // 65: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	48, // 66: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	52, // 67: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	53, // 68: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	54, // 69: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	55, // 70: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	51, // 71: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	50, // 72: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 73: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 74: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	34, // 75: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 76: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	9,  // 77: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	46, // 78: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 79: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	77, // [77:80] is the sub-list for method output_type
-	74, // [74:77] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	30, // 38: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
+	65, // 39: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	59, // 40: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	62, // 41: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	33, // 42: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
+	34, // 43: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
+	59, // 44: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	59, // 45: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	42, // 46: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
+	50, // 47: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	44, // 48: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
+	17, // 49: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
+	36, // 50: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
+	38, // 51: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
+	39, // 52: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
+	40, // 53: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
+	48, // 54: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
+	49, // 55: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	49, // 56: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	43, // 57: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	46, // 58: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	46, // 59: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	48, // 60: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	57, // 61: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	45, // 62: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	29, // 63: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	37, // 64: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	41, // 65: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	1,  // 66: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	49, // 67: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	53, // 68: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	54, // 69: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	55, // 70: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	56, // 71: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	52, // 72: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	51, // 73: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	5,  // 74: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	8,  // 75: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	35, // 76: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	6,  // 77: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	9,  // 78: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	47, // 79: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	7,  // 80: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	78, // [78:81] is the sub-list for method output_type
+	75, // [75:78] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }
@@ -5237,9 +5363,9 @@ func file_link_linkpb_link_proto_init() {
 		(*Notice_Ending)(nil),
 		(*Notice_Stirred)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[25].OneofWrappers = []any{}
 	file_link_linkpb_link_proto_msgTypes[26].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[28].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[27].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[29].OneofWrappers = []any{
 		(*Question_Term)(nil),
 		(*Question_Founding)(nil),
 		(*Question_Members)(nil),
@@ -5247,15 +5373,15 @@ func file_link_linkpb_link_proto_init() {
 		(*Question_Order)(nil),
 		(*Question_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[29].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[30].OneofWrappers = []any{
 		(*Order_Remove)(nil),
 		(*Order_FinishUpgrade)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[31].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[32].OneofWrappers = []any{
 		(*Recovery_Survey)(nil),
 		(*Recovery_Follow)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[40].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[41].OneofWrappers = []any{
 		(*Answer_Term)(nil),
 		(*Answer_Founding)(nil),
 		(*Answer_Members)(nil),
@@ -5263,7 +5389,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Answer_Order)(nil),
 		(*Answer_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[43].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[44].OneofWrappers = []any{
 		(*Founding_Promise)(nil),
 		(*Founding_Abandon)(nil),
 		(*Founding_Start)(nil),
@@ -5275,7 +5401,7 @@ func file_link_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_linkpb_link_proto_rawDesc), len(file_link_linkpb_link_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -56,6 +56,9 @@ type LockInfo struct {
 	// WithPeople was given.
 	HeldBy []Holder `json:"held_by,omitempty"`
 	Queue  []Waiter `json:"queue,omitempty"`
+	// User is who took the lock, and on which agent: "uid:1000@web-1", or "http@web-1" over TCP.
+	// Unlike an owner name, the caller cannot choose it. It is empty if it is not known.
+	User string `json:"user,omitempty"`
 }
 
 // Holder is one of the holders of a lock.
@@ -80,6 +83,8 @@ type Holder struct {
 	// HeldFor is how long this holder has had the lock. It is 0 if that is not known: the holder
 	// shares the lock, or acquired it under an earlier leader. In JSON it is a string, like TTL.
 	HeldFor time.Duration `json:"-"`
+	// User is as in LockInfo.
+	User string `json:"user,omitempty"`
 }
 
 // Waiter is a request in the queue of a lock.
@@ -93,6 +98,11 @@ type Waiter struct {
 	// bases it on recent hold times. It is 0 if there is no estimate. In JSON it is a string, like
 	// TTL.
 	ExpectedWait time.Duration `json:"-"`
+	// User is as in LockInfo.
+	User string `json:"user,omitempty"`
+	// Waited is how long the request has waited at least: the time before the last election is not
+	// counted. It is 0 if the read was stale. In JSON it is a string, like TTL.
+	Waited time.Duration `json:"-"`
 }
 
 // holder and waiter have the fields of Holder and Waiter without their methods.
@@ -110,6 +120,7 @@ type holderJSON struct {
 type waiterJSON struct {
 	waiter
 	ExpectedWait string `json:"expected_wait,omitempty"`
+	Waited       string `json:"waited,omitempty"`
 }
 
 // MarshalJSON writes the durations as text.
@@ -131,9 +142,9 @@ func (h *Holder) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-// MarshalJSON writes ExpectedWait as text.
+// MarshalJSON writes the durations as text.
 func (w Waiter) MarshalJSON() ([]byte, error) {
-	return json.Marshal(waiterJSON{waiter(w), secondsOrNothing(w.ExpectedWait)})
+	return json.Marshal(waiterJSON{waiter(w), secondsOrNothing(w.ExpectedWait), secondsOrNothing(w.Waited)})
 }
 
 // UnmarshalJSON reads what MarshalJSON wrote.
@@ -143,6 +154,9 @@ func (w *Waiter) UnmarshalJSON(text []byte) error {
 	if err == nil {
 		*w = Waiter(read.waiter)
 		w.ExpectedWait, err = parseSeconds("expected_wait", read.ExpectedWait)
+	}
+	if err == nil {
+		w.Waited, err = parseSeconds("waited", read.Waited)
 	}
 	return err
 }
@@ -290,6 +304,19 @@ type Status struct {
 	Plaintext bool `json:"plaintext"`
 	// CertificateExpires is zero if this agent has no certificate.
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
+	// Totals is nil without a quorum, and with a leader older than 0.4.0.
+	Totals *Totals `json:"totals,omitempty"`
+}
+
+// Totals counts the locks of the whole cluster.
+type Totals struct {
+	// Locks counts the locks that are held or kept, and Waits the requests that wait for them.
+	Locks uint64 `json:"locks"`
+	Waits uint64 `json:"waits"`
+	// Plain counts the holders and waiters without a session.
+	Plain uint64 `json:"plain"`
+	// Kept counts the holds that have ended, and keep their lock for the rest of a minimum time.
+	Kept uint64 `json:"kept"`
 }
 
 // Key is one of the keys with which the agents authenticate each other.
@@ -466,7 +493,7 @@ func (f Filter) request(c readConfig) (*raftlockv1.ListRequest, error) {
 func newLockInfo(l *raftlockv1.LockInfo, stale bool) LockInfo {
 	h := l.GetHolder()
 	info := LockInfo{
-		Name: l.GetName(), Held: l.GetHeld(), Token: h.GetToken(), Owner: h.GetOwner(), Agent: h.GetAgent(),
+		Name: l.GetName(), Held: l.GetHeld(), Token: h.GetToken(), Owner: h.GetOwner(), Agent: h.GetAgent(), User: h.GetUser(),
 		Session: hex.EncodeToString(h.GetSession()), Waiters: l.GetWaiters(), Revoked: l.GetRevoked(),
 		Metadata: l.GetMetadata(), TTL: toDuration(l.GetTtlNanos()), Stale: stale,
 		Shared: l.GetMode() == raftlockv1.Mode_MODE_SHARED, Kept: toDuration(l.GetKeptNanos()),
@@ -478,13 +505,14 @@ func newLockInfo(l *raftlockv1.LockInfo, stale bool) LockInfo {
 		info.Holders = l.GetHolders()
 	}
 	for _, h := range l.GetHeldBy() {
-		info.HeldBy = append(info.HeldBy, Holder{Owner: h.GetOwner(), Agent: h.GetAgent(), Session: hex.EncodeToString(h.GetSession()),
+		info.HeldBy = append(info.HeldBy, Holder{Owner: h.GetOwner(), Agent: h.GetAgent(), User: h.GetUser(), Session: hex.EncodeToString(h.GetSession()),
 			Token: h.GetToken(), Permit: permitOf(l.GetMode(), h.GetPermit()), WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner(),
 			Process: strings.ToLower(enumName(h.GetProcess(), "PROCESS_")), LeaseLeft: toDuration(h.GetLeaseLeftNanos()), HeldFor: toDuration(h.GetHeldNanos())})
 	}
 	for _, w := range l.GetQueue() {
-		info.Queue = append(info.Queue, Waiter{Owner: w.GetOwner(), Agent: w.GetAgent(), Session: hex.EncodeToString(w.GetSession()),
-			Priority: w.GetPriority(), Shared: w.GetMode() == raftlockv1.Mode_MODE_SHARED, ExpectedWait: toDuration(w.GetExpectedWaitNanos())})
+		info.Queue = append(info.Queue, Waiter{Owner: w.GetOwner(), Agent: w.GetAgent(), User: w.GetUser(), Session: hex.EncodeToString(w.GetSession()),
+			Priority: w.GetPriority(), Shared: w.GetMode() == raftlockv1.Mode_MODE_SHARED, ExpectedWait: toDuration(w.GetExpectedWaitNanos()),
+			Waited: toDuration(w.GetWaitedNanos())})
 	}
 	return info
 }
@@ -510,6 +538,9 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 	}
 	if nanos := r.GetCertificateExpiresUnixNanos(); nanos != 0 {
 		s.CertificateExpires = time.Unix(0, nanos).UTC()
+	}
+	if t := r.GetTotals(); t != nil {
+		s.Totals = &Totals{Locks: t.GetLocks(), Waits: t.GetWaits(), Plain: t.GetPlain(), Kept: t.GetKept()}
 	}
 	for _, k := range r.GetKeys() {
 		s.Keys = append(s.Keys, Key{ID: k.GetId(), Missing: append([]string{}, k.GetMissing()...)})

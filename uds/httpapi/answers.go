@@ -63,10 +63,12 @@ type readLock struct {
 	// are set for every lock.
 	Holders []lockHolder `json:"holders,omitempty"`
 	Queue   []waiter     `json:"queue,omitempty"`
+	// User is who took the lock, and on which agent.
+	User string `json:"user,omitempty"`
 }
 
-// lockHolder is a holder in the answer to a read. The fields other than holder are set only with
-// people=true.
+// lockHolder is a holder in the answer to a read. The fields other than holder and User are set
+// only with people=true.
 type lockHolder struct {
 	holder
 	// Process says whether the holder's process lives.
@@ -77,6 +79,7 @@ type lockHolder struct {
 	// WaitsFor is another lock that the holder is waiting for. WaitsForOwner is that lock's holder.
 	WaitsFor      string `json:"waits_for,omitempty"`
 	WaitsForOwner string `json:"waits_for_owner,omitempty"`
+	User          string `json:"user,omitempty"`
 }
 
 // waiter is a request in the queue of a lock.
@@ -88,6 +91,9 @@ type waiter struct {
 	Shared   bool   `json:"shared,omitempty"`
 	// ExpectedWait is an estimate. It is absent if there is none.
 	ExpectedWait string `json:"expected_wait,omitempty"`
+	// Waited is how long the request has waited at least. It is absent in stale reads.
+	Waited string `json:"waited,omitempty"`
+	User   string `json:"user,omitempty"`
 }
 
 func (h *Handler) readLock(l *api.LockInfo) readLock {
@@ -97,7 +103,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 			Shared: l.GetMode() == api.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetHolder().GetPermit()),
 		},
 		Agent: l.GetHolder().GetAgent(), Session: hex.EncodeToString(l.GetHolder().GetSession()),
-		Waiters: l.GetWaiters(), Revoked: l.GetRevoked(), Metadata: l.GetMetadata(),
+		Waiters: l.GetWaiters(), Revoked: l.GetRevoked(), Metadata: l.GetMetadata(), User: l.GetHolder().GetUser(),
 	}
 	if out.Metadata == nil {
 		out.Metadata = map[string]string{}
@@ -107,7 +113,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 		one := lockHolder{holder: holder{
 			Owner: h.GetOwner(), Version: h.GetToken(), Agent: h.GetAgent(), Session: hex.EncodeToString(h.GetSession()),
 			Permit: permitOf(l.GetMode(), h.GetPermit()),
-		}, WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner()}
+		}, WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner(), User: h.GetUser()}
 		if h.GetProcess() != api.Process_PROCESS_UNSPECIFIED {
 			one.Process = strings.ToLower(strings.TrimPrefix(h.GetProcess().String(), "PROCESS_"))
 		}
@@ -123,6 +129,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 		out.Queue = append(out.Queue, waiter{
 			Owner: w.GetOwner(), Agent: w.GetAgent(), Session: hex.EncodeToString(w.GetSession()), Priority: w.GetPriority(),
 			Shared: w.GetMode() == api.Mode_MODE_SHARED, ExpectedWait: durationOrEmpty(w.GetExpectedWaitNanos()),
+			Waited: durationOrEmpty(uint64(time.Duration(w.GetWaitedNanos()).Truncate(time.Millisecond))), User: w.GetUser(),
 		})
 	}
 	if l.LeaseLeftNanos != nil {

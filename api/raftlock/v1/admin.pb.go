@@ -1559,7 +1559,9 @@ type ForceReleaseResponse struct {
 	// How many hold the lock, if the request was refused because of that. Otherwise 0.
 	Holders uint64 `protobuf:"varint,3,opt,name=holders,proto3" json:"holders,omitempty"`
 	// The lock had no holder, and was taken only because of its minimum time. It is free now.
-	Unused        bool `protobuf:"varint,4,opt,name=unused,proto3" json:"unused,omitempty"`
+	Unused bool `protobuf:"varint,4,opt,name=unused,proto3" json:"unused,omitempty"`
+	// A holder has no session, so it cannot be notified.
+	Plain         bool `protobuf:"varint,5,opt,name=plain,proto3" json:"plain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1622,6 +1624,279 @@ func (x *ForceReleaseResponse) GetUnused() bool {
 	return false
 }
 
+func (x *ForceReleaseResponse) GetPlain() bool {
+	if x != nil {
+		return x.Plain
+	}
+	return false
+}
+
+// ForceReleaseMatchingRequest selects the holds that match every filter that is set. One of
+// pattern, owner and user is required.
+type ForceReleaseMatchingRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lock's name: "*" matches any run of characters, "?" one.
+	Pattern string `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	// As in Holder.
+	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	User  string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Only holds without a session; only those that are kept for a minimum time. Both: either kind.
+	Plain bool `protobuf:"varint,4,opt,name=plain,proto3" json:"plain,omitempty"`
+	Kept  bool `protobuf:"varint,5,opt,name=kept,proto3" json:"kept,omitempty"`
+	// Only holds whose token is at most this. The highest token of a dry run spares whoever gets a
+	// lock after it. 0: any token.
+	Until uint64 `protobuf:"varint,6,opt,name=until,proto3" json:"until,omitempty"`
+	// Only locks whose names sort after this one.
+	After string `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`
+	// Dry run: change nothing.
+	Look bool `protobuf:"varint,8,opt,name=look,proto3" json:"look,omitempty"`
+	// As in ForceReleaseRequest.
+	Now           bool   `protobuf:"varint,9,opt,name=now,proto3" json:"now,omitempty"`
+	Why           string `protobuf:"bytes,10,opt,name=why,proto3" json:"why,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForceReleaseMatchingRequest) Reset() {
+	*x = ForceReleaseMatchingRequest{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForceReleaseMatchingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForceReleaseMatchingRequest) ProtoMessage() {}
+
+func (x *ForceReleaseMatchingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForceReleaseMatchingRequest.ProtoReflect.Descriptor instead.
+func (*ForceReleaseMatchingRequest) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ForceReleaseMatchingRequest) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *ForceReleaseMatchingRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *ForceReleaseMatchingRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ForceReleaseMatchingRequest) GetPlain() bool {
+	if x != nil {
+		return x.Plain
+	}
+	return false
+}
+
+func (x *ForceReleaseMatchingRequest) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
+}
+
+func (x *ForceReleaseMatchingRequest) GetUntil() uint64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *ForceReleaseMatchingRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *ForceReleaseMatchingRequest) GetLook() bool {
+	if x != nil {
+		return x.Look
+	}
+	return false
+}
+
+func (x *ForceReleaseMatchingRequest) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
+}
+
+func (x *ForceReleaseMatchingRequest) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+type ForceReleaseMatchingResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The holds that were revoked, or would be. A page can be empty although more follow.
+	Holds []*MatchingHold `protobuf:"bytes,1,rep,name=holds,proto3" json:"holds,omitempty"`
+	// Where the next page starts; empty: this was the last.
+	Next          string `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForceReleaseMatchingResponse) Reset() {
+	*x = ForceReleaseMatchingResponse{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForceReleaseMatchingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForceReleaseMatchingResponse) ProtoMessage() {}
+
+func (x *ForceReleaseMatchingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForceReleaseMatchingResponse.ProtoReflect.Descriptor instead.
+func (*ForceReleaseMatchingResponse) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ForceReleaseMatchingResponse) GetHolds() []*MatchingHold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+func (x *ForceReleaseMatchingResponse) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
+}
+
+type MatchingHold struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	// As in Holder.
+	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	User  string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// At most one is set: it is held without a session; it is only kept for its minimum time.
+	Plain         bool `protobuf:"varint,5,opt,name=plain,proto3" json:"plain,omitempty"`
+	Kept          bool `protobuf:"varint,6,opt,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MatchingHold) Reset() {
+	*x = MatchingHold{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MatchingHold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MatchingHold) ProtoMessage() {}
+
+func (x *MatchingHold) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MatchingHold.ProtoReflect.Descriptor instead.
+func (*MatchingHold) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *MatchingHold) GetLock() string {
+	if x != nil {
+		return x.Lock
+	}
+	return ""
+}
+
+func (x *MatchingHold) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *MatchingHold) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *MatchingHold) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *MatchingHold) GetPlain() bool {
+	if x != nil {
+		return x.Plain
+	}
+	return false
+}
+
+func (x *MatchingHold) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
+}
+
 type ForgetFounderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of the cluster that is being bootstrapped, as Status reports it. It guards against
@@ -1633,7 +1908,7 @@ type ForgetFounderRequest struct {
 
 func (x *ForgetFounderRequest) Reset() {
 	*x = ForgetFounderRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1645,7 +1920,7 @@ func (x *ForgetFounderRequest) String() string {
 func (*ForgetFounderRequest) ProtoMessage() {}
 
 func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1658,7 +1933,7 @@ func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderRequest.ProtoReflect.Descriptor instead.
 func (*ForgetFounderRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ForgetFounderRequest) GetClusterId() string {
@@ -1676,7 +1951,7 @@ type ForgetFounderResponse struct {
 
 func (x *ForgetFounderResponse) Reset() {
 	*x = ForgetFounderResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1963,7 @@ func (x *ForgetFounderResponse) String() string {
 func (*ForgetFounderResponse) ProtoMessage() {}
 
 func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1976,7 @@ func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderResponse.ProtoReflect.Descriptor instead.
 func (*ForgetFounderResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 var File_api_raftlock_v1_admin_proto protoreflect.FileDescriptor
@@ -1818,18 +2093,42 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x10\n" +
 	"\x03why\x18\x03 \x01(\tR\x03why\"(\n" +
 	"\x12AskReleaseResponse\x12\x12\n" +
-	"\x04held\x18\x01 \x01(\bR\x04held\"r\n" +
+	"\x04held\x18\x01 \x01(\bR\x04held\"\x88\x01\n" +
 	"\x14ForceReleaseResponse\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\bR\x04held\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x18\n" +
 	"\aholders\x18\x03 \x01(\x04R\aholders\x12\x16\n" +
-	"\x06unused\x18\x04 \x01(\bR\x06unused\"5\n" +
+	"\x06unused\x18\x04 \x01(\bR\x06unused\x12\x14\n" +
+	"\x05plain\x18\x05 \x01(\bR\x05plain\"\xef\x01\n" +
+	"\x1bForceReleaseMatchingRequest\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
+	"\x05plain\x18\x04 \x01(\bR\x05plain\x12\x12\n" +
+	"\x04kept\x18\x05 \x01(\bR\x04kept\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\x04R\x05until\x12\x14\n" +
+	"\x05after\x18\a \x01(\tR\x05after\x12\x12\n" +
+	"\x04look\x18\b \x01(\bR\x04look\x12\x10\n" +
+	"\x03now\x18\t \x01(\bR\x03now\x12\x10\n" +
+	"\x03why\x18\n" +
+	" \x01(\tR\x03why\"c\n" +
+	"\x1cForceReleaseMatchingResponse\x12/\n" +
+	"\x05holds\x18\x01 \x03(\v2\x19.raftlock.v1.MatchingHoldR\x05holds\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\"\x8c\x01\n" +
+	"\fMatchingHold\x12\x12\n" +
+	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x14\n" +
+	"\x05plain\x18\x05 \x01(\bR\x05plain\x12\x12\n" +
+	"\x04kept\x18\x06 \x01(\bR\x04kept\"5\n" +
 	"\x14ForgetFounderRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x17\n" +
-	"\x15ForgetFounderResponse2\xa2\a\n" +
+	"\x15ForgetFounderResponse2\x8f\b\n" +
 	"\x05Admin\x12S\n" +
-	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x128\n" +
+	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12k\n" +
+	"\x14ForceReleaseMatching\x12(.raftlock.v1.ForceReleaseMatchingRequest\x1a).raftlock.v1.ForceReleaseMatchingResponse\x128\n" +
 	"\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12V\n" +
 	"\rForgetFounder\x12!.raftlock.v1.ForgetFounderRequest\x1a\".raftlock.v1.ForgetFounderResponse\x12J\n" +
 	"\tSetVoters\x12\x1d.raftlock.v1.SetVotersRequest\x1a\x1e.raftlock.v1.SetVotersResponse\x12S\n" +
@@ -1854,70 +2153,76 @@ func file_api_raftlock_v1_admin_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_admin_proto_rawDescData
 }
 
-var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_api_raftlock_v1_admin_proto_goTypes = []any{
-	(*MayRequest)(nil),             // 0: raftlock.v1.MayRequest
-	(*MayResponse)(nil),            // 1: raftlock.v1.MayResponse
-	(*RecoverRequest)(nil),         // 2: raftlock.v1.RecoverRequest
-	(*RecoverResponse)(nil),        // 3: raftlock.v1.RecoverResponse
-	(*Survivor)(nil),               // 4: raftlock.v1.Survivor
-	(*FollowRequest)(nil),          // 5: raftlock.v1.FollowRequest
-	(*FollowResponse)(nil),         // 6: raftlock.v1.FollowResponse
-	(*DisownRequest)(nil),          // 7: raftlock.v1.DisownRequest
-	(*DisownResponse)(nil),         // 8: raftlock.v1.DisownResponse
-	(*SetVotersRequest)(nil),       // 9: raftlock.v1.SetVotersRequest
-	(*SetVotersResponse)(nil),      // 10: raftlock.v1.SetVotersResponse
-	(*RemoveServerRequest)(nil),    // 11: raftlock.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),   // 12: raftlock.v1.RemoveServerResponse
-	(*DrainRequest)(nil),           // 13: raftlock.v1.DrainRequest
-	(*DrainResponse)(nil),          // 14: raftlock.v1.DrainResponse
-	(*LocalHold)(nil),              // 15: raftlock.v1.LocalHold
-	(*FinishUpgradeRequest)(nil),   // 16: raftlock.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),  // 17: raftlock.v1.FinishUpgradeResponse
-	(*SaveSnapshotRequest)(nil),    // 18: raftlock.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),   // 19: raftlock.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil), // 20: raftlock.v1.RestoreSnapshotRequest
-	(*ForceReleaseRequest)(nil),    // 21: raftlock.v1.ForceReleaseRequest
-	(*AskReleaseRequest)(nil),      // 22: raftlock.v1.AskReleaseRequest
-	(*AskReleaseResponse)(nil),     // 23: raftlock.v1.AskReleaseResponse
-	(*ForceReleaseResponse)(nil),   // 24: raftlock.v1.ForceReleaseResponse
-	(*ForgetFounderRequest)(nil),   // 25: raftlock.v1.ForgetFounderRequest
-	(*ForgetFounderResponse)(nil),  // 26: raftlock.v1.ForgetFounderResponse
-	nil,                            // 27: raftlock.v1.RecoverResponse.LeftBehindEntry
+	(*MayRequest)(nil),                   // 0: raftlock.v1.MayRequest
+	(*MayResponse)(nil),                  // 1: raftlock.v1.MayResponse
+	(*RecoverRequest)(nil),               // 2: raftlock.v1.RecoverRequest
+	(*RecoverResponse)(nil),              // 3: raftlock.v1.RecoverResponse
+	(*Survivor)(nil),                     // 4: raftlock.v1.Survivor
+	(*FollowRequest)(nil),                // 5: raftlock.v1.FollowRequest
+	(*FollowResponse)(nil),               // 6: raftlock.v1.FollowResponse
+	(*DisownRequest)(nil),                // 7: raftlock.v1.DisownRequest
+	(*DisownResponse)(nil),               // 8: raftlock.v1.DisownResponse
+	(*SetVotersRequest)(nil),             // 9: raftlock.v1.SetVotersRequest
+	(*SetVotersResponse)(nil),            // 10: raftlock.v1.SetVotersResponse
+	(*RemoveServerRequest)(nil),          // 11: raftlock.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),         // 12: raftlock.v1.RemoveServerResponse
+	(*DrainRequest)(nil),                 // 13: raftlock.v1.DrainRequest
+	(*DrainResponse)(nil),                // 14: raftlock.v1.DrainResponse
+	(*LocalHold)(nil),                    // 15: raftlock.v1.LocalHold
+	(*FinishUpgradeRequest)(nil),         // 16: raftlock.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 17: raftlock.v1.FinishUpgradeResponse
+	(*SaveSnapshotRequest)(nil),          // 18: raftlock.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 19: raftlock.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),       // 20: raftlock.v1.RestoreSnapshotRequest
+	(*ForceReleaseRequest)(nil),          // 21: raftlock.v1.ForceReleaseRequest
+	(*AskReleaseRequest)(nil),            // 22: raftlock.v1.AskReleaseRequest
+	(*AskReleaseResponse)(nil),           // 23: raftlock.v1.AskReleaseResponse
+	(*ForceReleaseResponse)(nil),         // 24: raftlock.v1.ForceReleaseResponse
+	(*ForceReleaseMatchingRequest)(nil),  // 25: raftlock.v1.ForceReleaseMatchingRequest
+	(*ForceReleaseMatchingResponse)(nil), // 26: raftlock.v1.ForceReleaseMatchingResponse
+	(*MatchingHold)(nil),                 // 27: raftlock.v1.MatchingHold
+	(*ForgetFounderRequest)(nil),         // 28: raftlock.v1.ForgetFounderRequest
+	(*ForgetFounderResponse)(nil),        // 29: raftlock.v1.ForgetFounderResponse
+	nil,                                  // 30: raftlock.v1.RecoverResponse.LeftBehindEntry
 }
 var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
 	4,  // 0: raftlock.v1.RecoverResponse.survivors:type_name -> raftlock.v1.Survivor
-	27, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
+	30, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
 	15, // 2: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
-	21, // 3: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
-	0,  // 4: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	25, // 5: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
-	9,  // 6: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
-	11, // 7: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
-	13, // 8: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 9: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	18, // 10: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	20, // 11: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 12: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 13: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 14: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	24, // 15: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
-	1,  // 16: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	26, // 17: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 18: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 19: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 20: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 21: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	19, // 22: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 23: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 24: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 25: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 26: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	15, // [15:27] is the sub-list for method output_type
-	3,  // [3:15] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	27, // 3: raftlock.v1.ForceReleaseMatchingResponse.holds:type_name -> raftlock.v1.MatchingHold
+	21, // 4: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
+	25, // 5: raftlock.v1.Admin.ForceReleaseMatching:input_type -> raftlock.v1.ForceReleaseMatchingRequest
+	0,  // 6: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
+	28, // 7: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	9,  // 8: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
+	11, // 9: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
+	13, // 10: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
+	16, // 11: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	18, // 12: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	20, // 13: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 14: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	5,  // 15: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	7,  // 16: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	24, // 17: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
+	26, // 18: raftlock.v1.Admin.ForceReleaseMatching:output_type -> raftlock.v1.ForceReleaseMatchingResponse
+	1,  // 19: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
+	29, // 20: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	10, // 21: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	12, // 22: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	14, // 23: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	17, // 24: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	19, // 25: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 26: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 27: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	6,  // 28: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	8,  // 29: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	17, // [17:30] is the sub-list for method output_type
+	4,  // [4:17] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_admin_proto_init() }
@@ -1931,7 +2236,7 @@ func file_api_raftlock_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_admin_proto_rawDesc), len(file_api_raftlock_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,18 +21,19 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Admin_ForceRelease_FullMethodName    = "/raftlock.v1.Admin/ForceRelease"
-	Admin_May_FullMethodName             = "/raftlock.v1.Admin/May"
-	Admin_ForgetFounder_FullMethodName   = "/raftlock.v1.Admin/ForgetFounder"
-	Admin_SetVoters_FullMethodName       = "/raftlock.v1.Admin/SetVoters"
-	Admin_RemoveServer_FullMethodName    = "/raftlock.v1.Admin/RemoveServer"
-	Admin_Drain_FullMethodName           = "/raftlock.v1.Admin/Drain"
-	Admin_FinishUpgrade_FullMethodName   = "/raftlock.v1.Admin/FinishUpgrade"
-	Admin_SaveSnapshot_FullMethodName    = "/raftlock.v1.Admin/SaveSnapshot"
-	Admin_RestoreSnapshot_FullMethodName = "/raftlock.v1.Admin/RestoreSnapshot"
-	Admin_Recover_FullMethodName         = "/raftlock.v1.Admin/Recover"
-	Admin_Follow_FullMethodName          = "/raftlock.v1.Admin/Follow"
-	Admin_Disown_FullMethodName          = "/raftlock.v1.Admin/Disown"
+	Admin_ForceRelease_FullMethodName         = "/raftlock.v1.Admin/ForceRelease"
+	Admin_ForceReleaseMatching_FullMethodName = "/raftlock.v1.Admin/ForceReleaseMatching"
+	Admin_May_FullMethodName                  = "/raftlock.v1.Admin/May"
+	Admin_ForgetFounder_FullMethodName        = "/raftlock.v1.Admin/ForgetFounder"
+	Admin_SetVoters_FullMethodName            = "/raftlock.v1.Admin/SetVoters"
+	Admin_RemoveServer_FullMethodName         = "/raftlock.v1.Admin/RemoveServer"
+	Admin_Drain_FullMethodName                = "/raftlock.v1.Admin/Drain"
+	Admin_FinishUpgrade_FullMethodName        = "/raftlock.v1.Admin/FinishUpgrade"
+	Admin_SaveSnapshot_FullMethodName         = "/raftlock.v1.Admin/SaveSnapshot"
+	Admin_RestoreSnapshot_FullMethodName      = "/raftlock.v1.Admin/RestoreSnapshot"
+	Admin_Recover_FullMethodName              = "/raftlock.v1.Admin/Recover"
+	Admin_Follow_FullMethodName               = "/raftlock.v1.Admin/Follow"
+	Admin_Disown_FullMethodName               = "/raftlock.v1.Admin/Disown"
 )
 
 // AdminClient is the client API for Admin service.
@@ -42,6 +43,9 @@ type AdminClient interface {
 	// ForceRelease revokes a lock. It is safe to repeat with a token. Without one, a retry may revoke
 	// the next holder's lock.
 	ForceRelease(ctx context.Context, in *ForceReleaseRequest, opts ...grpc.CallOption) (*ForceReleaseResponse, error)
+	// ForceReleaseMatching revokes the holds that match a filter, one page of locks in each call. It
+	// is safe to repeat with until. After an error, some holds of the page may have been revoked.
+	ForceReleaseMatching(ctx context.Context, in *ForceReleaseMatchingRequest, opts ...grpc.CallOption) (*ForceReleaseMatchingResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(ctx context.Context, in *MayRequest, opts ...grpc.CallOption) (*MayResponse, error)
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
@@ -90,6 +94,16 @@ func (c *adminClient) ForceRelease(ctx context.Context, in *ForceReleaseRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ForceReleaseResponse)
 	err := c.cc.Invoke(ctx, Admin_ForceRelease_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ForceReleaseMatching(ctx context.Context, in *ForceReleaseMatchingRequest, opts ...grpc.CallOption) (*ForceReleaseMatchingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ForceReleaseMatchingResponse)
+	err := c.cc.Invoke(ctx, Admin_ForceReleaseMatching_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -225,6 +239,9 @@ type AdminServer interface {
 	// ForceRelease revokes a lock. It is safe to repeat with a token. Without one, a retry may revoke
 	// the next holder's lock.
 	ForceRelease(context.Context, *ForceReleaseRequest) (*ForceReleaseResponse, error)
+	// ForceReleaseMatching revokes the holds that match a filter, one page of locks in each call. It
+	// is safe to repeat with until. After an error, some holds of the page may have been revoked.
+	ForceReleaseMatching(context.Context, *ForceReleaseMatchingRequest) (*ForceReleaseMatchingResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(context.Context, *MayRequest) (*MayResponse, error)
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
@@ -271,6 +288,9 @@ type UnimplementedAdminServer struct{}
 
 func (UnimplementedAdminServer) ForceRelease(context.Context, *ForceReleaseRequest) (*ForceReleaseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForceRelease not implemented")
+}
+func (UnimplementedAdminServer) ForceReleaseMatching(context.Context, *ForceReleaseMatchingRequest) (*ForceReleaseMatchingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ForceReleaseMatching not implemented")
 }
 func (UnimplementedAdminServer) May(context.Context, *MayRequest) (*MayResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method May not implemented")
@@ -340,6 +360,24 @@ func _Admin_ForceRelease_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).ForceRelease(ctx, req.(*ForceReleaseRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ForceReleaseMatching_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ForceReleaseMatchingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ForceReleaseMatching(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ForceReleaseMatching_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ForceReleaseMatching(ctx, req.(*ForceReleaseMatchingRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -534,6 +572,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ForceRelease",
 			Handler:    _Admin_ForceRelease_Handler,
+		},
+		{
+			MethodName: "ForceReleaseMatching",
+			Handler:    _Admin_ForceReleaseMatching_Handler,
 		},
 		{
 			MethodName: "May",

@@ -137,7 +137,7 @@ func (x Node_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_Role.Descriptor instead.
 func (Node_Role) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14, 0}
 }
 
 type Change_What int32
@@ -208,7 +208,7 @@ func (x Change_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Change_What.Descriptor instead.
 func (Change_What) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20, 0}
 }
 
 type GetRequest struct {
@@ -649,8 +649,13 @@ type Waiter struct {
 	// An estimate of how long it takes until this request gets the lock, based on recent hold times.
 	// 0: there is no estimate.
 	ExpectedWaitNanos uint64 `protobuf:"varint,6,opt,name=expected_wait_nanos,json=expectedWaitNanos,proto3" json:"expected_wait_nanos,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// As in Holder.
+	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
+	// How long the request has waited at least: the time before the last election is not counted.
+	// 0 in stale reads.
+	WaitedNanos   uint64 `protobuf:"varint,8,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Waiter) Reset() {
@@ -725,6 +730,20 @@ func (x *Waiter) GetExpectedWaitNanos() uint64 {
 	return 0
 }
 
+func (x *Waiter) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Waiter) GetWaitedNanos() uint64 {
+	if x != nil {
+		return x.WaitedNanos
+	}
+	return 0
+}
+
 type Holder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty for a lock without a session.
@@ -747,7 +766,11 @@ type Holder struct {
 	LeaseLeftNanos *uint64 `protobuf:"varint,9,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
 	// How long this holder has had the lock. 0: unknown, because the lock is shared or was acquired
 	// under an earlier leader.
-	HeldNanos     uint64 `protobuf:"varint,10,opt,name=held_nanos,json=heldNanos,proto3" json:"held_nanos,omitempty"`
+	HeldNanos uint64 `protobuf:"varint,10,opt,name=held_nanos,json=heldNanos,proto3" json:"held_nanos,omitempty"`
+	// The user who took the lock, and on which agent: "uid:1000@web-1", or "http@web-1" over TCP.
+	// Unlike the owner of a lock without a session, the caller cannot choose it. Set only in
+	// LockInfo, and empty if it is not known.
+	User          string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -850,6 +873,13 @@ func (x *Holder) GetHeldNanos() uint64 {
 		return x.HeldNanos
 	}
 	return 0
+}
+
+func (x *Holder) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
 }
 
 // ListRequest requests a page of the locks that have holders or waiters, sorted by name. A lock
@@ -1142,7 +1172,9 @@ type StatusResponse struct {
 	// work meanwhile, but no other agent should be stopped. Empty once it has been ready.
 	Starting string `protobuf:"bytes,25,opt,name=starting,proto3" json:"starting,omitempty"`
 	// What does not work because this host's kernel is old, as human-readable sentences.
-	KernelLimits  []string `protobuf:"bytes,26,rep,name=kernel_limits,json=kernelLimits,proto3" json:"kernel_limits,omitempty"`
+	KernelLimits []string `protobuf:"bytes,26,rep,name=kernel_limits,json=kernelLimits,proto3" json:"kernel_limits,omitempty"`
+	// What the whole cluster has. Absent without a quorum, and with a leader older than 0.4.0.
+	Totals        *Totals `protobuf:"bytes,40,opt,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1359,6 +1391,85 @@ func (x *StatusResponse) GetKernelLimits() []string {
 	return nil
 }
 
+func (x *StatusResponse) GetTotals() *Totals {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+// Totals counts the locks of the whole cluster.
+type Totals struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The locks that are held or kept, and the requests that wait for them.
+	Locks uint64 `protobuf:"varint,1,opt,name=locks,proto3" json:"locks,omitempty"`
+	Waits uint64 `protobuf:"varint,2,opt,name=waits,proto3" json:"waits,omitempty"`
+	// The holders and waiters without a session.
+	Plain uint64 `protobuf:"varint,3,opt,name=plain,proto3" json:"plain,omitempty"`
+	// The holds that have ended, and keep their lock for the rest of a minimum time.
+	Kept          uint64 `protobuf:"varint,4,opt,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Totals) Reset() {
+	*x = Totals{}
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Totals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Totals) ProtoMessage() {}
+
+func (x *Totals) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Totals.ProtoReflect.Descriptor instead.
+func (*Totals) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Totals) GetLocks() uint64 {
+	if x != nil {
+		return x.Locks
+	}
+	return 0
+}
+
+func (x *Totals) GetWaits() uint64 {
+	if x != nil {
+		return x.Waits
+	}
+	return 0
+}
+
+func (x *Totals) GetPlain() uint64 {
+	if x != nil {
+		return x.Plain
+	}
+	return 0
+}
+
+func (x *Totals) GetKept() uint64 {
+	if x != nil {
+		return x.Kept
+	}
+	return 0
+}
+
 // Key describes one of the keys with which the agents authenticate each other.
 type Key struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1372,7 +1483,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1495,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1508,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Key) GetId() string {
@@ -1434,7 +1545,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1557,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1570,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Node) GetName() string {
@@ -1531,7 +1642,7 @@ type CheckTokenRequest struct {
 
 func (x *CheckTokenRequest) Reset() {
 	*x = CheckTokenRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1654,7 @@ func (x *CheckTokenRequest) String() string {
 func (*CheckTokenRequest) ProtoMessage() {}
 
 func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1667,7 @@ func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckTokenRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CheckTokenRequest) GetLock() string {
@@ -1583,7 +1694,7 @@ type CheckTokenResponse struct {
 
 func (x *CheckTokenResponse) Reset() {
 	*x = CheckTokenResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1706,7 @@ func (x *CheckTokenResponse) String() string {
 func (*CheckTokenResponse) ProtoMessage() {}
 
 func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1719,7 @@ func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckTokenResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CheckTokenResponse) GetGood() bool {
@@ -1632,7 +1743,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1755,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1768,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchRequest) GetPrefix() string {
@@ -1692,7 +1803,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1704,7 +1815,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1717,7 +1828,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -1750,7 +1861,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1873,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1886,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchResponse) GetChanges() []*Change {
@@ -1815,7 +1926,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +1938,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +1951,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Change) GetWhat() Change_What {
@@ -1926,14 +2037,16 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
-	"\x11_lease_left_nanos\"\xc1\x01\n" +
+	"\x11_lease_left_nanos\"\xf8\x01\n" +
 	"\x06Waiter\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bpriority\x18\x04 \x01(\x05R\bpriority\x12%\n" +
 	"\x04mode\x18\x05 \x01(\x0e2\x11.raftlock.v1.ModeR\x04mode\x12.\n" +
-	"\x13expected_wait_nanos\x18\x06 \x01(\x04R\x11expectedWaitNanos\"\xd4\x02\n" +
+	"\x13expected_wait_nanos\x18\x06 \x01(\x04R\x11expectedWaitNanos\x12\x12\n" +
+	"\x04user\x18\a \x01(\tR\x04user\x12!\n" +
+	"\fwaited_nanos\x18\b \x01(\x04R\vwaitedNanos\"\xe8\x02\n" +
 	"\x06Holder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -1946,7 +2059,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x10lease_left_nanos\x18\t \x01(\x04H\x00R\x0eleaseLeftNanos\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"held_nanos\x18\n" +
-	" \x01(\x04R\theldNanosB\x13\n" +
+	" \x01(\x04R\theldNanos\x12\x12\n" +
+	"\x04user\x18\v \x01(\tR\x04userB\x13\n" +
 	"\x11_lease_left_nanos\"\x89\x03\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x18\n" +
@@ -1969,7 +2083,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xe0\x06\n" +
+	"\rStatusRequest\"\x8d\a\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2001,7 +2115,13 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\tplaintext\x18\x17 \x01(\bR\tplaintext\x12C\n" +
 	"\x1ecertificate_expires_unix_nanos\x18\x18 \x01(\x03R\x1bcertificateExpiresUnixNanos\x12\x1a\n" +
 	"\bstarting\x18\x19 \x01(\tR\bstarting\x12#\n" +
-	"\rkernel_limits\x18\x1a \x03(\tR\fkernelLimits\"/\n" +
+	"\rkernel_limits\x18\x1a \x03(\tR\fkernelLimits\x12+\n" +
+	"\x06totals\x18( \x01(\v2\x13.raftlock.v1.TotalsR\x06totals\"^\n" +
+	"\x06Totals\x12\x14\n" +
+	"\x05locks\x18\x01 \x01(\x04R\x05locks\x12\x14\n" +
+	"\x05waits\x18\x02 \x01(\x04R\x05waits\x12\x14\n" +
+	"\x05plain\x18\x03 \x01(\x04R\x05plain\x12\x12\n" +
+	"\x04kept\x18\x04 \x01(\x04R\x04kept\"/\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\"\xbd\x02\n" +
@@ -2077,7 +2197,7 @@ func file_api_raftlock_v1_read_proto_rawDescGZIP() []byte {
 }
 
 var file_api_raftlock_v1_read_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_api_raftlock_v1_read_proto_goTypes = []any{
 	(Process)(0),               // 0: raftlock.v1.Process
 	(Node_Role)(0),             // 1: raftlock.v1.Node.Role
@@ -2094,49 +2214,51 @@ var file_api_raftlock_v1_read_proto_goTypes = []any{
 	(*ListResponse)(nil),       // 12: raftlock.v1.ListResponse
 	(*StatusRequest)(nil),      // 13: raftlock.v1.StatusRequest
 	(*StatusResponse)(nil),     // 14: raftlock.v1.StatusResponse
-	(*Key)(nil),                // 15: raftlock.v1.Key
-	(*Node)(nil),               // 16: raftlock.v1.Node
-	(*CheckTokenRequest)(nil),  // 17: raftlock.v1.CheckTokenRequest
-	(*CheckTokenResponse)(nil), // 18: raftlock.v1.CheckTokenResponse
-	(*WatchRequest)(nil),       // 19: raftlock.v1.WatchRequest
-	(*Position)(nil),           // 20: raftlock.v1.Position
-	(*WatchResponse)(nil),      // 21: raftlock.v1.WatchResponse
-	(*Change)(nil),             // 22: raftlock.v1.Change
-	nil,                        // 23: raftlock.v1.LockInfo.MetadataEntry
-	nil,                        // 24: raftlock.v1.ListRequest.MetadataEntry
-	(Mode)(0),                  // 25: raftlock.v1.Mode
-	(Reason)(0),                // 26: raftlock.v1.Reason
+	(*Totals)(nil),             // 15: raftlock.v1.Totals
+	(*Key)(nil),                // 16: raftlock.v1.Key
+	(*Node)(nil),               // 17: raftlock.v1.Node
+	(*CheckTokenRequest)(nil),  // 18: raftlock.v1.CheckTokenRequest
+	(*CheckTokenResponse)(nil), // 19: raftlock.v1.CheckTokenResponse
+	(*WatchRequest)(nil),       // 20: raftlock.v1.WatchRequest
+	(*Position)(nil),           // 21: raftlock.v1.Position
+	(*WatchResponse)(nil),      // 22: raftlock.v1.WatchResponse
+	(*Change)(nil),             // 23: raftlock.v1.Change
+	nil,                        // 24: raftlock.v1.LockInfo.MetadataEntry
+	nil,                        // 25: raftlock.v1.ListRequest.MetadataEntry
+	(Mode)(0),                  // 26: raftlock.v1.Mode
+	(Reason)(0),                // 27: raftlock.v1.Reason
 }
 var file_api_raftlock_v1_read_proto_depIdxs = []int32{
 	8,  // 0: raftlock.v1.GetResponse.lock:type_name -> raftlock.v1.LockInfo
 	7,  // 1: raftlock.v1.GetSeveralResponse.results:type_name -> raftlock.v1.GetResult
 	4,  // 2: raftlock.v1.GetResult.response:type_name -> raftlock.v1.GetResponse
 	10, // 3: raftlock.v1.LockInfo.holder:type_name -> raftlock.v1.Holder
-	23, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
-	25, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
+	24, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
+	26, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
 	10, // 6: raftlock.v1.LockInfo.held_by:type_name -> raftlock.v1.Holder
 	9,  // 7: raftlock.v1.LockInfo.queue:type_name -> raftlock.v1.Waiter
-	25, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
+	26, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
 	0,  // 9: raftlock.v1.Holder.process:type_name -> raftlock.v1.Process
-	24, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
+	25, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
 	8,  // 11: raftlock.v1.ListResponse.locks:type_name -> raftlock.v1.LockInfo
-	26, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
-	16, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
-	15, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
-	1,  // 15: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
-	20, // 16: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
-	22, // 17: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
-	20, // 18: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
-	2,  // 19: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
-	10, // 20: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
-	25, // 21: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
-	26, // 22: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
-	20, // 23: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	27, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
+	17, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
+	16, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
+	15, // 15: raftlock.v1.StatusResponse.totals:type_name -> raftlock.v1.Totals
+	1,  // 16: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
+	21, // 17: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
+	23, // 18: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
+	21, // 19: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
+	2,  // 20: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
+	10, // 21: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
+	26, // 22: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
+	27, // 23: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
+	21, // 24: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_read_proto_init() }
@@ -2153,7 +2275,7 @@ func file_api_raftlock_v1_read_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_read_proto_rawDesc), len(file_api_raftlock_v1_read_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -121,7 +121,7 @@ from raftlock._errors import (
 from raftlock._guard import Guard
 from raftlock._lock import Lock, Wanted
 from raftlock._plain import PlainLock
-from raftlock._reads import Holder, Key, LockInfo, Node, Status, Waiter
+from raftlock._reads import Holder, Key, LockInfo, Node, Status, Totals, Waiter
 from raftlock._scheduled import SKIPPED, scheduled
 from raftlock._several import Locks
 from raftlock._watch import Change
@@ -171,6 +171,7 @@ __all__ = [
     "StaleTokenError",
     "Status",
     "SupersededError",
+    "Totals",
     "UnnamedError",
     "UnsupportedError",
     "UsedUpError",

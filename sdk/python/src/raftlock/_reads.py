@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from raftlock._clock import SECOND
@@ -30,11 +30,14 @@ class Holder:
     # any more, and it stays taken for the rest of its minimum time. "" if that is not known.
     process: str = ""
     lease_left: float | None = None  # seconds left of this holder's lease; see LockInfo.lease_left
+    # Who took the lock, and on which agent: "uid:1000@web-1", or "http@web-1" over TCP. Unlike an owner
+    # name, the caller cannot choose it. Set by get and locks, also without people=True; "" if not known.
+    user: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)
 class Waiter:
-    """Somebody who waits for a lock. session, owner and agent are as in Holder."""
+    """Somebody who waits for a lock. session, owner, agent and user are as in Holder."""
 
     session: str
     owner: str
@@ -43,6 +46,10 @@ class Waiter:
     shared: bool  # the waiter requested shared mode
     # Estimated seconds until this waiter gets the lock, from recent hold times. None if unknown.
     expected_wait: float | None = None
+    user: str = field(default="", compare=False)
+    # The seconds that it has waited at least: the time before the last election is not counted.
+    # 0 in stale reads.
+    waited: float = field(default=0.0, compare=False)
 
 
 @dataclass(frozen=True)
@@ -97,6 +104,16 @@ class Key:
 
 
 @dataclass(frozen=True)
+class Totals:
+    """The locks of the whole cluster, counted."""
+
+    locks: int  # locks that are held or kept
+    waits: int  # requests that wait for them
+    plain: int  # holders and waiters without a session
+    kept: int  # ended holds that keep their lock for the rest of hold_at_least
+
+
+@dataclass(frozen=True)
 class Status:
     """What one agent knows about itself and its cluster."""
 
@@ -133,6 +150,7 @@ class Status:
     # What the agent waits for before it is ready for the first time. Locks work meanwhile.
     starting: str = ""
     kernel_limits: tuple[str, ...] = ()  # what does not work because the host's kernel is old
+    totals: Totals | None = None  # None without a quorum, and with a leader older than 0.4.0
 
 
 def holder(m: read_pb2.Holder, mode: int) -> Holder:
@@ -150,6 +168,7 @@ def holder(m: read_pb2.Holder, mode: int) -> Holder:
         waits_for_owner=m.waits_for_owner,
         process=process,
         lease_left=m.lease_left_nanos / SECOND if m.HasField("lease_left_nanos") else None,
+        user=m.user,
     )
 
 
@@ -161,6 +180,8 @@ def _waiter(m: read_pb2.Waiter) -> Waiter:
         priority=m.priority,
         shared=m.mode == pb.MODE_SHARED,
         expected_wait=m.expected_wait_nanos / SECOND or None,
+        user=m.user,
+        waited=m.waited_nanos / SECOND,
     )
 
 
@@ -214,7 +235,12 @@ def status(m: read_pb2.StatusResponse) -> Status:
         keys=tuple(Key(k.id, tuple(k.missing)) for k in m.keys),
         plaintext=m.plaintext,
         certificate_expires=datetime.fromtimestamp(expires / 1_000_000_000, UTC) if expires else None,
+        totals=_totals(m.totals) if m.HasField("totals") else None,
     )
+
+
+def _totals(m: read_pb2.Totals) -> Totals:
+    return Totals(locks=m.locks, waits=m.waits, plain=m.plain, kept=m.kept)
 
 
 def _node(n: read_pb2.Node) -> Node:

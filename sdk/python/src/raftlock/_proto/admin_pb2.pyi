@@ -83,6 +83,38 @@ class FollowResponse(_message.Message):
     cluster_id: str
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
+class ForceReleaseMatchingRequest(_message.Message):
+    __slots__ = ["after", "kept", "look", "now", "owner", "pattern", "plain", "until", "user", "why"]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    LOOK_FIELD_NUMBER: _ClassVar[int]
+    NOW_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    PATTERN_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    WHY_FIELD_NUMBER: _ClassVar[int]
+    after: str
+    kept: bool
+    look: bool
+    now: bool
+    owner: str
+    pattern: str
+    plain: bool
+    until: int
+    user: str
+    why: str
+    def __init__(self, pattern: _Optional[str] = ..., owner: _Optional[str] = ..., user: _Optional[str] = ..., plain: bool = ..., kept: bool = ..., until: _Optional[int] = ..., after: _Optional[str] = ..., look: bool = ..., now: bool = ..., why: _Optional[str] = ...) -> None: ...
+
+class ForceReleaseMatchingResponse(_message.Message):
+    __slots__ = ["holds", "next"]
+    HOLDS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
+    holds: _containers.RepeatedCompositeFieldContainer[MatchingHold]
+    next: str
+    def __init__(self, holds: _Optional[_Iterable[_Union[MatchingHold, _Mapping]]] = ..., next: _Optional[str] = ...) -> None: ...
+
 class ForceReleaseRequest(_message.Message):
     __slots__ = ["holder", "lock", "now", "one", "token", "why"]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
@@ -100,16 +132,18 @@ class ForceReleaseRequest(_message.Message):
     def __init__(self, lock: _Optional[str] = ..., token: _Optional[int] = ..., now: bool = ..., why: _Optional[str] = ..., holder: _Optional[bytes] = ..., one: bool = ...) -> None: ...
 
 class ForceReleaseResponse(_message.Message):
-    __slots__ = ["held", "holders", "token", "unused"]
+    __slots__ = ["held", "holders", "plain", "token", "unused"]
     HELD_FIELD_NUMBER: _ClassVar[int]
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     UNUSED_FIELD_NUMBER: _ClassVar[int]
     held: bool
     holders: int
+    plain: bool
     token: int
     unused: bool
-    def __init__(self, held: bool = ..., token: _Optional[int] = ..., holders: _Optional[int] = ..., unused: bool = ...) -> None: ...
+    def __init__(self, held: bool = ..., token: _Optional[int] = ..., holders: _Optional[int] = ..., unused: bool = ..., plain: bool = ...) -> None: ...
 
 class ForgetFounderRequest(_message.Message):
     __slots__ = ["cluster_id"]
@@ -134,6 +168,22 @@ class LocalHold(_message.Message):
     revoked: bool
     token: int
     def __init__(self, lock: _Optional[str] = ..., token: _Optional[int] = ..., owner: _Optional[str] = ..., pid: _Optional[int] = ..., revoked: bool = ...) -> None: ...
+
+class MatchingHold(_message.Message):
+    __slots__ = ["kept", "lock", "owner", "plain", "token", "user"]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    LOCK_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    kept: bool
+    lock: str
+    owner: str
+    plain: bool
+    token: int
+    user: str
+    def __init__(self, lock: _Optional[str] = ..., owner: _Optional[str] = ..., user: _Optional[str] = ..., token: _Optional[int] = ..., plain: bool = ..., kept: bool = ...) -> None: ...
 
 class MayRequest(_message.Message):
     __slots__ = ["groups", "http", "lock", "pod", "uid", "unit", "verb"]

@@ -95,7 +95,7 @@ class GetSeveralResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[GetResult, _Mapping]]] = ...) -> None: ...
 
 class Holder(_message.Message):
-    __slots__ = ["agent", "held_nanos", "lease_left_nanos", "owner", "permit", "process", "session", "token", "waits_for", "waits_for_owner"]
+    __slots__ = ["agent", "held_nanos", "lease_left_nanos", "owner", "permit", "process", "session", "token", "user", "waits_for", "waits_for_owner"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     HELD_NANOS_FIELD_NUMBER: _ClassVar[int]
     LEASE_LEFT_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -104,6 +104,7 @@ class Holder(_message.Message):
     PROCESS_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
     WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
     WAITS_FOR_OWNER_FIELD_NUMBER: _ClassVar[int]
     agent: str
@@ -114,9 +115,10 @@ class Holder(_message.Message):
     process: Process
     session: bytes
     token: int
+    user: str
     waits_for: str
     waits_for_owner: str
-    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., token: _Optional[int] = ..., permit: _Optional[int] = ..., waits_for: _Optional[str] = ..., waits_for_owner: _Optional[str] = ..., process: _Optional[_Union[Process, str]] = ..., lease_left_nanos: _Optional[int] = ..., held_nanos: _Optional[int] = ...) -> None: ...
+    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., token: _Optional[int] = ..., permit: _Optional[int] = ..., waits_for: _Optional[str] = ..., waits_for_owner: _Optional[str] = ..., process: _Optional[_Union[Process, str]] = ..., lease_left_nanos: _Optional[int] = ..., held_nanos: _Optional[int] = ..., user: _Optional[str] = ...) -> None: ...
 
 class Key(_message.Message):
     __slots__ = ["id", "missing"]
@@ -248,7 +250,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "term", "version", "voters_wanted", "waits"]
+    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "term", "totals", "version", "voters_wanted", "waits"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_EXPIRES_UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -272,6 +274,7 @@ class StatusResponse(_message.Message):
     SESSIONS_FIELD_NUMBER: _ClassVar[int]
     STARTING_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
+    TOTALS_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     VOTERS_WANTED_FIELD_NUMBER: _ClassVar[int]
     WAITS_FIELD_NUMBER: _ClassVar[int]
@@ -298,26 +301,43 @@ class StatusResponse(_message.Message):
     sessions: int
     starting: str
     term: int
+    totals: Totals
     version: str
     voters_wanted: int
     waits: int
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ...) -> None: ...
+
+class Totals(_message.Message):
+    __slots__ = ["kept", "locks", "plain", "waits"]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    LOCKS_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FIELD_NUMBER: _ClassVar[int]
+    kept: int
+    locks: int
+    plain: int
+    waits: int
+    def __init__(self, locks: _Optional[int] = ..., waits: _Optional[int] = ..., plain: _Optional[int] = ..., kept: _Optional[int] = ...) -> None: ...
 
 class Waiter(_message.Message):
-    __slots__ = ["agent", "expected_wait_nanos", "mode", "owner", "priority", "session"]
+    __slots__ = ["agent", "expected_wait_nanos", "mode", "owner", "priority", "session", "user", "waited_nanos"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_WAIT_NANOS_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    WAITED_NANOS_FIELD_NUMBER: _ClassVar[int]
     agent: str
     expected_wait_nanos: int
     mode: _session_pb2.Mode
     owner: str
     priority: int
     session: bytes
-    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., priority: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., expected_wait_nanos: _Optional[int] = ...) -> None: ...
+    user: str
+    waited_nanos: int
+    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., priority: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., expected_wait_nanos: _Optional[int] = ..., user: _Optional[str] = ..., waited_nanos: _Optional[int] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
     __slots__ = ["after", "pattern", "prefix"]
