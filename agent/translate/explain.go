@@ -9,10 +9,8 @@ import (
 // limitTexts has a message for each limit, with its value and advice. The state machine's own
 // messages are terser.
 var limitTexts = map[command.Limit]string{
-	command.Limit_LIMIT_SESSIONS: fmt.Sprintf(
-		"this user has %d sessions and plain locks on this host, which is the limit for one user: close some", command.SessionsMax),
-	command.Limit_LIMIT_PLAIN_SESSIONS: fmt.Sprintf(
-		"this user has %d sessions and plain locks on this host, which is the limit for one user: release some", command.SessionsMax),
+	command.Limit_LIMIT_SESSIONS: userFull,
+	command.Limit_LIMIT_PLAIN_SESSIONS: userFull,
 	command.Limit_LIMIT_PLAIN_WAITS: fmt.Sprintf(
 		"%d requests of this owner wait for the lock already, which is the limit: use another owner name for each process", command.PlainRequestsMax),
 	command.Limit_LIMIT_HOLDS_AND_WAITS: QueueFull,
@@ -23,6 +21,11 @@ var limitTexts = map[command.Limit]string{
 	command.Limit_LIMIT_ENDED: fmt.Sprintf(
 		"%d locks were released, which is the limit for one request: repeat it for the rest", command.EndedMax),
 }
+
+// userFull is the text for a user who can take no more locks. Abandoned plain locks are the usual
+// cause, because nothing ends them before their TTL.
+var userFull = fmt.Sprintf("this user has %d sessions and plain locks on this host, which is the limit for one user: close or release some; "+
+	"raftlock ls --by-user finds them, and as root, raftlock admin force-release --user USER --plain --now frees the plain locks", command.SessionsMax)
 
 // QueueFull is the text for an acquire that was refused because the lock has too many
 // waiters.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -16,9 +16,6 @@ import (
 	"github.com/raftlock/raftlock/internal/runner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
-
-// listMax is how many locks ls prints without --all.
-const listMax = 1000
 
 func newGet(g *global) *cobra.Command {
 	var stale bool
@@ -50,70 +47,6 @@ The read is linearizable unless --stale is set.`,
 	return cmd
 }
 
-func newLs(g *global) *cobra.Command {
-	var f raftlock.Filter
-	var stale, all, long bool
-	limit := listMax
-	cmd := g.addRequestFlags(&cobra.Command{
-		Use:        "ls [PREFIX]",
-		Short:      "List held and awaited locks",
-		Long:       `Locks are sorted by name, and must match all filters. --json prints an array.`,
-		SuggestFor: []string{"list", "locks"},
-		Example: `  raftlock ls backup/
-  raftlock ls --contested --long
-  raftlock ls --pattern '*/db?' --owner uid:1000@web-1 --json`,
-		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: g.lockNames,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 1 {
-				f.Prefix = args[0]
-			}
-			if f.Expiring < 0 {
-				return exit(runner.ExitUsage, fmt.Errorf("--expiring must not be negative, got %v", f.Expiring))
-			}
-			if limit < 1 {
-				return exit(runner.ExitUsage, fmt.Errorf("--limit must be at least 1, got %d", limit))
-			}
-			if all {
-				limit = math.MaxInt
-			}
-			return g.read(cmd, func(ctx context.Context, c *raftlock.Client) error {
-				opts := options(stale)
-				if long {
-					opts = append(opts, raftlock.WithPeople())
-				}
-				locks, more, err := list(ctx, c, f, limit, opts)
-				if err != nil {
-					return err
-				}
-				if more {
-					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: there are more than %d locks; use --all to list them all, --after for the next page, or a prefix\n", limit)
-				}
-				if g.json {
-					return printJSON(cmd.OutOrStdout(), locks)
-				}
-				if long {
-					return printLong(cmd.OutOrStdout(), locks)
-				}
-				return printLocks(cmd.OutOrStdout(), locks)
-			})
-		},
-	})
-	cmd.Flags().BoolVar(&f.Contested, "contested", false, "only locks with waiters")
-	durationVar(cmd.Flags(), &f.Expiring, "expiring", "", 0, "only locks that expire within this time unless renewed")
-	cmd.Flags().StringVar(&f.Owner, "owner", "", "only this owner's locks (uid:1000@web-1)")
-	cmd.Flags().BoolVar(&f.Held, "held", false, "omit locks only kept by --hold-at-least")
-	cmd.Flags().StringToStringVar(&f.Metadata, "metadata", nil, "only holders with this `key=value`; repeatable")
-	cmd.Flags().Lookup("metadata").DefValue = "" // not "[]"
-	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match (wildcards: * and ?)")
-	cmd.Flags().BoolVar(&all, "all", false, "no limit")
-	cmd.Flags().IntVar(&limit, "limit", listMax, "maximum number of locks")
-	cmd.Flags().StringVar(&f.After, "after", "", "start after this name")
-	cmd.Flags().BoolVarP(&long, "long", "l", false, "show up to ten holders and waiters per lock")
-	staleFlag(cmd, &stale)
-	return cmd
-}
-
 func staleFlag(cmd *cobra.Command, stale *bool) {
 	cmd.Flags().BoolVar(stale, "stale", false, "read the local copy, which may be old; voters answer without a quorum")
 }
@@ -123,21 +56,6 @@ func options(stale bool) []raftlock.ReadOption {
 		return []raftlock.ReadOption{raftlock.Stale()}
 	}
 	return nil
-}
-
-// list reads up to limit locks, and reports whether there are more.
-func list(ctx context.Context, c *raftlock.Client, f raftlock.Filter, limit int, opts []raftlock.ReadOption) ([]raftlock.LockInfo, bool, error) {
-	locks := []raftlock.LockInfo{}
-	for l, err := range c.Locks(ctx, f, opts...) {
-		if err != nil {
-			return nil, false, err
-		}
-		if len(locks) == limit {
-			return locks, true, nil
-		}
-		locks = append(locks, l)
-	}
-	return locks, false, nil
 }
 
 func printLock(w io.Writer, l raftlock.LockInfo) error {
@@ -156,6 +74,9 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "lock:     %s\nstate:    %s\n", plain(l.Name), plain(state))
+	if user := otherUser(l.Owner, l.User); user != "" && l.Holders <= 1 {
+		fmt.Fprintf(&b, "user:     %s\n", plain(user))
+	}
 	if l.Held {
 		fmt.Fprintf(&b, "token:    %d\nttl:      %v\n", l.Token, l.TTL)
 	}
@@ -204,9 +125,17 @@ func printLong(w io.Writer, locks []raftlock.LockInfo) error {
 	return nil
 }
 
+// printLocks prints a table. It ends with the column USER if a holder's name does not tell its user.
 func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NAME\tHOLDER\tTOKEN\tWAITERS\tAGENT\tTTL\tSTATE")
+	withUser := slices.ContainsFunc(locks, func(l raftlock.LockInfo) bool { return otherUser(l.Owner, l.User) != "" })
+	row := func(cells ...string) {
+		if !withUser {
+			cells = cells[:len(cells)-1]
+		}
+		fmt.Fprintln(t, strings.Join(cells, "\t"))
+	}
+	row("NAME", "HOLDER", "TOKEN", "WAITERS", "AGENT", "TTL", "STATE", "USER")
 	for _, l := range locks {
 		owner, token, agent, ttl, state := "-", "-", "-", "-", "free"
 		if l.Held {
@@ -220,7 +149,7 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 		case l.Held:
 			state = cmp.Or(severalText(l), state)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%s\t%s\n", plain(l.Name), owner, token, l.Waiters, agent, ttl, state)
+		row(plain(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, cmp.Or(plain(l.User), "-"))
 	}
 	return t.Flush()
 }
@@ -242,6 +171,9 @@ func holderText(h raftlock.Holder) string {
 	text := who(h.Owner, h.Session, h.Agent) + fmt.Sprintf(", token %d", h.Token)
 	if h.Permit != nil {
 		text += fmt.Sprintf(", permit %d", *h.Permit)
+	}
+	if user := otherUser(h.Owner, h.User); user != "" {
+		text += ", user " + user
 	}
 	if process := processText(h); process != "" {
 		text += ", " + process
@@ -278,13 +210,27 @@ func waitsForText(h raftlock.Holder) string {
 
 func waiterText(w raftlock.Waiter) string {
 	text := who(w.Owner, w.Session, w.Agent)
+	if user := otherUser(w.Owner, w.User); user != "" {
+		text += ", user " + user
+	}
 	if w.Priority != 0 {
 		text += fmt.Sprintf(", priority %d", w.Priority)
+	}
+	if w.Waited >= time.Second {
+		text += fmt.Sprintf(", has waited at least %v", w.Waited.Truncate(time.Second))
 	}
 	if w.ExpectedWait > 0 {
 		text += fmt.Sprintf(", expected wait %v", w.ExpectedWait.Round(time.Second))
 	}
 	return text
+}
+
+// otherUser returns the user, or "" if the owner has the same name, as that of a session has.
+func otherUser(owner, user string) string {
+	if user == owner {
+		return ""
+	}
+	return user
 }
 
 // who formats a holder or waiter from whichever fields are set. agent is empty for a lock taken

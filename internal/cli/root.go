@@ -123,11 +123,15 @@ func checkTimeout(timeout time.Duration) error {
 // read calls f with a client, within --timeout. Read-only commands use it. If no agent is running,
 // they fail after readConnectTimeout, unless --timeout was set explicitly.
 func (g *global) read(cmd *cobra.Command, f func(context.Context, *raftlock.Client) error) error {
-	timeout := g.timeout
-	if !cmd.Flags().Changed("timeout") {
-		timeout = readConnectTimeout
+	return g.callWithin(cmd, g.readersPatience(cmd), g.timeout, f)
+}
+
+// readersPatience returns how long a read-only command tries to connect.
+func (g *global) readersPatience(cmd *cobra.Command) time.Duration {
+	if cmd.Flags().Changed("timeout") {
+		return g.timeout
 	}
-	return g.callWithin(cmd, timeout, g.timeout, f)
+	return readConnectTimeout
 }
 
 // call is like read, but for commands that change something. They try to connect for the whole
@@ -137,20 +141,28 @@ func (g *global) call(cmd *cobra.Command, extra time.Duration, f func(context.Co
 }
 
 func (g *global) callWithin(cmd *cobra.Command, connectTimeout, requestTimeout time.Duration, f func(context.Context, *raftlock.Client) error) error {
+	return g.withClient(cmd, connectTimeout, func(c *raftlock.Client) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
+		defer cancel()
+		return f(ctx, c)
+	})
+}
+
+// withClient calls f with a client once an agent listens, and adds an exit status and advice to
+// f's error. f has to limit its requests.
+func (g *global) withClient(cmd *cobra.Command, connectTimeout time.Duration, f func(*raftlock.Client) error) error {
 	if err := checkTimeout(g.timeout); err != nil {
 		return err
 	}
 	if err := g.reach(cmd.Context(), connectTimeout); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
-	defer cancel()
 	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
 	if err != nil {
 		return g.explain(err)
 	}
 	defer client.Close()
-	return g.explain(f(ctx, client))
+	return g.explain(f(client))
 }
 
 // checkAgent dials the socket once, and returns any dial error as obstacle. A permission error also

@@ -45,11 +45,7 @@ func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
 	if err := checkTimeout(g.timeout); err != nil {
 		return err
 	}
-	timeout := g.timeout
-	if !cmd.Flags().Changed("timeout") {
-		timeout = readConnectTimeout
-	}
-	if err := g.reach(cmd.Context(), timeout); err != nil {
+	if err := g.reach(cmd.Context(), g.readersPatience(cmd)); err != nil {
 		return err
 	}
 	ctx, done := interruptible(cmd.Context())
