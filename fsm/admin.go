@@ -92,6 +92,7 @@ func (s *State) reclaimOne(hold *request, r *command.Reclaim) *request {
 	if hold.state == stateKept {
 		if r.How != command.Reclaim_HOW_ASK {
 			s.endKept(hold)
+			s.emitUntimed(hold)
 		}
 		return nil
 	}

@@ -91,6 +91,9 @@ func (s *State) count(req *request, sign int) {
 	if req.ex != nil {
 		s.extrasCount += sign
 	}
+	if req.extras().isLong() {
+		s.longCount += sign
+	}
 	if req.state != stateWaiting && req.extras().minTime > 0 {
 		s.timed += sign
 	}
@@ -137,12 +140,19 @@ func (s *State) grant(sess *session, req *request, p place) *request {
 	return &hold
 }
 
-// emitTimed tells the leader to start a timer for a new hold's minimum hold time, if it has one.
+// emitTimed tells the leader to start a timer for a hold's minimum hold time, if it has one.
 func (s *State) emitTimed(sess *session, hold *request) {
 	if minTime := hold.extras().minTime; minTime > 0 {
 		e := sess.eventAbout(EventTimed, hold)
-		e.LeastNanos = minTime
+		e.LeastNanos, e.Changes = minTime, hold.extras().changes
 		s.emit(e)
+	}
+}
+
+// emitUntimed tells the leader to drop the timer of a hold's minimum hold time, if it has one.
+func (s *State) emitUntimed(hold *request) {
+	if hold.extras().minTime != 0 {
+		s.emit(Event{Kind: EventUntimed, Lock: hold.lock, Token: hold.token})
 	}
 }
 
@@ -180,6 +190,7 @@ func (s *State) endHold(sess *session, hold *request, keep bool) *Change {
 		s.keep(sess, hold)
 		return s.changed(ChangeKept, sess, hold)
 	}
+	s.emitUntimed(hold)
 	return s.changed(ChangeFreed, sess, hold)
 }
 

@@ -52,6 +52,7 @@ type checker struct {
 	plains int
 	// extrasCount counts the requests whose optional fields (request.ex) are set.
 	extrasCount int
+	longCount   int
 	// keptLocks counts the locks that have no holder but stay taken for their minimum hold time.
 	keptLocks int
 	// tokens maps the token of each hold to the lock's name.
@@ -80,6 +81,9 @@ func (c *checker) request(req *request) bool {
 	}
 	if req.ex != nil {
 		c.extrasCount++
+	}
+	if req.extras().isLong() {
+		c.longCount++
 	}
 	if req.state == stateKept {
 		c.kept(req)
@@ -184,11 +188,12 @@ func (c *checker) lockAndTerms(req *request) {
 		return
 	}
 	ex := req.extras()
-	c.okUnless(command.Valid(&command.Command{Session: someID, Seq: 1, Kind: &command.Command_Take{Take: &command.Take{
+	c.okUnless(command.Valid(&command.Command{Session: someID, Seq: 1, Kind: &command.Command_LongTake{LongTake: &command.Take{
 		Acquire: &command.Acquire{Lock: req.lock, Metadata: pairsTo(req.metadata())},
 		Terms:   &command.Terms{Mode: command.Mode(ex.mode), Permits: ex.permits, LeastNanos: ex.minTime},
 	}}}) != "", "I7: request %x/%d has invalid metadata, mode, permits or minimum hold time", req.session, req.seq)
 	c.okUnless(ex.passedAt > c.s.ticks || ex.passedAt > 0 && (ex.minTime == 0 || req.state == stateWaiting), "request %x/%d: its minimum hold time has an invalid start tick, %d", req.session, req.seq, ex.passedAt)
+	c.okUnless(ex.changes > 0 && req.state == stateWaiting, "wait %x/%d has a changed minimum hold time, which only a hold may have", req.session, req.seq)
 	c.okUnless(req.ex != nil && *req.ex == noExtras, "I6: request %x/%d has an empty extras struct, which must be nil", req.session, req.seq)
 	for _, s := range []string{ex.by, ex.reason, ex.owner, ex.agent} {
 		c.okUnless(len(s) > command.NameBytesMax, "I7: request %x/%d: its owner, agent, requester or reason is too long", req.session, req.seq)
@@ -327,6 +332,8 @@ func (c *checker) header() {
 	set := &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: s.voters}}}
 	c.okUnless(s.voters != 0 && (s.version < command.KindVersion(set) || command.Valid(set) != ""), "a target of %d voters is invalid at cluster version %d", s.voters, s.version)
 	c.okUnless(s.ticks > 0 && s.version < command.VersionTicks, "the tick counter is %d, but cluster version %d has no ticks", s.ticks, s.version)
+	c.okUnless(s.longCount != c.longCount, "%d minimum times are long or changed, but the counter says %d", c.longCount, s.longCount)
+	c.okUnless(c.longCount > 0 && s.version < command.VersionLongMinimum, "cluster version %d allows no long or changed minimum time", s.version)
 	c.okUnless(s.allRenewedAt > s.ticks, "all plain leases were renewed at tick %d, after the current tick %d", s.allRenewedAt, s.ticks)
 	c.okUnless(len(s.clusterID) > command.NameBytesMax, "I7: the cluster id is too long")
 }

@@ -115,6 +115,9 @@ func appendExtras(b []byte, ex *extras) []byte {
 	for _, s := range []string{ex.by, ex.reason, ex.owner, ex.agent} {
 		b = appendString(b, s)
 	}
+	if ex.changes > 0 {
+		return appendUvarints(b, ex.passedAt, ex.changes) // see formatLong
+	}
 	return appendTick(b, ex.passedAt)
 }
 
@@ -139,8 +142,8 @@ func (d *decoder) uvarint() uint64 {
 	return v
 }
 
-// tick reads what appendTick wrote.
-func (d *decoder) tick() uint64 {
+// optional reads a number at the end of a record, or returns 0 if the record has ended.
+func (d *decoder) optional() uint64 {
 	if len(d.b) == 0 {
 		return 0
 	}
@@ -196,6 +199,8 @@ func (d *decoder) header(format int) header {
 	switch {
 	case format == formatTicks:
 		h.voters, h.ticks, h.allRenewedAt = uint32(d.uvarint()), d.uvarint(), d.uvarint()
+	case format == formatLong:
+		h.voters, h.ticks, h.allRenewedAt = uint32(d.optional()), d.optional(), d.optional()
 	case format == formatVoters, format == formatExtras && len(d.b) > 0:
 		h.voters = uint32(d.uvarint())
 	}
@@ -214,7 +219,7 @@ func (d *decoder) session() *session {
 	}
 	if d.bool() {
 		sess.plain = &plain{owner: d.string(), lock: d.string(), lastSeq: d.uvarint()}
-		sess.renewedAt = d.tick()
+		sess.renewedAt = d.optional()
 	}
 	return sess
 }
@@ -252,7 +257,7 @@ func (d *decoder) requestWithExtras(req *request) {
 	ex.minTime, ex.passed, ex.former = d.uvarint(), uint8(d.uvarint()), d.uvarint()
 	ex.asked = d.bool()
 	ex.by, ex.reason, ex.owner, ex.agent = d.string(), d.string(), d.string(), d.string()
-	ex.passedAt = d.tick()
+	ex.passedAt, ex.changes = d.optional(), d.optional()
 	req.ex = ex
 }
 

@@ -10,7 +10,7 @@ type ID = [16]byte
 type EventKind uint8
 
 // The kinds of events. Each comment ends with the list of fields that the event sets.
-// Session is always set.
+// Session is set in all but EventUntimed.
 const (
 	// EventOpened: a new session was opened. Attachment and Incarnation (both 0 for a
 	// plain session), TTLNanos.
@@ -40,9 +40,12 @@ const (
 	// EventAsked: somebody asked the holder to give a lock up. The hold goes on. Attachment,
 	// Incarnation, Seq, Token, Lock, By, Text.
 	EventAsked
-	// EventTimed: a hold with a minimum hold time began, and the leader must start a timer for it.
-	// Attachment, Incarnation, Seq, Token, Lock, LeastNanos.
+	// EventTimed: a hold's minimum time began, and the leader must start a timer for it, in place of
+	// any that the hold has. Attachment, Incarnation, Seq, Token, Lock, LeastNanos, Changes.
 	EventTimed
+	// EventUntimed: a minimum time ended before it was over, and the leader can drop its timer.
+	// Token, Lock.
+	EventUntimed
 )
 
 // Event is a side effect of a command. It is reported to the leader's lease table or to the
@@ -61,6 +64,8 @@ type Event struct {
 	Gone           command.Gone
 	Reason         command.EndReason
 	LeastNanos     uint64
+	// Changes is as in TimedHold.
+	Changes uint64
 	// Mode and Permit are the hold's mode and permit number.
 	Mode   command.Mode
 	Permit uint32

@@ -19,6 +19,9 @@ type extras struct {
 	// passedAt is the tick counter's value when the minimum hold time began, or when the field
 	// passed was last raised.
 	passedAt uint64
+	// changes counts how often the minimum time was changed. It tells the Elapse of the current time
+	// from that of an earlier one, and so never falls.
+	changes uint64
 	// former is the token that the hold had before it was converted. Its client may not know
 	// the new one yet.
 	former uint64
@@ -29,6 +32,12 @@ type extras struct {
 	// owner and agent identify the former holder of a lock that stays taken for its minimum hold
 	// time (stateKept).
 	owner, agent string
+}
+
+// isLong reports whether the minimum time needs cluster version 4: it is longer than a day, or was
+// changed.
+func (ex *extras) isLong() bool {
+	return ex.minTime > command.MinimumNanosMaxFirst || ex.changes > 0
 }
 
 // mode is a lock mode: exclusive, shared or permit (semaphore). The values equal command.Mode's.

@@ -20,7 +20,7 @@ func FuzzApply(f *testing.F) {
 	for _, line := range [][]string{
 		{"open", "a"}, {"acquire", "a", "2", "L"}, {"acquire", "a", "3", "L"}, {"reconcile", "a", "4", "2:1", "3"},
 		{"plain-acquire", "alice", "P"}, {"release", "a", "2", "1"}, {"end", "a"}, {"revoke", "L"}, {"version", "2"}, {"voters", "3"},
-		{"page", "a", "2", "4", "2:1", "3"}, {"tick"},
+		{"page", "a", "2", "4", "2:1", "3"}, {"tick"}, {"long-take", "a", "4", "L", "least=48h"}, {"set-minimum", "a", "2", "1", "1h"}, {"elapse", "L", "1", "10", "changes=1"},
 	} {
 		f.Add(marshal(f, 1, y.parse(line)))
 	}

@@ -43,11 +43,45 @@ func (s *State) keep(sess *session, hold *request) {
 	s.putRequest(kept)
 }
 
-// elapse records how much of a minimum time has passed.
-func (s *State) elapse(e *command.Elapse) *command.Result {
+// setMinimum replaces the minimum time of a hold. The new time begins now.
+func (s *State) setMinimum(sess *session, m *command.SetMinimum) *command.Result {
+	hold := s.request(sess.id, m.Hold)
+	switch {
+	case hold == nil || hold.state != stateHolding:
+		return refuse(command.Code_CODE_NOT_HELD, detailNotHeld)
+	case !hold.isNamedBy(m.Token):
+		return refuse(command.Code_CODE_STALE_TOKEN, detailStaleToken)
+	case hold.revoked:
+		return refuse(command.Code_CODE_NOT_HELD, "the lock is being revoked, which ends any minimum time: release it")
+	case m.LeastNanos == 0 && hold.extras().minTime == 0:
+		return standingResult(s.standing(hold))
+	case hold.mode() == modeShared:
+		return refuse(command.Code_CODE_INVALID, "minimum time: a shared lock cannot have one")
+	}
+	changed := hold.withExtras(func(ex *extras) {
+		ex.minTime, ex.passed, ex.passedAt = m.LeastNanos, 0, 0
+		if m.LeastNanos > 0 {
+			ex.passedAt = s.ticks
+		}
+		ex.changes++
+	})
+	s.putRequest(changed)
+	if m.LeastNanos == 0 {
+		s.emitUntimed(hold)
+	}
+	s.emitTimed(sess, changed)
+	return standingResult(s.standing(changed))
+}
+
+// elapse records how much of a minimum time has passed, unless the time was changed after the leader
+// began to measure it.
+func (s *State) elapse(e *command.Elapse, changes uint64) *command.Result {
 	hold := s.holdWithToken(e.Lock, e.Token)
 	if hold == nil || hold.extras().minTime == 0 {
 		return refuse(command.Code_CODE_NOT_HELD, "the lock is not held for a minimum time with this token")
+	}
+	if hold.extras().changes != changes {
+		return refuse(command.Code_CODE_STALE_TOKEN, "the minimum time has been changed")
 	}
 	over := e.Tenths >= command.TenthsAll
 	if over && hold.state == stateKept {

@@ -66,6 +66,7 @@ type modelClaim struct {
 	permit     uint32
 	former     uint64 // the token before the last convert
 	passed     uint32
+	changes    uint64 // of its minimum time
 	ticks      uint64 // since its minimum time began, or passed last rose
 	asked      bool
 	by, reason string
@@ -139,8 +140,10 @@ func (m *model) command(term uint64, c *command.Command) *command.Result {
 	case *command.Command_Reclaim:
 		return m.reclaim(k.Reclaim)
 	case *command.Command_Elapse:
-		return m.elapse(k.Elapse)
-	case *command.Command_PlainTake, *command.Command_PlainAcquire, *command.Command_PlainCancel, *command.Command_PlainRenew, *command.Command_PlainRelease:
+		return m.elapse(k.Elapse, 0)
+	case *command.Command_ElapseChanged:
+		return m.elapse(k.ElapseChanged.Elapse, k.ElapseChanged.Changes)
+	case *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_PlainAcquire, *command.Command_PlainCancel, *command.Command_PlainRenew, *command.Command_PlainRelease:
 		return m.plain(c)
 	}
 	x := m.sessions[ID(c.Session)]
@@ -252,7 +255,7 @@ func (m *model) ack(x *modelSession, c *command.Command) {
 
 func kindName(c *command.Command) string {
 	switch c.Kind.(type) {
-	case *command.Command_Acquire, *command.Command_Take:
+	case *command.Command_Acquire, *command.Command_Take, *command.Command_LongTake:
 		return "acquire"
 	case *command.Command_Resume:
 		return "resume"
@@ -337,6 +340,10 @@ func (m *model) effect(x *modelSession, c *command.Command) (r *command.Result, 
 		return m.acquire(x, c.Seq, k.Acquire, nil), ""
 	case *command.Command_Take:
 		return m.acquire(x, c.Seq, k.Take.Acquire, k.Take.Terms), ""
+	case *command.Command_LongTake:
+		return m.acquire(x, c.Seq, k.LongTake.Acquire, k.LongTake.Terms), ""
+	case *command.Command_SetMinimum:
+		return m.setMinimum(x, k.SetMinimum), ""
 	case *command.Command_Convert:
 		return m.convert(x, k.Convert), ""
 	case *command.Command_Describe:
@@ -467,7 +474,14 @@ func modelAge(ticks uint64) uint64 { return (max(ticks, 2) - 2) * command.TickNa
 func (m *model) timed(c *modelClaim) {
 	c.ticks = 0
 	if c.terms.GetLeastNanos() > 0 {
-		m.tell(m.sessions[c.session], Event{Kind: EventTimed, Seq: c.seq, Token: c.token, Lock: c.lock, LeastNanos: c.terms.LeastNanos})
+		m.tell(m.sessions[c.session], Event{Kind: EventTimed, Seq: c.seq, Token: c.token, Lock: c.lock, LeastNanos: c.terms.LeastNanos, Changes: c.changes})
+	}
+}
+
+// untimed is called when a claim's minimum time, if it has one, is not waited for.
+func (m *model) untimed(c *modelClaim) {
+	if c.token != 0 && c.terms.GetLeastNanos() > 0 {
+		m.events = append(m.events, Event{Kind: EventUntimed, Token: c.token, Lock: c.lock})
 	}
 }
 
@@ -574,10 +588,35 @@ func (m *model) describe(x *modelSession, d *command.Describe) *command.Result {
 	}
 }
 
-func (m *model) elapse(e *command.Elapse) *command.Result {
+func (m *model) setMinimum(x *modelSession, k *command.SetMinimum) *command.Result {
+	c := m.find(x.id, k.Hold)
+	switch {
+	case c == nil || c.token == 0:
+		return code(command.Code_CODE_NOT_HELD)
+	case !c.named(k.Token):
+		return code(command.Code_CODE_STALE_TOKEN)
+	case c.revoked:
+		return code(command.Code_CODE_NOT_HELD)
+	case k.LeastNanos > 0 && c.terms.GetMode() == command.Mode_MODE_SHARED:
+		return code(command.Code_CODE_INVALID)
+	case k.LeastNanos == 0:
+		m.untimed(c)
+	}
+	if k.LeastNanos > 0 || c.terms.GetLeastNanos() > 0 {
+		c.terms = &command.Terms{Mode: c.terms.GetMode(), Permits: c.terms.GetPermits(), LeastNanos: k.LeastNanos}
+		c.passed, c.changes = 0, c.changes+1
+		m.timed(c)
+	}
+	return okWith(m.standing(c))
+}
+
+func (m *model) elapse(e *command.Elapse, changes uint64) *command.Result {
 	for _, c := range m.holdersOf(e.Lock) {
 		if c.token != e.Token || c.terms.GetLeastNanos() == 0 {
 			continue
+		}
+		if c.changes != changes {
+			return code(command.Code_CODE_STALE_TOKEN)
 		}
 		if e.Tenths > c.passed {
 			c.ticks = 0
@@ -597,9 +636,11 @@ func (m *model) elapse(e *command.Elapse) *command.Result {
 // keep puts a claim without a session in the place of a hold that ends before its minimum
 // time is over.
 func (m *model) keep(c *modelClaim, x *modelSession) {
-	if c.token != 0 && c.terms.GetLeastNanos() > 0 && !c.revoked {
+	if c.revoked {
+		m.untimed(c)
+	} else if c.token != 0 && c.terms.GetLeastNanos() > 0 {
 		m.claims = append(m.claims, &modelClaim{
-			seq: c.token, lock: c.lock, token: c.token, terms: c.terms, permit: c.permit, passed: c.passed, ticks: c.ticks,
+			seq: c.token, lock: c.lock, token: c.token, terms: c.terms, permit: c.permit, passed: c.passed, ticks: c.ticks, changes: c.changes,
 			asked: c.asked, by: c.by, reason: c.reason, owner: cmp.Or(x.owner, x.identity), agent: x.agent,
 		})
 	}
@@ -619,6 +660,8 @@ func (m *model) remove(c *modelClaim, why command.Gone, reason command.EndReason
 	known := c.seq <= x.mark || x.acked[c.seq]
 	if why == command.Gone_GONE_RELEASED || why == command.Gone_GONE_LOST || why == command.Gone_GONE_UNNAMED && known {
 		m.keep(c, x)
+	} else {
+		m.untimed(c)
 	}
 	if x.owner == "" {
 		if c.seq > x.mark && !x.acked[c.seq] {
@@ -661,8 +704,11 @@ func (m *model) end(x *modelSession, reason command.EndReason) {
 		}
 		return c.session == x.id
 	})
-	if reason != command.EndReason_END_REASON_FORCED {
-		for _, c := range ended {
+	slices.SortFunc(ended, bySeq)
+	for _, c := range ended {
+		if reason == command.EndReason_END_REASON_FORCED {
+			m.untimed(c)
+		} else {
 			m.keep(c, x)
 		}
 	}
@@ -670,6 +716,8 @@ func (m *model) end(x *modelSession, reason command.EndReason) {
 	m.tell(x, Event{Kind: EventEnded, Reason: reason})
 	m.promoteAll(ended)
 }
+
+func bySeq(a, b *modelClaim) int { return cmp.Compare(a.seq, b.seq) }
 
 // promoteAll passes on the locks of claims that have ended: first those of the holds.
 func (m *model) promoteAll(ended []*modelClaim) {
@@ -731,6 +779,7 @@ func (m *model) reconcile(x *modelSession, from, next uint64, list []*command.Be
 			unnamed = append(unnamed, c)
 		}
 	}
+	slices.SortFunc(unnamed, bySeq)
 	for _, c := range unnamed {
 		m.remove(c, command.Gone_GONE_UNNAMED, 0)
 	}
@@ -779,6 +828,7 @@ func (m *model) reclaimOne(c *modelClaim, r *command.Reclaim) bool {
 	case x == nil && r.How == command.Reclaim_HOW_ASK:
 		return false
 	case x == nil:
+		m.untimed(c)
 		m.claims = slices.DeleteFunc(m.claims, func(o *modelClaim) bool { return o == c })
 		return false
 	case r.How == command.Reclaim_HOW_NOW:
@@ -803,6 +853,8 @@ func (m *model) plain(c *command.Command) *command.Result {
 		return m.plainAcquire(k.PlainAcquire, nil)
 	case *command.Command_PlainTake:
 		return m.plainAcquire(k.PlainTake.Acquire, k.PlainTake.Terms)
+	case *command.Command_LongPlainTake:
+		return m.plainAcquire(k.LongPlainTake.Acquire, k.LongPlainTake.Terms)
 	case *command.Command_PlainCancel:
 		return m.plainCancel(k.PlainCancel)
 	case *command.Command_PlainRenew:

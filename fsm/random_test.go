@@ -24,6 +24,7 @@ var (
 	someLocks    = []string{"L", "M", "N"}
 	someOwners   = []string{"x", "y", "z"}
 	someRequests = []string{"r1", "r2", "r3"}
+	someMinimums = []uint64{0, 1, 2, 3, command.MinimumNanosMaxFirst + 1, command.MinimumNanosMax + 1}
 )
 
 func pick[T any](d draw, from []T) T { return from[d(len(from))] }
@@ -45,7 +46,7 @@ func someCommand(d draw, s *State) *command.Command {
 		c.AckAbove = []uint64{x.Mark + uint64(d(5)), x.Mark + uint64(d(5))}
 	}
 	seq := x.Mark + uint64(d(7))
-	kind := d(24)
+	kind := d(25)
 	if !alive && d(2) == 0 {
 		kind = 0
 	}
@@ -133,10 +134,8 @@ func someCommand(d draw, s *State) *command.Command {
 		c = someAdmin(d)
 	case 16, 17:
 		c.Seq = max(1, seq)
-		c.Kind = &command.Command_Take{Take: &command.Take{
-			Acquire: &command.Acquire{Lock: lock, Try: d(4) == 0, Priority: int32(d(3)) - 1}, Terms: someTerms(d),
-		}}
-	case 18:
+		c.SetTake(&command.Acquire{Lock: lock, Try: d(4) == 0, Priority: int32(d(3)) - 1}, someTerms(d))
+	case 18, 24:
 		hold := someHold(d, s, lock)
 		if hold != nil && d(5) > 0 {
 			i, _ := s.Session(hold.session)
@@ -145,6 +144,9 @@ func someCommand(d draw, s *State) *command.Command {
 		c.Kind = &command.Command_Convert{Convert: &command.Convert{Hold: max(1, seq), Token: max(1, token), Mode: command.Mode(d(3))}}
 		if d(4) == 0 {
 			c.Kind = &command.Command_Describe{Describe: &command.Describe{Hold: max(1, seq), Token: max(1, token), Metadata: []*command.Pair{{Key: "k", Value: "v"}}}}
+		}
+		if kind == 24 {
+			c.Kind = &command.Command_SetMinimum{SetMinimum: &command.SetMinimum{Hold: max(1, seq), Token: max(1, token), LeastNanos: pick(d, someMinimums)}}
 		}
 	case 19:
 		c = someReclaim(d, s, lock, token)
@@ -161,7 +163,7 @@ func someTerms(d draw) *command.Terms {
 	case 0:
 		return nil
 	case 1:
-		return &command.Terms{LeastNanos: 1 + uint64(d(3))}
+		return &command.Terms{LeastNanos: pick(d, someMinimums[1:])}
 	case 2, 3:
 		return &command.Terms{Mode: command.Mode_MODE_PERMIT, Permits: uint32(1 + d(3)), LeastNanos: uint64(d(2))}
 	}
@@ -186,7 +188,12 @@ func someReclaim(d draw, s *State, lock string, token uint64) *command.Command {
 		token = hold.token
 	}
 	if d(2) == 0 {
-		return &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: lock, Token: token, Tenths: uint32(d(12))}}}
+		var changes uint64
+		if hold != nil {
+			changes = hold.extras().changes
+			changes -= min(changes, uint64(d(3)/2))
+		}
+		return command.NewElapse(&command.Elapse{Lock: lock, Token: token, Tenths: uint32(d(12))}, changes)
 	}
 	r := &command.Reclaim{Lock: lock, Token: token, How: command.Reclaim_How(1 + d(3)), By: pick(d, someOwners), Reason: "why"}
 	if d(2) == 0 {
@@ -236,7 +243,7 @@ func someAdmin(d draw) *command.Command {
 	case 1:
 		return &command.Command{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: uint64(d(1 << 20))}}}
 	case 2:
-		return &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: uint32(d(4))}}}
+		return &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: uint32(d(command.VersionNewest + 1))}}}
 	case 3:
 		return &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: uint32(d(9))}}}
 	}
@@ -264,7 +271,9 @@ func somePlain(d draw, s *State, lock string, token uint64) *command.Command {
 		a.RequestId = pick(d, someRequests)
 	}
 	if d(3) == 0 {
-		return &command.Command{Kind: &command.Command_PlainTake{PlainTake: &command.PlainTake{Acquire: a, Terms: someTerms(d)}}}
+		c := &command.Command{}
+		c.SetPlainTake(a, someTerms(d))
+		return c
 	}
 	return &command.Command{Kind: &command.Command_PlainAcquire{PlainAcquire: a}}
 }
@@ -386,7 +395,7 @@ func (p *pairing) compareAges() {
 			continue
 		}
 		needed = true
-		if t := timed[c.token]; t.Tenths != c.passed || t.MoreNanos != modelAge(c.ticks) {
+		if t := timed[c.token]; t.Tenths != c.passed || t.Changes != c.changes || t.MoreNanos != modelAge(c.ticks) {
 			p.t.Fatalf("minimum time %+v, model %+v", t, c)
 		}
 	}

@@ -39,12 +39,17 @@ const (
 	// formatTicks has the number of voters and the two tick counters at the end of the header.
 	// Sessions and extras can have a stored tick counter.
 	formatTicks = 4
+	// formatLong allows minimum times of more than a day, and a count of changes at the end of extras.
+	// Its header is that of the format that the state would have without them.
+	formatLong = 5
 
 	recordBytesMax = 128 << 10
 )
 
 func (v *View) format() int {
 	switch {
+	case v.longCount > 0:
+		return formatLong
 	case v.ticks > 0:
 		return formatTicks
 	case v.extrasCount > 0:
@@ -119,6 +124,9 @@ func Restore(r io.Reader) (*State, error) {
 	}
 	if err := in.end(); err != nil {
 		return nil, err
+	}
+	if (format == formatLong) != (s.longCount > 0) {
+		return nil, fmt.Errorf("%w: its minimum times do not match format %d", ErrSnapshot, format)
 	}
 	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
@@ -291,7 +299,7 @@ func (in *checksumReader) format() (int, error) {
 	if err != nil {
 		return 0, readFailure("start", err)
 	}
-	for format := formatFirst; format <= formatTicks; format++ {
+	for format := formatFirst; format <= formatLong; format++ {
 		if string(line) == firstLine(format) {
 			return format, nil
 		}

@@ -111,15 +111,15 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 		return s.revoke(k.Revoke)
 	case *command.Command_Reclaim:
 		return s.reclaim(k.Reclaim)
-	case *command.Command_Elapse:
-		return s.elapse(k.Elapse)
+	case *command.Command_Elapse, *command.Command_ElapseChanged:
+		return s.elapse(command.ElapseOf(c))
 	case *command.Command_Tick:
 		s.ticks++
 		return ok()
 	case *command.Command_PlainAcquire:
 		return s.plainAcquire(k.PlainAcquire, nil)
-	case *command.Command_PlainTake:
-		return s.plainAcquire(k.PlainTake.Acquire, extrasOf(k.PlainTake.Terms))
+	case *command.Command_PlainTake, *command.Command_LongPlainTake:
+		return s.plainAcquire(command.PlainAcquireOf(c), extrasOf(command.TermsOf(c)))
 	case *command.Command_PlainRenew:
 		return s.plainRenew(k.PlainRenew)
 	case *command.Command_PlainRelease:
@@ -151,8 +151,10 @@ func (s *State) carryOutAttached(c *command.Command) *command.Result {
 		return s.setTTL(sess, c.Seq, k.SetTtl)
 	case *command.Command_Acquire:
 		return s.acquire(sess, c.Seq, k.Acquire, nil)
-	case *command.Command_Take:
-		return s.acquire(sess, c.Seq, k.Take.Acquire, extrasOf(k.Take.Terms))
+	case *command.Command_Take, *command.Command_LongTake:
+		return s.acquire(sess, c.Seq, command.AcquireOf(c), extrasOf(command.TermsOf(c)))
+	case *command.Command_SetMinimum:
+		return s.setMinimum(sess, k.SetMinimum)
 	case *command.Command_Convert:
 		return s.convert(sess, k.Convert)
 	case *command.Command_Describe:
@@ -229,6 +231,8 @@ type TimedHold struct {
 	Lock       string
 	Token      uint64
 	LeastNanos uint64
+	// Changes counts how often the minimum time was changed. command.NewElapse needs it.
+	Changes uint64
 	// The log proves this much elapsed time: Tenths/10 of the minimum hold time, plus MoreNanos.
 	Tenths    uint32
 	MoreNanos uint64
@@ -248,7 +252,7 @@ func (s *State) Timed(f func(TimedHold) bool) {
 				continue
 			}
 			left--
-			if !f(TimedHold{Lock: l.name, Token: hold.token, LeastNanos: ex.minTime, Tenths: uint32(ex.passed), MoreNanos: s.ageNanos(ex.passedAt)}) {
+			if !f(TimedHold{Lock: l.name, Token: hold.token, LeastNanos: ex.minTime, Changes: ex.changes, Tenths: uint32(ex.passed), MoreNanos: s.ageNanos(ex.passedAt)}) {
 				return false
 			}
 		}

@@ -396,6 +396,13 @@ func (y *story) parse(f []string) *command.Command {
 		c.Kind = &command.Command_Take{Take: &command.Take{
 			Acquire: &command.Acquire{Lock: a[2], Try: has("try"), Priority: priority(), Metadata: metadata}, Terms: terms(),
 		}}
+	case "long-take":
+		session()
+		c.Seq = num(a[1])
+		c.Kind = &command.Command_LongTake{LongTake: &command.Take{Acquire: &command.Acquire{Lock: a[2]}, Terms: terms()}}
+	case "set-minimum":
+		session()
+		c.Kind = &command.Command_SetMinimum{SetMinimum: &command.SetMinimum{Hold: num(a[1]), Token: num(a[2]), LeastNanos: nanos(a[3])}}
 	case "convert":
 		session()
 		c.Kind = &command.Command_Convert{Convert: &command.Convert{Hold: num(a[1]), Token: num(a[2]), Mode: terms().Mode}}
@@ -403,7 +410,7 @@ func (y *story) parse(f []string) *command.Command {
 		session()
 		c.Kind = &command.Command_Describe{Describe: &command.Describe{Hold: num(a[1]), Token: num(a[2]), Metadata: metadata}}
 	case "elapse":
-		c.Kind = &command.Command_Elapse{Elapse: &command.Elapse{Lock: a[0], Token: num(a[1]), Tenths: uint32(num(a[2]))}}
+		c = command.NewElapse(&command.Elapse{Lock: a[0], Token: num(a[1]), Tenths: uint32(num(a[2]))}, num(or(opt["changes"], "0")))
 	case "tick":
 		c.Kind = &command.Command_Tick{Tick: &command.Tick{}}
 	case "reclaim":
@@ -455,6 +462,8 @@ func (y *story) parse(f []string) *command.Command {
 		c.Kind = &command.Command_PlainAcquire{PlainAcquire: plainAcquire()}
 	case "plain-take":
 		c.Kind = &command.Command_PlainTake{PlainTake: &command.PlainTake{Acquire: plainAcquire(), Terms: terms()}}
+	case "long-plain-take":
+		c.Kind = &command.Command_LongPlainTake{LongPlainTake: &command.PlainTake{Acquire: plainAcquire(), Terms: terms()}}
 	case "plain-renew":
 		c.Kind = &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{
 			Owner: a[0], Lock: a[1], Token: num(a[2]), TtlNanos: nanos(or(opt["ttl"], "10s")),
@@ -548,13 +557,16 @@ func standingText(st *command.Standing) string {
 var eventNames = map[EventKind]string{
 	EventOpened: "opened", EventResumed: "resumed", EventTTL: "ttl", EventRenewed: "renewed",
 	EventGranted: "granted", EventGone: "gone", EventRevoked: "revoked", EventEnded: "ended",
-	EventAsked: "asked", EventTimed: "timed",
+	EventAsked: "asked", EventTimed: "timed", EventUntimed: "untimed",
 }
 
 func (y *story) event(e Event) {
-	line := fmt.Sprintf("* %s %s", eventNames[e.Kind], y.name(e.Session))
+	line := "* " + eventNames[e.Kind]
+	if e.Session != (ID{}) {
+		line += " " + y.name(e.Session)
+	}
 	fields := map[string]uint64{"attachment": e.Attachment, "incarnation": e.Incarnation, "was": e.WasAttachment,
-		"was-incarnation": e.WasIncarnation, "seq": e.Seq, "token": e.Token}
+		"was-incarnation": e.WasIncarnation, "seq": e.Seq, "token": e.Token, "changes": e.Changes}
 	keys := make([]string, 0, len(fields))
 	for k, v := range fields {
 		if v != 0 {

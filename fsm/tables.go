@@ -18,6 +18,8 @@ type tables struct {
 	queue    *btree.BTreeG[*request]
 	// extrasCount is the number of requests whose optional fields (request.ex) are set.
 	extrasCount int
+	// longCount is the number of requests for which extras.isLong is true.
+	longCount int
 	// keys is nil in a View, because concurrent readers cannot share search keys.
 	keys *keys
 }
@@ -47,7 +49,7 @@ func newTables() tables {
 func (t *tables) copy() tables {
 	return tables{
 		sessions: t.sessions.Copy(), requests: t.requests.Copy(), locks: t.locks.Copy(), shares: t.shares.Copy(), queue: t.queue.Copy(),
-		extrasCount: t.extrasCount,
+		extrasCount: t.extrasCount, longCount: t.longCount,
 	}
 }
 

@@ -14,7 +14,7 @@ const ticksUncounted = 2
 
 // ticksCountedMax caps the tick count in an age, to prevent overflow. It exceeds any lease or
 // minimum hold time.
-const ticksCountedMax = 2 * command.TTLNanosMax / command.TickNanos
+const ticksCountedMax = 2 * command.MinimumNanosMax / command.TickNanos
 
 // NeedsTicks reports whether the leader has to log ticks now.
 func (s *State) NeedsTicks() bool {
@@ -39,6 +39,6 @@ func (h *header) ageNanos(stored uint64) uint64 {
 }
 
 // renewAll makes every plain session count as renewed now. A recovery needs this, because the lost
-// tail of the log may contain a renewal on which a holder relies. Minimum hold times are never
-// renewed, so they keep their age.
+// tail of the log may contain a renewal on which a holder relies. Minimum hold times keep
+// their age.
 func (h *header) renewAll() { h.allRenewedAt = h.ticks }

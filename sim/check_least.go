@@ -15,7 +15,7 @@ type leastCheck struct {
 	off bool
 }
 
-// begunHold is a hold with a minimum time, and when it was granted.
+// begunHold is a hold with a minimum time, and when that began.
 type begunHold struct {
 	at, least time.Duration
 }
@@ -33,8 +33,15 @@ func (c *leastCheck) see(at time.Duration, o any) string {
 		}
 	}
 	for i, cmd := range e.entry.GetCommands() {
-		k := cmd.GetElapse()
-		if k == nil || c.off || e.outcome.Results[i].Code != command.Code_CODE_OK {
+		r := e.outcome.Results[i]
+		if r.Code != command.Code_CODE_OK {
+			continue
+		}
+		if k := cmd.GetSetMinimum(); k != nil {
+			c.begun[r.Standings[0].Token] = begunHold{at, time.Duration(k.LeastNanos)}
+		}
+		k, _ := command.ElapseOf(cmd)
+		if k == nil || c.off {
 			continue
 		}
 		x := c.begun[k.Token]

@@ -132,7 +132,7 @@ func (m *model) command(c *command.Command, r *command.Result, events []fsm.Even
 		m.sessions[fsm.ID(c.Session)].acknowledge(c)
 	}
 	m.give(c, r)
-	wrong := cmp.Or(m.take(c, r, events), m.convert(c, r))
+	wrong := cmp.Or(m.take(c, r, events), m.convert(c, r), m.setMinimum(c, r))
 	for _, e := range events {
 		wrong = cmp.Or(wrong, m.event(c, e))
 	}
@@ -148,7 +148,7 @@ func (m *model) refused(c *command.Command, r *command.Result) (wrong string, is
 	switch c.Kind.(type) {
 	case *command.Command_SetTtl, *command.Command_Acquire, *command.Command_Release, *command.Command_Cancel,
 		*command.Command_End, *command.Command_Reconcile, *command.Command_ReconcilePage, *command.Command_Acknowledge, *command.Command_Leave,
-		*command.Command_Take, *command.Command_Convert, *command.Command_Describe:
+		*command.Command_Take, *command.Command_LongTake, *command.Command_Convert, *command.Command_Describe, *command.Command_SetMinimum:
 	default:
 		return "", false
 	}
@@ -191,9 +191,9 @@ func (m *model) give(c *command.Command, r *command.Result) {
 		m.drop(fsm.PlainID(k.PlainCancel.Owner, k.PlainCancel.Lock), never, func(x *modelClaim) bool {
 			return x.token == 0 && x.request == k.PlainCancel.RequestId
 		})
-	case *command.Command_Elapse:
-		if ok && k.Elapse.Tenths >= 10 {
-			m.elapsed(k.Elapse.Lock, k.Elapse.Token)
+	case *command.Command_Elapse, *command.Command_ElapseChanged:
+		if e, _ := command.ElapseOf(c); ok && e.Tenths >= 10 {
+			m.elapsed(e.Lock, e.Token)
 		}
 	case *command.Command_Revoke:
 		if ok {
@@ -269,14 +269,7 @@ func grantedLater(events []fsm.Event, session fsm.ID) bool {
 
 // claimOf returns what a command asks for, or nil if it does not ask for a lock.
 func claimOf(c *command.Command) *modelClaim {
-	a, p := c.GetAcquire(), c.GetPlainAcquire()
-	var t *command.Terms
-	if k := c.GetTake(); k != nil {
-		a, t = k.Acquire, k.Terms
-	}
-	if k := c.GetPlainTake(); k != nil {
-		p, t = k.Acquire, k.Terms
-	}
+	a, p, t := command.AcquireOf(c), command.PlainAcquireOf(c), command.TermsOf(c)
 	as := terms{mode: t.GetMode(), permits: t.GetPermits(), least: time.Duration(t.GetLeastNanos())}
 	switch {
 	case a != nil:

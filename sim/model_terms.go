@@ -121,6 +121,21 @@ func (m *model) convert(c *command.Command, r *command.Result) string {
 	return ""
 }
 
+// setMinimum follows the answer to a change of a minimum time.
+func (m *model) setMinimum(c *command.Command, r *command.Result) string {
+	k := c.GetSetMinimum()
+	if k == nil || r.Code != command.Code_CODE_OK {
+		return ""
+	}
+	for _, x := range m.sessions[fsm.ID(c.Session)].claims {
+		if x.seq == k.Hold && x.token != 0 && x.named(k.Token) && r.Standings[0].Token == x.token {
+			x.least = time.Duration(k.LeastNanos)
+			return ""
+		}
+	}
+	return "changes the minimum time of what is not held with this token"
+}
+
 // elapsed follows the end of a minimum time. If the holder is gone, the lock is free.
 func (m *model) elapsed(lock string, token uint64) {
 	for _, x := range m.lock(lock).holds {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -56,7 +57,7 @@ func BenchmarkLeastTimes(b *testing.B) {
 			b.Cleanup(v.stop)
 			l.mu.Lock()
 			for i := range n {
-				l.measure(timedHold{fmt.Sprint("job", i), uint64(i + 1)}, 24*time.Hour, 0, 0)
+				l.measure(fsm.TimedHold{Lock: fmt.Sprint("job", i), Token: uint64(i + 1), LeastNanos: uint64(24 * time.Hour)})
 			}
 			l.mu.Unlock()
 			for b.Loop() {

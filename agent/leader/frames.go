@@ -217,7 +217,8 @@ func agentOf(c *command.Command) *command.Agent {
 // irreversible harm: exhaust the fencing tokens, lock out older agents, or end a lock early.
 func onlyByLeaders(c *command.Command) bool {
 	switch c.Kind.(type) {
-	case *command.Command_Establish, *command.Command_JumpTokens, *command.Command_SetVersion, *command.Command_Elapse, *command.Command_Tick:
+	case *command.Command_Establish, *command.Command_JumpTokens, *command.Command_SetVersion, *command.Command_Elapse, *command.Command_ElapseChanged,
+		*command.Command_Tick:
 		return true
 	}
 	return false

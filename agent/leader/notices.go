@@ -39,7 +39,9 @@ func (l *Leader) Event(e fsm.Event) {
 	case fsm.EventAsked:
 		l.notifyStanding(e, &command.Standing{State: command.Standing_STATE_HELD, Asked: true, Mode: e.Mode, Permit: e.Permit, By: e.By, Reason: e.Text})
 	case fsm.EventTimed:
-		l.measure(timedHold{e.Lock, e.Token}, time.Duration(e.LeastNanos), 0, 0)
+		l.measure(fsm.TimedHold{Lock: e.Lock, Token: e.Token, LeastNanos: e.LeastNanos, Changes: e.Changes})
+	case fsm.EventUntimed:
+		l.timed.forget(timedHold{e.Lock, e.Token})
 	case fsm.EventGone:
 		l.leases.Released(hold)
 		l.notifyStanding(e, &command.Standing{State: command.Standing_STATE_GONE, Gone: e.Gone})

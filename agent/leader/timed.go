@@ -32,7 +32,14 @@ type timed struct {
 	least  time.Duration
 	logged uint32
 	ticked bool // tick entries record the progress, so only the end needs an Elapse entry
+	// changes is as in fsm.TimedHold.
+	changes uint64
+	// at is the index in timedHolds.due, or inFlight.
+	at int
 }
+
+// inFlight marks a timed whose Elapse entry is proposed, and not yet answered.
+const inFlight = -1
 
 // passed returns how many tenths of the minimum time are over.
 func (t *timed) passed(now time.Duration) uint32 {
@@ -57,27 +64,44 @@ type timedHolds struct {
 
 func newTimedHolds() timedHolds { return timedHolds{all: make(map[timedHold]*timed)} }
 
+// forget stops measuring a hold's minimum time, if it has one.
+func (h *timedHolds) forget(hold timedHold) {
+	if t := h.all[hold]; t != nil && t.at != inFlight {
+		heap.Remove(&h.due, t.at)
+	}
+	delete(h.all, hold)
+}
+
 // dueHeap implements heap.Interface.
 type dueHeap []*timed
 
 func (h dueHeap) Len() int           { return len(h) }
 func (h dueHeap) Less(i, j int) bool { return h[i].next() < h[j].next() }
-func (h dueHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *dueHeap) Push(t any)        { *h = append(*h, t.(*timed)) }
+
+func (h dueHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].at, h[j].at = i, j
+}
+
+func (h *dueHeap) Push(x any) {
+	t := x.(*timed)
+	t.at, *h = len(*h), append(*h, t)
+}
 
 func (h *dueHeap) Pop() any {
 	last := len(*h) - 1
 	t := (*h)[last]
 	(*h)[last] = nil
-	*h = (*h)[:last]
+	t.at, *h = inFlight, (*h)[:last]
 	return t
 }
 
-// measure starts tracking the minimum time least. The time already elapsed is the sum of passed, in
-// tenths of least, and more. The caller holds mu.
-func (l *Leader) measure(hold timedHold, least time.Duration, passed uint32, more time.Duration) {
-	elapsed := time.Duration(passed) * least / command.TenthsAll
-	t := &timed{hold: hold, since: l.clock() - elapsed - more, least: least, logged: passed, ticked: l.ticker.allowed}
+// measure starts tracking a hold's minimum time, in place of any earlier one. The caller holds mu.
+func (l *Leader) measure(h fsm.TimedHold) {
+	hold, least := timedHold{h.Lock, h.Token}, time.Duration(h.LeastNanos)
+	elapsed := time.Duration(h.Tenths)*least/command.TenthsAll + time.Duration(h.MoreNanos)
+	t := &timed{hold: hold, since: l.clock() - elapsed, least: least, logged: h.Tenths, ticked: l.ticker.allowed, changes: h.Changes}
+	l.timed.forget(hold)
 	l.timed.all[hold] = t
 	heap.Push(&l.timed.due, t)
 }
@@ -85,7 +109,7 @@ func (l *Leader) measure(hold timedHold, least time.Duration, passed uint32, mor
 // adoptTimed begins to measure all minimum times of the state. The caller holds mu.
 func (l *Leader) adoptTimed(s *fsm.State) {
 	s.Timed(func(t fsm.TimedHold) bool {
-		l.measure(timedHold{t.Lock, t.Token}, time.Duration(t.LeastNanos), t.Tenths, time.Duration(t.MoreNanos))
+		l.measure(t)
 		return true
 	})
 }
@@ -112,12 +136,15 @@ func (l *Leader) logTimes(atMost time.Duration) time.Duration {
 // proposeElapse proposes an entry that records how many tenths of a minimum time have elapsed. If
 // it returns false, the caller must retry. The caller holds mu.
 func (l *Leader) proposeElapse(t *timed, tenths uint32) bool {
-	c := &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: t.hold.lock, Token: t.hold.token, Tenths: tenths}}}
+	c := command.NewElapse(&command.Elapse{Lock: t.hold.lock, Token: t.hold.token, Tenths: tenths}, t.changes)
 	return l.leadership.Propose(consensus.Proposal{Command: c, Vital: true, Done: func(r *command.Result, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		if l.timed.all[t.hold] != t {
+			return // the minimum time was changed or ended meanwhile
+		}
 		if err == nil && (tenths >= command.TenthsAll || r.Code != command.Code_CODE_OK) {
-			delete(l.timed.all, t.hold) // the minimum time is over, or the hold was force-released
+			l.timed.forget(t.hold)
 			return
 		}
 		if err == nil {

@@ -113,3 +113,97 @@ func TestLeastTimeOfTheNextHold(t *testing.T) {
 		}
 	})
 }
+
+// holder opens a session that holds lock x for a minimum time. It returns a function that applies
+// the session's commands, and the token.
+func (v *voter) holder(least time.Duration) (apply func(*command.Command), token uint64) {
+	var attachment uint64
+	try := func(c *command.Command) *command.Result {
+		c.Session, c.Attachment = []byte("0123456789abcdef"), attachment
+		r := v.apply(c)
+		if r.Code != command.Code_CODE_OK {
+			v.t.Fatalf("%v: %v", c, r)
+		}
+		return r
+	}
+	attachment = try(&command.Command{Seq: 1, Kind: &command.Command_Open{Open: &command.Open{
+		SecretHash: make([]byte, command.SecretHashBytes), Agent: &command.Agent{Name: "a", Incarnation: 1}, TtlNanos: uint64(time.Hour), Identity: "uid:1",
+	}}}).Attachment
+	take := &command.Command{Seq: 2}
+	take.SetTake(&command.Acquire{Lock: "x"}, &command.Terms{LeastNanos: uint64(least)})
+	return func(c *command.Command) { try(c) }, try(take).Standings[0].Token
+}
+
+func setMinimum(token uint64, least time.Duration) *command.Command {
+	return &command.Command{Kind: &command.Command_SetMinimum{SetMinimum: &command.SetMinimum{Hold: 2, Token: token, LeastNanos: uint64(least)}}}
+}
+
+// A changed minimum time counts from the change, whatever was left of the old one.
+func TestChangedLeastTime(t *testing.T) {
+	const changedAfter = 10 * time.Second
+	for _, c := range []struct {
+		name     string
+		old, new time.Duration
+		election bool
+	}{
+		{"longer", 15 * time.Second, 20 * time.Second, false},
+		{"shorter", command.MinimumNanosMax, 3 * time.Second, false},
+		{"none", time.Hour, 0, false},
+		{"none before", 0, 20 * time.Second, false},
+		{"as the old one ends", changedAfter, 20 * time.Second, false},
+		{"an election", 15 * time.Second, 20 * time.Second, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				v := newVoter(t)
+				v.start()
+				defer func() { v.stop() }()
+				v.setVersion(command.VersionLongMinimum)
+				apply, token := v.holder(c.old)
+				time.Sleep(changedAfter)
+				changed, most := time.Now(), c.new+sweepInterval+10*time.Millisecond
+				apply(setMinimum(token, c.new))
+				apply(&command.Command{Kind: &command.Command_Release{Release: &command.Release{Hold: 2, Token: token}}})
+				if c.election {
+					time.Sleep(c.new / 2)
+					v.stop()
+					stopped := time.Now()
+					v.start()
+					most += 3*tickInterval + time.Since(stopped)
+				}
+				if after := v.freedAfter("x", changed); after < c.new || after > most {
+					t.Errorf("free after %v, want %v to %v", after, c.new, most)
+				}
+			})
+		})
+	}
+}
+
+// A timer must not outlive its minimum time: that could take a year.
+func TestEndedLeastTimesAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVoter(t)
+		v.start()
+		defer v.stop()
+		v.setVersion(command.VersionLongMinimum)
+		measures := func(want int) {
+			t.Helper()
+			v.leader.mu.Lock()
+			defer v.leader.mu.Unlock()
+			if all, due := len(v.leader.timed.all), len(v.leader.timed.due); all != want || due != want {
+				t.Errorf("%d minimum times are measured, and %d are queued, want %d", all, due, want)
+			}
+		}
+		v.takeKept("other", time.Hour)
+		apply, token := v.holder(command.MinimumNanosMax)
+		apply(setMinimum(token, time.Minute))
+		measures(2)
+		apply(setMinimum(token, 0))
+		measures(1)
+		apply(setMinimum(token, time.Minute))
+		apply(&command.Command{Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: 2}}})
+		measures(1)
+		v.apply(&command.Command{Kind: &command.Command_Reclaim{Reclaim: &command.Reclaim{Lock: "other", How: command.Reclaim_HOW_NOW}}})
+		measures(0)
+	})
+}

@@ -462,7 +462,7 @@ func (x Reclaim_How) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reclaim_How.Descriptor instead.
 func (Reclaim_How) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36, 0}
 }
 
 type Standing_State int32
@@ -517,7 +517,7 @@ func (x Standing_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Standing_State.Descriptor instead.
 func (Standing_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37, 0}
 }
 
 // Entry is one log entry: the commands that one round of group commit gathered.
@@ -638,6 +638,10 @@ type Command struct {
 	//	*Command_Reclaim
 	//	*Command_Describe
 	//	*Command_Tick
+	//	*Command_LongTake
+	//	*Command_LongPlainTake
+	//	*Command_SetMinimum
+	//	*Command_ElapseChanged
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -967,6 +971,42 @@ func (x *Command) GetTick() *Tick {
 	return nil
 }
 
+func (x *Command) GetLongTake() *Take {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_LongTake); ok {
+			return x.LongTake
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetLongPlainTake() *PlainTake {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_LongPlainTake); ok {
+			return x.LongPlainTake
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetMinimum() *SetMinimum {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetMinimum); ok {
+			return x.SetMinimum
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetElapseChanged() *ElapseChanged {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ElapseChanged); ok {
+			return x.ElapseChanged
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1083,6 +1123,24 @@ type Command_Tick struct {
 	Tick *Tick `protobuf:"bytes,43,opt,name=tick,proto3,oneof"`
 }
 
+type Command_LongTake struct {
+	// As take and plain_take, but the minimum time can be up to 366 days instead of 24 hours. They
+	// need cluster version 4.
+	LongTake *Take `protobuf:"bytes,44,opt,name=long_take,json=longTake,proto3,oneof"`
+}
+
+type Command_LongPlainTake struct {
+	LongPlainTake *PlainTake `protobuf:"bytes,45,opt,name=long_plain_take,json=longPlainTake,proto3,oneof"`
+}
+
+type Command_SetMinimum struct {
+	SetMinimum *SetMinimum `protobuf:"bytes,46,opt,name=set_minimum,json=setMinimum,proto3,oneof"`
+}
+
+type Command_ElapseChanged struct {
+	ElapseChanged *ElapseChanged `protobuf:"bytes,47,opt,name=elapse_changed,json=elapseChanged,proto3,oneof"`
+}
+
 func (*Command_Establish) isCommand_Kind() {}
 
 func (*Command_Open) isCommand_Kind() {}
@@ -1138,6 +1196,14 @@ func (*Command_Reclaim) isCommand_Kind() {}
 func (*Command_Describe) isCommand_Kind() {}
 
 func (*Command_Tick) isCommand_Kind() {}
+
+func (*Command_LongTake) isCommand_Kind() {}
+
+func (*Command_LongPlainTake) isCommand_Kind() {}
+
+func (*Command_SetMinimum) isCommand_Kind() {}
+
+func (*Command_ElapseChanged) isCommand_Kind() {}
 
 // Establish is the first command of each leadership. The first one of a cluster gives the state its
 // cluster id; a later one with another id has no effect and is answered WRONG_CLUSTER.
@@ -2690,7 +2756,7 @@ func (x *Terms) GetLeastNanos() uint64 {
 }
 
 // Take is an Acquire with terms. It needs cluster version 2, as do the kinds from here to Reclaim,
-// except Tick.
+// unless they name a higher one.
 type Take struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Acquire       *Acquire               `protobuf:"bytes,1,opt,name=acquire,proto3" json:"acquire,omitempty"`
@@ -2924,7 +2990,8 @@ func (x *Describe) GetMetadata() []*Pair {
 }
 
 // Elapse says how much of a hold's minimum time has passed. Only leaders make it. When all
-// of it has passed and the holder is gone, the lock is free.
+// of it has passed and the holder is gone, the lock is free. It has no effect on a hold whose
+// minimum time was changed; see ElapseChanged.
 type Elapse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
@@ -2986,6 +3053,125 @@ func (x *Elapse) GetTenths() uint32 {
 	return 0
 }
 
+// SetMinimum replaces the minimum time of a hold, or gives it one. The new time begins with this
+// command, so a repetition begins it again. It needs cluster version 4.
+type SetMinimum struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The acquire's sequence.
+	Hold  uint64 `protobuf:"varint,1,opt,name=hold,proto3" json:"hold,omitempty"`
+	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// 0 means none.
+	LeastNanos    uint64 `protobuf:"varint,3,opt,name=least_nanos,json=leastNanos,proto3" json:"least_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMinimum) Reset() {
+	*x = SetMinimum{}
+	mi := &file_fsm_command_command_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMinimum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMinimum) ProtoMessage() {}
+
+func (x *SetMinimum) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMinimum.ProtoReflect.Descriptor instead.
+func (*SetMinimum) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *SetMinimum) GetHold() uint64 {
+	if x != nil {
+		return x.Hold
+	}
+	return 0
+}
+
+func (x *SetMinimum) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *SetMinimum) GetLeastNanos() uint64 {
+	if x != nil {
+		return x.LeastNanos
+	}
+	return 0
+}
+
+// ElapseChanged is the Elapse of a minimum time that a SetMinimum began. It has no effect after
+// a further SetMinimum, which may be ahead of it in the leader's queue. It needs cluster version 4.
+type ElapseChanged struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Elapse *Elapse                `protobuf:"bytes,1,opt,name=elapse,proto3" json:"elapse,omitempty"`
+	// How often the hold's minimum time had been changed when the leader began to measure it.
+	Changes       uint64 `protobuf:"varint,2,opt,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ElapseChanged) Reset() {
+	*x = ElapseChanged{}
+	mi := &file_fsm_command_command_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ElapseChanged) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ElapseChanged) ProtoMessage() {}
+
+func (x *ElapseChanged) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ElapseChanged.ProtoReflect.Descriptor instead.
+func (*ElapseChanged) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ElapseChanged) GetElapse() *Elapse {
+	if x != nil {
+		return x.Elapse
+	}
+	return nil
+}
+
+func (x *ElapseChanged) GetChanges() uint64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
 // Tick raises the tick counter by one, so that the next leader knows how old plain leases and
 // minimum times are. Only leaders make it, and they never repeat one: it would count twice. It
 // needs cluster version 3.
@@ -2997,7 +3183,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3009,7 +3195,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3022,7 +3208,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 // Reclaim asks holders to give a lock up, or takes it from them.
@@ -3046,7 +3232,7 @@ type Reclaim struct {
 
 func (x *Reclaim) Reset() {
 	*x = Reclaim{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3058,7 +3244,7 @@ func (x *Reclaim) String() string {
 func (*Reclaim) ProtoMessage() {}
 
 func (x *Reclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3071,7 +3257,7 @@ func (x *Reclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
 func (*Reclaim) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Reclaim) GetLock() string {
@@ -3148,7 +3334,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3346,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3359,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Standing) GetSeq() uint64 {
@@ -3276,7 +3462,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3474,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3487,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Holder) GetSession() []byte {
@@ -3376,7 +3562,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3574,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3587,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Result) GetCode() Code {
@@ -3492,7 +3678,7 @@ type Answered struct {
 
 func (x *Answered) Reset() {
 	*x = Answered{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3690,7 @@ func (x *Answered) String() string {
 func (*Answered) ProtoMessage() {}
 
 func (x *Answered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3703,7 @@ func (x *Answered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answered.ProtoReflect.Descriptor instead.
 func (*Answered) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Answered) GetSeq() uint64 {
@@ -3544,7 +3730,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"wall_nanos\x18\x03 \x01(\x03R\twallNanos\x128\n" +
-	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xb0\x0e\n" +
+	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xc5\x10\n" +
 	"\aCommand\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -3585,7 +3771,12 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x06elapse\x18( \x01(\v2\x1b.raftlock.command.v1.ElapseH\x00R\x06elapse\x128\n" +
 	"\areclaim\x18) \x01(\v2\x1c.raftlock.command.v1.ReclaimH\x00R\areclaim\x12;\n" +
 	"\bdescribe\x18* \x01(\v2\x1d.raftlock.command.v1.DescribeH\x00R\bdescribe\x12/\n" +
-	"\x04tick\x18+ \x01(\v2\x19.raftlock.command.v1.TickH\x00R\x04tickB\x06\n" +
+	"\x04tick\x18+ \x01(\v2\x19.raftlock.command.v1.TickH\x00R\x04tick\x128\n" +
+	"\tlong_take\x18, \x01(\v2\x19.raftlock.command.v1.TakeH\x00R\blongTake\x12H\n" +
+	"\x0flong_plain_take\x18- \x01(\v2\x1e.raftlock.command.v1.PlainTakeH\x00R\rlongPlainTake\x12B\n" +
+	"\vset_minimum\x18. \x01(\v2\x1f.raftlock.command.v1.SetMinimumH\x00R\n" +
+	"setMinimum\x12K\n" +
+	"\x0eelapse_changed\x18/ \x01(\v2\".raftlock.command.v1.ElapseChangedH\x00R\relapseChangedB\x06\n" +
 	"\x04kind\"G\n" +
 	"\tEstablish\x12\x1d\n" +
 	"\n" +
@@ -3711,7 +3902,16 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x06Elapse\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x16\n" +
-	"\x06tenths\x18\x03 \x01(\rR\x06tenths\"\x06\n" +
+	"\x06tenths\x18\x03 \x01(\rR\x06tenths\"W\n" +
+	"\n" +
+	"SetMinimum\x12\x12\n" +
+	"\x04hold\x18\x01 \x01(\x04R\x04hold\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1f\n" +
+	"\vleast_nanos\x18\x03 \x01(\x04R\n" +
+	"leastNanos\"^\n" +
+	"\rElapseChanged\x123\n" +
+	"\x06elapse\x18\x01 \x01(\v2\x1b.raftlock.command.v1.ElapseR\x06elapse\x12\x18\n" +
+	"\achanges\x18\x02 \x01(\x04R\achanges\"\x06\n" +
 	"\x04Tick\"\x83\x02\n" +
 	"\aReclaim\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x16\n" +
@@ -3842,7 +4042,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_fsm_command_command_proto_goTypes = []any{
 	(EndReason)(0),        // 0: raftlock.command.v1.EndReason
 	(Mode)(0),             // 1: raftlock.command.v1.Mode
@@ -3884,12 +4084,14 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*Convert)(nil),       // 37: raftlock.command.v1.Convert
 	(*Describe)(nil),      // 38: raftlock.command.v1.Describe
 	(*Elapse)(nil),        // 39: raftlock.command.v1.Elapse
-	(*Tick)(nil),          // 40: raftlock.command.v1.Tick
-	(*Reclaim)(nil),       // 41: raftlock.command.v1.Reclaim
-	(*Standing)(nil),      // 42: raftlock.command.v1.Standing
-	(*Holder)(nil),        // 43: raftlock.command.v1.Holder
-	(*Result)(nil),        // 44: raftlock.command.v1.Result
-	(*Answered)(nil),      // 45: raftlock.command.v1.Answered
+	(*SetMinimum)(nil),    // 40: raftlock.command.v1.SetMinimum
+	(*ElapseChanged)(nil), // 41: raftlock.command.v1.ElapseChanged
+	(*Tick)(nil),          // 42: raftlock.command.v1.Tick
+	(*Reclaim)(nil),       // 43: raftlock.command.v1.Reclaim
+	(*Standing)(nil),      // 44: raftlock.command.v1.Standing
+	(*Holder)(nil),        // 45: raftlock.command.v1.Holder
+	(*Result)(nil),        // 46: raftlock.command.v1.Result
+	(*Answered)(nil),      // 47: raftlock.command.v1.Answered
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	8,  // 0: raftlock.command.v1.Entry.commands:type_name -> raftlock.command.v1.Command
@@ -3918,43 +4120,48 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	36, // 23: raftlock.command.v1.Command.plain_take:type_name -> raftlock.command.v1.PlainTake
 	37, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
 	39, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
-	41, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
+	43, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
 	38, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
-	40, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
-	10, // 29: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
-	11, // 30: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
-	10, // 31: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
-	11, // 32: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
-	15, // 33: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
-	0,  // 34: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
-	20, // 35: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
-	20, // 36: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
-	11, // 37: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
-	15, // 38: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
-	1,  // 39: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
-	16, // 40: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
-	34, // 41: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
-	27, // 42: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	34, // 43: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
-	1,  // 44: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
-	15, // 45: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
-	5,  // 46: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
-	6,  // 47: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
-	4,  // 48: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
-	1,  // 49: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
-	1,  // 50: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
-	2,  // 51: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
-	42, // 52: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
-	43, // 53: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
-	45, // 54: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
-	11, // 55: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
-	3,  // 56: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
-	44, // 57: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	42, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
+	35, // 29: raftlock.command.v1.Command.long_take:type_name -> raftlock.command.v1.Take
+	36, // 30: raftlock.command.v1.Command.long_plain_take:type_name -> raftlock.command.v1.PlainTake
+	40, // 31: raftlock.command.v1.Command.set_minimum:type_name -> raftlock.command.v1.SetMinimum
+	41, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
+	10, // 33: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
+	11, // 34: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
+	10, // 35: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
+	11, // 36: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
+	15, // 37: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
+	0,  // 38: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
+	20, // 39: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
+	20, // 40: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
+	11, // 41: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
+	15, // 42: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
+	1,  // 43: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
+	16, // 44: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
+	34, // 45: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
+	27, // 46: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	34, // 47: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
+	1,  // 48: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
+	15, // 49: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
+	39, // 50: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
+	5,  // 51: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
+	6,  // 52: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
+	4,  // 53: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
+	1,  // 54: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
+	1,  // 55: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
+	2,  // 56: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
+	44, // 57: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
+	45, // 58: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
+	47, // 59: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
+	11, // 60: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
+	3,  // 61: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
+	46, // 62: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -3991,6 +4198,10 @@ func file_fsm_command_command_proto_init() {
 		(*Command_Reclaim)(nil),
 		(*Command_Describe)(nil),
 		(*Command_Tick)(nil),
+		(*Command_LongTake)(nil),
+		(*Command_LongPlainTake)(nil),
+		(*Command_SetMinimum)(nil),
+		(*Command_ElapseChanged)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3998,7 +4209,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   39,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

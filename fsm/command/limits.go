@@ -10,9 +10,12 @@ const (
 	VersionFirst = 1
 	// VersionNewest is the highest cluster version that this program knows: it can apply
 	// every kind of command that this version allows.
-	VersionNewest = 3
+	VersionNewest = 4
 	// VersionTicks is the first cluster version that has Tick.
 	VersionTicks = 3
+	// VersionLongMinimum is the first cluster version in which a minimum time can be changed, or be
+	// longer than MinimumNanosMaxFirst.
+	VersionLongMinimum = 4
 
 	// EntryCommandsMax and EntryBytesMax limit one log entry. The state machine skips a larger
 	// entry.
@@ -29,6 +32,11 @@ const (
 
 	TTLNanosMin = 200 * 1000 * 1000
 	TTLNanosMax = 24 * 3600 * 1000 * 1000 * 1000
+
+	// MinimumNanosMax limits a minimum time to the longest year. The kinds Take and PlainTake have
+	// the limit MinimumNanosMaxFirst.
+	MinimumNanosMax      = 366 * MinimumNanosMaxFirst
+	MinimumNanosMaxFirst = 24 * 3600 * 1000 * 1000 * 1000
 
 	// WaitersMax limits the number of waits in the queue of one lock.
 	WaitersMax = 1 << 20

@@ -30,14 +30,14 @@ func first(complaints ...string) string {
 
 func validSession(c *Command) string {
 	switch k := c.Kind.(type) {
-	case *Command_Establish, *Command_Revoke, *Command_JumpTokens, *Command_SetVersion, *Command_SetVoters, *Command_Elapse, *Command_Tick, *Command_Reclaim:
+	case *Command_Establish, *Command_Revoke, *Command_JumpTokens, *Command_SetVersion, *Command_SetVoters, *Command_Elapse, *Command_ElapseChanged,
+		*Command_Tick, *Command_Reclaim:
 		if len(c.Session) != 0 {
 			return "session: must be empty for this kind of command"
 		}
-	case *Command_PlainAcquire:
-		return validPlain(c, k.PlainAcquire.GetOwner(), k.PlainAcquire.GetLock())
-	case *Command_PlainTake:
-		return validPlain(c, k.PlainTake.GetAcquire().GetOwner(), k.PlainTake.GetAcquire().GetLock())
+	case *Command_PlainAcquire, *Command_PlainTake, *Command_LongPlainTake:
+		p := PlainAcquireOf(c)
+		return validPlain(c, p.GetOwner(), p.GetLock())
 	case *Command_PlainRenew:
 		return validPlain(c, k.PlainRenew.GetOwner(), k.PlainRenew.GetLock())
 	case *Command_PlainRelease:
@@ -69,7 +69,7 @@ func validPlain(c *Command, owner, lock string) string {
 // is optional on a release, and must be 0 on all other commands.
 func validSeq(c *Command) string {
 	switch c.Kind.(type) {
-	case *Command_Open, *Command_Resume, *Command_SetTtl, *Command_Acquire, *Command_Take:
+	case *Command_Open, *Command_Resume, *Command_SetTtl, *Command_Acquire, *Command_Take, *Command_LongTake:
 		if c.Seq == 0 {
 			return "seq: must be given"
 		}
@@ -103,8 +103,13 @@ func validKind(c *Command) string {
 		return validTTL(k.SetTtl.GetTtlNanos())
 	case *Command_Acquire:
 		return validAcquire(k.Acquire)
-	case *Command_Take:
-		return first(validAcquire(k.Take.GetAcquire()), validTerms(k.Take.GetTerms()))
+	case *Command_Take, *Command_LongTake:
+		return first(validAcquire(AcquireOf(c)), validTerms(c))
+	case *Command_SetMinimum:
+		if k.SetMinimum.GetHold() == 0 || k.SetMinimum.GetToken() == 0 {
+			return "hold, token: must be given"
+		}
+		return validMinimum(k.SetMinimum.GetLeastNanos())
 	case *Command_Convert:
 		return validConvert(k.Convert)
 	case *Command_Describe:
@@ -114,6 +119,11 @@ func validKind(c *Command) string {
 		return validMetadata(k.Describe.GetMetadata())
 	case *Command_Elapse:
 		return validElapse(k.Elapse)
+	case *Command_ElapseChanged:
+		if k.ElapseChanged.GetChanges() == 0 {
+			return "changes: must be given"
+		}
+		return validElapse(k.ElapseChanged.GetElapse())
 	case *Command_Reclaim:
 		return validReclaim(k.Reclaim)
 	case *Command_Release:
@@ -137,8 +147,8 @@ func validKind(c *Command) string {
 		return first(text("lock", k.Revoke.GetLock()), textOrNone("by", k.Revoke.GetBy()))
 	case *Command_PlainAcquire:
 		return validPlainAcquire(k.PlainAcquire)
-	case *Command_PlainTake:
-		return first(validPlainAcquire(k.PlainTake.GetAcquire()), validTerms(k.PlainTake.GetTerms()))
+	case *Command_PlainTake, *Command_LongPlainTake:
+		return first(validPlainAcquire(PlainAcquireOf(c)), validTerms(c))
 	case *Command_PlainRenew:
 		return validTTL(k.PlainRenew.GetTtlNanos())
 	case *Command_PlainCancel:
@@ -160,7 +170,8 @@ func validPlainAcquire(p *PlainAcquire) string {
 
 // validTerms checks the combination of mode, permits and minimum time. A shared lock has no minimum
 // time, because its holders come and go one by one.
-func validTerms(t *Terms) string {
+func validTerms(c *Command) string {
+	t := TermsOf(c)
 	permit := t.GetMode() == Mode_MODE_PERMIT
 	switch {
 	case t.GetMode() < Mode_MODE_EXCLUSIVE || t.GetMode() > Mode_MODE_PERMIT:
@@ -171,8 +182,15 @@ func validTerms(t *Terms) string {
 		return "permits: cannot be combined with shared or exclusive mode"
 	case t.GetMode() == Mode_MODE_SHARED && t.GetLeastNanos() != 0:
 		return "minimum time: cannot be combined with shared"
-	case t.GetLeastNanos() > TTLNanosMax:
+	case t.GetLeastNanos() > MinimumNanosMaxFirst && KindVersion(c) < VersionLongMinimum:
 		return "minimum time: must be between 0 and 24 h, got " + formatNanos(t.GetLeastNanos())
+	}
+	return validMinimum(t.GetLeastNanos())
+}
+
+func validMinimum(nanos uint64) string {
+	if nanos > MinimumNanosMax {
+		return "minimum time: must be between 0 and 8784 h (366 days), got " + formatNanos(nanos)
 	}
 	return ""
 }

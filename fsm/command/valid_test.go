@@ -98,7 +98,10 @@ func TestValid(t *testing.T) {
 // TestKindVersion verifies that KindVersion knows every kind of command, and that this
 // program can apply every kind.
 func TestKindVersion(t *testing.T) {
-	later := map[string]uint32{"set_voters": 2, "reconcile_page": 2, "take": 2, "plain_take": 2, "convert": 2, "elapse": 2, "reclaim": 2, "describe": 2, "tick": 3}
+	later := map[string]uint32{
+		"set_voters": 2, "reconcile_page": 2, "take": 2, "plain_take": 2, "convert": 2, "elapse": 2, "reclaim": 2, "describe": 2, "tick": 3,
+		"long_take": 4, "long_plain_take": 4, "set_minimum": 4, "elapse_changed": 4,
+	}
 	kinds := (&Command{}).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 	for i := range kinds.Len() {
 		var c Command

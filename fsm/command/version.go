@@ -22,6 +22,8 @@ func KindVersion(c *Command) uint32 {
 		return 2
 	case *Command_Tick:
 		return VersionTicks
+	case *Command_LongTake, *Command_LongPlainTake, *Command_SetMinimum, *Command_ElapseChanged:
+		return VersionLongMinimum
 	default:
 		return math.MaxUint32
 	}
