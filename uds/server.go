@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -328,6 +329,10 @@ func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 	return c, nil
 }
 
+// linesFirstBytes are the bytes that begin JSON lines, and no HTTP request: a JSON object, white space,
+// and the byte order marks of UTF-8 and UTF-16.
+const linesFirstBytes = "{ \t\r\n\xef\xfe\xff"
+
 // route detects the protocol from the first bytes: HTTP/2 goes to gRPC, a JSON object to
 // Config.Lines, and anything else to HTTP/1.1. It closes the connection if the bytes do not arrive
 // before Config.FirstBytesTimeout or the end of silent.
@@ -349,7 +354,7 @@ func (s *Server) route(silent context.Context, c *conn, watching *exits) {
 	switch {
 	case string(first[:]) == "PRI":
 		s.forGRPC.offer(c)
-	case first[0] == '{' && s.config.Lines != nil:
+	case strings.IndexByte(linesFirstBytes, first[0]) >= 0 && s.config.Lines != nil:
 		s.serveLines(silent, c)
 	default:
 		s.forHTTP.offer(c)
