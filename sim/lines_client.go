@@ -33,6 +33,8 @@ type lineClient struct {
 	until  int64
 	locks  map[uint64]*lineLock // until they are gone
 	out    chan line            // to the connection's writer; nil: there is no connection
+	// greeted is true once this connection has had its welcome.
+	greeted bool
 }
 
 // lineLock is one lock request, identified by its id. It implements claim.
@@ -44,6 +46,9 @@ type lineLock struct {
 	frozen   int64
 	unlocked bool
 	reason   string // from the "gone" message
+	// changing is the change that has no answer yet, and changed gets the reason of that answer.
+	changing *line
+	changed  chan string
 	// decided is closed when the lock is held or gone, lost when it is not valid any more, and gone
 	// when the agent or the end of the session says so.
 	decided, lost, gone chan struct{}
@@ -151,7 +156,7 @@ func (c *lineClient) connect() {
 func (c *lineClient) hangUp() {
 	if c.out != nil {
 		close(c.out)
-		c.out = nil
+		c.out, c.greeted = nil, false
 	}
 }
 
@@ -194,6 +199,12 @@ func (c *lineClient) receive(m line) {
 	switch l := c.locks[m.ID]; {
 	case m.Op == "welcome":
 		closeOnce(c.welcomed)
+		c.greeted = true
+		for _, l := range c.sorted() {
+			if l.changing != nil {
+				c.send(*l.changing)
+			}
+		}
 	case m.Op == "bye":
 		c.finish(m.Reason) // 8
 	case m.Op == "valid":
@@ -207,6 +218,9 @@ func (c *lineClient) receive(m line) {
 		l.unlock("") // 4
 	case m.Op == "revoked":
 		l.frozen = min(l.frozen, c.until) // 5
+	case m.Op == "changed":
+		l.changing = nil
+		l.changed <- m.Reason
 	case m.Op == "gone":
 		l.forget(m.Reason) // 8
 	}
@@ -230,6 +244,11 @@ func (c *lineClient) finish(reason string) {
 func (c *lineClient) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for _, l := range c.sorted() {
+		if l.token == 0 {
+			l.unlock("") // 7
+		}
+	}
 	c.finish("closed") // 9
 	c.send(line{Op: "close"})
 	c.hangUp()
@@ -297,6 +316,26 @@ func (l *lineLock) forget(reason string) {
 	closeOnce(l.decided)
 	closeOnce(l.lost)
 	close(l.gone)
+}
+
+// change changes the minimum time, and returns the reason of changed. It returns "" if the lock is
+// lost or ctx ends first; it must not be called again then.
+func (l *lineLock) change(ctx context.Context, ms int) string {
+	changed := make(chan string, 1)
+	l.c.mu.Lock()
+	l.changing, l.changed = &line{Op: "change", ID: l.id, Token: l.token, HoldAtLeast: &ms}, changed
+	if l.c.greeted {
+		l.c.send(*l.changing)
+	}
+	l.c.mu.Unlock()
+	select {
+	case reason := <-changed:
+		return reason
+	case <-l.lost:
+	case <-l.c.app.ctx.Done():
+	case <-ctx.Done():
+	}
+	return ""
 }
 
 // release unlocks, and waits until the lock is gone or ctx ends. It returns the reason of gone.

@@ -23,7 +23,7 @@ type line struct {
 	Try         bool     `json:"try,omitempty"`
 	Shared      bool     `json:"shared,omitempty"`
 	Permits     int      `json:"permits,omitempty"`
-	HoldAtLeast int      `json:"hold_at_least_ms,omitempty"`
+	HoldAtLeast *int     `json:"hold_at_least_ms,omitempty"`
 	Priority    int      `json:"priority,omitempty"`
 	Traceparent string   `json:"traceparent,omitempty"`
 	Token       uint64   `json:"token,omitempty"`
@@ -33,9 +33,9 @@ type line struct {
 
 // lineKinds names each frame like its counterpart on a session stream, so that the same faults aim at both.
 var lineKinds = map[string]string{
-	"hello": "open", "lock": "acquire", "unlock": "release", "ping": "beat", "close": "end",
+	"hello": "open", "lock": "acquire", "unlock": "release", "change": "set_minimum", "ping": "beat", "close": "end",
 	"welcome": "attached", "valid": "lease", "waiting": "answer", "held": "answer", "asked": "update", "revoked": "update", "gone": "update",
-	"reach": "reach", "bye": "ended",
+	"changed": "converted", "reach": "reach", "bye": "ended",
 }
 
 func (m line) kind() string {

@@ -51,7 +51,7 @@ func (s *Schedule) stepByLines(c *lineClient, rng *rand.Rand) {
 	case 3:
 		ask = line{Name: mixedLock, Permits: 2 + rng.IntN(2)}
 	case 4:
-		ask = line{Name: jobLock, Try: true, HoldAtLeast: 1 + rng.IntN(6000)}
+		ask = line{Name: jobLock, Try: true, HoldAtLeast: new(1 + rng.IntN(6000))}
 	case 5:
 		ask.Try = true
 	case 6: // so short that the cancel may overtake the acquire
@@ -68,6 +68,9 @@ func (s *Schedule) stepByLines(c *lineClient, rng *rand.Rand) {
 		return
 	}
 	s.c.Checks.count("holds by lines")
+	for ask.Name == jobLock && rng.IntN(2) == 0 && l.change(s.stop, 1000*rng.IntN(4)) == "OK" {
+		s.c.Checks.count("minimum times changed")
+	}
 	select {
 	case <-l.lost:
 		s.c.Checks.count("lost by lines")

@@ -129,13 +129,13 @@ func TestStoryLinesMinimumTime(t *testing.T) {
 	story(t, func(c *Cluster) {
 		c.allKinds()
 		a := c.openLines(c.Forwarders[0], "a")
-		c.lockByLines(a, line{Name: "done", HoldAtLeast: 60_000}).release(context.Background(), "")
+		c.lockByLines(a, line{Name: "done", HoldAtLeast: new(60_000)}).release(context.Background(), "")
 
 		// The wait times out while its grant is on the way.
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		c.at("a-down/answer", cancel)
-		if _, err := a.lock(ctx, line{Name: "not begun", HoldAtLeast: 60_000}); err == nil {
+		if _, err := a.lock(ctx, line{Name: "not begun", HoldAtLeast: new(60_000)}); err == nil {
 			c.Fatal("the wait did not time out")
 		}
 		time.Sleep(time.Second)

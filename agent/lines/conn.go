@@ -31,6 +31,9 @@ const (
 
 var errTooLong = fmt.Errorf("the line is longer than %d MiB, which is the limit", lineBytesMax>>20)
 
+// byteOrderMark is what the text writers of .NET and PowerShell put before their first line.
+var byteOrderMark = []byte("\uFEFF")
+
 // Host manages the sessions. *session.Host implements it.
 type Host interface {
 	Serve(context.Context, session.Stream, session.Peer) error
@@ -103,6 +106,7 @@ func (c *conn) read() {
 	in := bufio.NewReader(c.socket)
 	for more := true; more; {
 		line, counted, err := c.readLine(in)
+		line = bytes.TrimPrefix(line, byteOrderMark)
 		c.mu.Lock()
 		switch {
 		case errors.Is(err, errTooLong):

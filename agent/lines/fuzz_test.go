@@ -12,6 +12,7 @@ func FuzzLines(f *testing.F) {
 	f.Add(open + `
 {"op":"lock","id":2,"name":"a","permits":2,"hold_at_least_ms":5,"metadata":{"k":"v"},"traceparent":"00"}
 {"op":"lock","id":3,"name":"b","try":true,"shared":true,"priority":1}
+{"op":"change","id":2,"token":2,"hold_at_least_ms":0}
 {"op":"ping","now":6e3}
 {"op":"unlock","id":2}
 {"op":"close"}`)

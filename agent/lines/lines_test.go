@@ -81,7 +81,7 @@ func TestNoValidBeforeTheListIsAnswered(t *testing.T) {
 		r.responds(reconciled(revoked(2, 6), gone(3, api.Reason_REASON_LOST), waiting(4), gone(5, api.Reason_REASON_LOST), revoked(6, 9)))
 		r.hears(
 			`{"op":"revoked","id":2}`, `{"op":"gone","id":3,"reason":"LOST"}`, `{"op":"gone","id":5,"reason":"AGAIN"}`,
-			`{"op":"welcome"}`, `{"op":"valid","until":14800}`, `{"op":"held","id":4,"token":8}`,
+			welcome, `{"op":"valid","until":14800}`, `{"op":"held","id":4,"token":8}`,
 		)
 		r.asks(&api.Cancel{Target: 6}) // the client must not hear of this grant
 		r.responds(updated(gone(6, api.Reason_REASON_CANCELLED)))
@@ -95,7 +95,7 @@ func TestAnswerToAnEarlierListIsNotEnough(t *testing.T) {
 		r.responds(attached(start+4*time.Second), reconciled())
 		r.hears()
 		r.responds(reconciled(gone(2, api.Reason_REASON_REVOKED)))
-		r.hears(`{"op":"gone","id":2,"reason":"REVOKED"}`, `{"op":"welcome"}`, `{"op":"valid","until":8920}`)
+		r.hears(`{"op":"gone","id":2,"reason":"REVOKED"}`, welcome, `{"op":"valid","until":8920}`)
 	})
 }
 
@@ -104,7 +104,7 @@ func TestDeadlineOfHelloRenewsNothing(t *testing.T) {
 	onRig(t, func(r *rig) {
 		r.says(resume(""))
 		r.responds(attached(start+10*time.Second), reconciled())
-		r.hears(`{"op":"welcome"}`, `{"op":"valid","until":14604}`)
+		r.hears(welcome, `{"op":"valid","until":14604}`)
 	})
 }
 
@@ -222,6 +222,8 @@ func TestWrongLinesGetBye(t *testing.T) {
 		after(lockLine(2)):                        "id must be greater than the previous id (2)",
 		after(`{"op":"unlock","id":3}`):           "no lock request has id 3",
 		after(`{"op":"unlock","id":2,"token":7}`): "token 7 is wrong for id 2",
+		after(`{"op":"change","id":3}`):           "no lock request has id 3",
+		after(changeLine(2, 7, "0")):              "token 7 is wrong for id 2",
 		after(`{"op":"ping","now":-1}`):           `\"now\" must be from 0`,
 	} {
 		onRig(t, func(r *rig) {
@@ -234,6 +236,28 @@ func TestWrongLinesGetBye(t *testing.T) {
 	}
 }
 
+func TestByteOrderMarkAndWhiteSpaceAreSkipped(t *testing.T) {
+	for _, before := range []string{"\uFEFF", " \t", "\r\n", "\uFEFF\r\n "} {
+		onRig(t, func(r *rig) {
+			r.says(before + open + "\r")
+			if got := r.asked(); len(got) != 1 || got[0].GetOpen() == nil {
+				t.Errorf("after %q, the Host got %v, and the client %s", before, got, r.heard())
+			}
+		})
+	}
+}
+
+func TestNullIsAbsent(t *testing.T) {
+	onRig(t, func(r *rig) {
+		r.says(strings.Replace(open, "}", `,"until":null,"locks":null}`, 1))
+		r.responds(attached(2 * start))
+		r.asked()
+		r.says(`{"op":"lock","id":2,"name":"x","try":null,"shared":null,"permits":null,"hold_at_least_ms":null,"priority":null,"metadata":null,"traceparent":null}`)
+		r.says(`{"op":"unlock","id":2,"token":null}`)
+		r.asks(&api.Acquire{Seq: 2, Lock: "x"}, &api.Cancel{Target: 2})
+	})
+}
+
 func TestWrongLockCostsOnlyItself(t *testing.T) {
 	onRig(t, func(r *rig) {
 		r.says(resume(`{"id":2,"name":""}`))
@@ -242,10 +266,11 @@ func TestWrongLockCostsOnlyItself(t *testing.T) {
 		}
 		id := 9
 		for fields, want := range map[string]string{
-			`"permit":2`:                `unknown field \"permit\"`,
-			`"permits":2,"shared":true`: "permits cannot be combined with shared",
-			`"priority":1.5`:            "priority must be a whole number of 32 bits, got number 1.5",
-			`"metadata":{"n":1}`:        "metadata must be a string, got number",
+			`"permit":2`:                     `unknown field \"permit\"`,
+			`"permits":2,"shared":true`:      "permits cannot be combined with shared",
+			`"hold_at_least_ms":31622400001`: "hold_at_least_ms must be from 0 to 31622400000 (366 days), got 31622400001",
+			`"priority":1.5`:                 "priority must be a whole number of 32 bits, got number 1.5",
+			`"metadata":{"n":1}`:             "metadata must be a string, got number",
 			`"name":"` + strings.Repeat("x", requestBytesMax) + `"`: "the message must have at most 65536 bytes, got 65568",
 		} {
 			id++

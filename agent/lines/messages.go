@@ -14,6 +14,9 @@ import (
 )
 
 const (
+	// protocol is the number in welcome. Protocol 2 added the op "change", and minimum times of more
+	// than a day.
+	protocol = 2
 	// numberMax is the largest integer that every JSON parser represents exactly.
 	numberMax = 1<<53 - 1
 	// requestBytesMax limits every message but hello. The longest valid message is under half this
@@ -61,7 +64,7 @@ type lockMessage struct {
 	Try         bool              `json:"try"`
 	Shared      bool              `json:"shared"`
 	Permits     *uint32           `json:"permits"`
-	HoldAtLeast uint32            `json:"hold_at_least_ms"`
+	HoldAtLeast uint64            `json:"hold_at_least_ms"`
 	Priority    int32             `json:"priority"`
 	Metadata    map[string]string `json:"metadata"`
 }
@@ -70,6 +73,12 @@ type unlockMessage struct {
 	head
 	traced
 	Token uint64 `json:"token"`
+}
+
+type changeMessage struct {
+	head
+	Token       uint64  `json:"token"`
+	HoldAtLeast *uint64 `json:"hold_at_least_ms"`
 }
 
 type pingMessage struct {
@@ -81,6 +90,8 @@ type pingMessage struct {
 type reply struct {
 	Op       string  `json:"op"`
 	ID       uint64  `json:"id,omitempty"`
+	Protocol int     `json:"protocol,omitempty"`
+	Session  string  `json:"session,omitempty"`
 	Token    uint64  `json:"token,omitempty"`
 	Permit   *uint32 `json:"permit,omitempty"`
 	Position uint64  `json:"position,omitempty"`
@@ -181,8 +192,12 @@ func decodeLock(line []byte) (*api.SessionRequest, error) {
 	if err := decodeRequest(line, &m); err != nil {
 		return nil, err
 	}
+	least, err := minimumNanos(m.HoldAtLeast)
+	if err != nil {
+		return nil, err
+	}
 	a := &api.Acquire{Seq: m.ID, Lock: m.Name, Try: m.Try, Priority: m.Priority, Metadata: m.Metadata}
-	terms := &api.Terms{LeastNanos: uint64(m.HoldAtLeast) * 1e6}
+	terms := &api.Terms{LeastNanos: least}
 	switch {
 	case m.Shared && m.Permits != nil:
 		return nil, errors.New("permits cannot be combined with shared")
@@ -195,6 +210,26 @@ func decodeLock(line []byte) (*api.SessionRequest, error) {
 	}
 	a.Terms = terms
 	return &api.SessionRequest{Trace: m.trace(), Request: &api.SessionRequest_Take{Take: &api.Take{Acquire: a}}}, nil
+}
+
+func decodeChange(line []byte) (*api.SetMinimum, error) {
+	var m changeMessage
+	if err := decodeRequest(line, &m); err != nil {
+		return nil, err
+	}
+	if m.HoldAtLeast == nil {
+		return nil, errors.New(`the field "hold_at_least_ms" is missing; 0 means no minimum time`)
+	}
+	least, err := minimumNanos(*m.HoldAtLeast)
+	return &api.SetMinimum{Hold: m.ID, Token: m.Token, LeastNanos: least}, err
+}
+
+func minimumNanos(ms uint64) (uint64, error) {
+	const msMax uint64 = command.MinimumNanosMax / 1e6
+	if ms > msMax {
+		return 0, fmt.Errorf("hold_at_least_ms must be from 0 to %d (366 days), got %d", msMax, ms)
+	}
+	return ms * 1e6, nil
 }
 
 func (t traced) trace() *api.Trace {

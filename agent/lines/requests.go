@@ -3,6 +3,7 @@ package lines
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -38,12 +39,16 @@ type state struct {
 	deadline time.Duration
 	until    int64
 
-	// Requests queued for the Host: at most one acquire and one release or cancel for each lock.
+	// Requests queued for the Host: at most one acquire, one change and one release or cancel for
+	// each lock. Changes are in ends, so that a release stays behind them.
 	first          *api.SessionRequest // the open or resume, then the reconcile
 	ends, acquires []*api.SessionRequest
 	beat, ack      bool
 	// closing is set when the client sends close, and ended when the Host has received it.
 	closing, ended bool
+
+	// changes counts the changes that were queued.
+	changes uint32
 
 	// All request ids up to mark are answered. above lists the higher ids already passed to the
 	// Host.
@@ -60,6 +65,10 @@ type lock struct {
 	unlocked bool
 	revoked  bool
 	asked    *reply // the last "asked" message that was sent
+	// timed is true if the request has a minimum time, or may have one because hello listed it.
+	timed bool
+	// change is the number of the unanswered change, or 0.
+	change uint64
 }
 
 // take handles one line of the client. An error ends the connection.
@@ -76,14 +85,14 @@ func (c *conn) take(line []byte) error {
 		return c.takeLock(h.ID, line)
 	case h.Op == "unlock":
 		return c.takeUnlock(line)
+	case h.Op == "change":
+		return c.takeChange(h.ID, line)
 	case h.Op == "ping":
 		return c.takePing(line)
 	case h.Op == "close":
-		err := decodeRequest(line, &h)
-		c.closing = c.closing || err == nil
-		return err
+		return c.takeClose(line)
 	}
-	return fmt.Errorf(`after hello, op must be "lock", "unlock", "ping" or "close", got %.40q`, h.Op)
+	return fmt.Errorf(`after hello, op must be "lock", "unlock", "change", "ping" or "close", got %.40q`, h.Op)
 }
 
 // takeHello opens a session if the id is 1, and resumes it otherwise.
@@ -100,7 +109,7 @@ func (c *conn) takeHello(line []byte) error {
 	c.mark = m.ID - 1
 	c.CountMemory(len(line))
 	for _, x := range m.Locks {
-		c.add(x.ID, &lock{token: x.Token})
+		c.add(x.ID, &lock{token: x.Token, timed: true})
 		if complaint := command.ValidName(x.Name); complaint != "" { // requested while disconnected, so never validated
 			c.gone(x.ID, api.Reason_REASON_INVALID, complaint)
 		}
@@ -152,7 +161,7 @@ func (c *conn) takeLock(id uint64, line []byte) error {
 		c.gone(id, why, err.Error())
 		return nil
 	}
-	c.locks[id].queued = r
+	c.locks[id].queued, c.locks[id].timed = r, acquireOf(r).Terms.GetLeastNanos() > 0
 	c.push(&c.acquires, r)
 	return nil
 }
@@ -180,6 +189,47 @@ func (c *conn) takeUnlock(line []byte) error {
 	default:
 		l.unlocked = true
 		c.push(&c.ends, &api.SessionRequest{Trace: m.trace(), Request: &api.SessionRequest_Release{Release: &api.Release{Hold: m.ID, Token: m.Token}}})
+	}
+	return nil
+}
+
+// takeChange queues the change of a hold's minimum time. An invalid field fails only the change.
+func (c *conn) takeChange(id uint64, line []byte) error {
+	l := c.locks[id]
+	m, err := decodeChange(line)
+	switch {
+	case id == 0 || id > c.highest:
+		return fmt.Errorf("change: no lock request has id %d (the highest id so far is %d)", id, c.highest)
+	case l == nil || l.unlocked: // "gone" is the answer
+	case l.change != 0:
+		return fmt.Errorf(`change: the last change of id %d has no answer yet: wait for "changed"`, id)
+	case err != nil:
+		c.cfg.Host.Refused(c.cfg.Peer, false, api.Reason_REASON_INVALID, err.Error())
+		c.sayChanged(id, api.Reason_REASON_INVALID, err.Error())
+	case m.Token == 0 || m.Token != l.token:
+		return fmt.Errorf(`change: token %d is wrong for id %d: send the token from the "held" message`, m.Token, id)
+	default:
+		// The Host can still answer a change of an earlier connection, so numbers include hello's id.
+		c.changes++
+		m.Number = c.hello.ID<<32 | uint64(c.changes)
+		l.change = m.Number
+		c.push(&c.ends, &api.SessionRequest{Request: &api.SessionRequest_SetMinimum{SetMinimum: m}})
+	}
+	return nil
+}
+
+// takeClose cancels each request with a minimum time that the client was not told it holds.
+// Otherwise a grant just before the session's end would keep the lock taken, unused.
+func (c *conn) takeClose(line []byte) error {
+	if err := decodeRequest(line, &head{}); err != nil {
+		return err
+	}
+	c.closing = true
+	for _, id := range slices.Sorted(maps.Keys(c.locks)) {
+		if l := c.locks[id]; l.timed && l.token == 0 && l.queued == nil && !l.unlocked {
+			l.unlocked = true
+			c.cancel(id)
+		}
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package lines
 
 import (
 	"cmp"
+	"encoding/hex"
 	"maps"
 	"slices"
 	"time"
@@ -35,6 +36,8 @@ func (c *conn) Send(r *api.SessionResponse) error {
 			c.update(st, "")
 		}
 		c.listAnswered = c.listAnswered || !x.Reconciled.More
+	case *api.SessionResponse_Converted:
+		c.changed(x.Converted)
 	case *api.SessionResponse_Reach:
 		c.say(reply{Op: "reach", Reason: reasons.Name(x.Reach.Reason)})
 	case *api.SessionResponse_Ended:
@@ -75,7 +78,8 @@ func (c *conn) welcome() {
 		return
 	}
 	c.welcomed = true
-	c.say(reply{Op: "welcome"})
+	id := SessionID(c.hello.Key)
+	c.say(reply{Op: "welcome", Protocol: protocol, Session: hex.EncodeToString(id[:])})
 	c.sayValid()
 	for _, id := range slices.Sorted(maps.Keys(c.locks)) {
 		c.sayHeld(id, c.locks[id])
@@ -134,6 +138,18 @@ func (c *conn) update(st *api.Standing, detail string) {
 		l.revoked = true
 		c.cancel(st.Seq)
 	}
+}
+
+// changed passes on the Host's answer, if it belongs to the hold's unanswered change.
+func (c *conn) changed(a *api.Converted) {
+	if l := c.locks[a.Hold]; l != nil && l.change != 0 && l.change == a.Number {
+		l.change = 0
+		c.sayChanged(a.Hold, a.Reason, a.Detail)
+	}
+}
+
+func (c *conn) sayChanged(id uint64, why api.Reason, detail string) {
+	c.say(reply{Op: "changed", ID: id, Reason: reasons.Name(why), Message: detail})
 }
 
 // again lists the reasons that are sent as AGAIN (retry the request) if the client never saw a

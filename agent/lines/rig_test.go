@@ -24,6 +24,8 @@ const (
 	// start is what the agent's clock shows when a test begins.
 	start = 100 * time.Second
 	open  = `{"op":"hello","id":1,"key":"` + key + `","ttl_ms":10000,"now":5000}`
+	// welcome answers a hello with key.
+	welcome = `{"op":"welcome","protocol":2,"session":"ba1c732e80cb502b8a31514ff8812540"}`
 )
 
 // resume returns a hello with id 9, whose deadline is 4 s ahead.
@@ -131,7 +133,7 @@ func (r *rig) responds(responses ...*api.SessionResponse) {
 func (r *rig) opened() {
 	r.says(open)
 	r.responds(attached(start + 9800*time.Millisecond))
-	r.hears(`{"op":"welcome"}`, `{"op":"valid","until":14604}`)
+	r.hears(welcome, `{"op":"valid","until":14604}`)
 	r.asked()
 }
 

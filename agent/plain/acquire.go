@@ -155,12 +155,12 @@ func (w *wait) defersMinimumTime() bool { return w.want.RequestId != "" && w.ter
 
 // command returns the command that asks for the lock now.
 func (w *wait) command(ask *command.PlainAcquire) *command.Command {
-	terms := w.terms
+	c := take(ask, proto.CloneOf(w.terms))
 	if w.defersMinimumTime() && !w.granted {
-		terms = proto.CloneOf(terms)
-		terms.LeastNanos = 0
+		// The kind stays, so a cluster that does not allow this minimum time refuses before it grants.
+		command.TermsOf(c).LeastNanos = 0
 	}
-	return take(ask, terms)
+	return c
 }
 
 // take returns the command that takes a lock with these terms.
@@ -168,7 +168,9 @@ func take(ask *command.PlainAcquire, terms *command.Terms) *command.Command {
 	if terms == nil {
 		return &command.Command{Kind: &command.Command_PlainAcquire{PlainAcquire: ask}}
 	}
-	return &command.Command{Kind: &command.Command_PlainTake{PlainTake: &command.PlainTake{Acquire: ask, Terms: terms}}}
+	c := &command.Command{}
+	c.SetPlainTake(ask, terms)
+	return c
 }
 
 // beginWait registers a wait to receive the leader's notices, and assigns its id in the Raft log.

@@ -39,7 +39,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 	a := &command.Acquire{Lock: q.Lock, Try: q.Try, Priority: q.Priority, Metadata: pairsOf(q.Metadata)}
 	c := &command.Command{Session: s.id[:], Seq: q.Seq, Kind: &command.Command_Acquire{Acquire: a}}
 	if terms != nil {
-		c.Kind = &command.Command_Take{Take: &command.Take{Acquire: a, Terms: TermsOf(terms)}}
+		c.SetTake(a, TermsOf(terms))
 	}
 	if complaint := command.Valid(c); complaint != "" { // checked here, because the link cannot carry invalid UTF-8
 		s.refuseAcquire(q, t, api.Reason_REASON_INVALID, complaint)

@@ -1,8 +1,6 @@
 package session
 
 import (
-	"slices"
-
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/agent/translate"
@@ -10,9 +8,9 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// convert changes the mode or the metadata of a hold; it fills in the token of c. The command is
-// retried until it is answered, because it may change the token and the application must learn the
-// new one.
+// convert changes the mode, the metadata or the minimum time of a hold; it fills in the token of c.
+// The command is retried until it is answered, because it may change the token and the application
+// must learn the new one.
 //
 // If the application repeats an answered request after a reconnect, it gets the same answer again.
 func (s *session) convert(hold, token, number uint64, c *command.Command) {
@@ -29,11 +27,7 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 		return
 	}
 	c.Session = s.id[:]
-	if k := c.GetConvert(); k != nil {
-		k.Token = e.token
-	} else {
-		c.GetDescribe().Token = e.token
-	}
+	setToken(c, e.token)
 	if complaint := command.Valid(c); complaint != "" {
 		refuse(api.Reason_REASON_INVALID, complaint)
 		return
@@ -49,9 +43,22 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 
 // sameChange reports whether two commands make the same change to a hold, ignoring their tokens.
 func sameChange(a, b *command.Command) bool {
-	equal := func(x, y *command.Pair) bool { return x.Key == y.Key && x.Value == y.Value }
-	return (a.GetConvert() == nil) == (b.GetConvert() == nil) && a.GetConvert().GetMode() == b.GetConvert().GetMode() &&
-		slices.EqualFunc(a.GetDescribe().GetMetadata(), b.GetDescribe().GetMetadata(), equal)
+	a, b = proto.CloneOf(a), proto.CloneOf(b)
+	setToken(a, 0)
+	setToken(b, 0)
+	return proto.Equal(a, b)
+}
+
+// setToken sets the token in a command that changes a hold.
+func setToken(c *command.Command, token uint64) {
+	switch k := c.Kind.(type) {
+	case *command.Command_Convert:
+		k.Convert.Token = token
+	case *command.Command_Describe:
+		k.Describe.Token = token
+	case *command.Command_SetMinimum:
+		k.SetMinimum.Token = token
+	}
 }
 
 // converted handles the answer to a convert.

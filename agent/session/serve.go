@@ -146,6 +146,10 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 		s.convert(q.Describe.Hold, q.Describe.Token, q.Describe.Number, &command.Command{Kind: &command.Command_Describe{Describe: &command.Describe{
 			Hold: q.Describe.Hold, Metadata: pairsOf(q.Describe.Metadata),
 		}}})
+	case *api.SessionRequest_SetMinimum:
+		s.convert(q.SetMinimum.Hold, q.SetMinimum.Token, q.SetMinimum.Number, &command.Command{Kind: &command.Command_SetMinimum{SetMinimum: &command.SetMinimum{
+			Hold: q.SetMinimum.Hold, LeastNanos: q.SetMinimum.LeastNanos,
+		}}})
 	case *api.SessionRequest_Cancel:
 		s.cancel(q.Cancel.Target)
 	case *api.SessionRequest_Release:

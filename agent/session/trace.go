@@ -75,7 +75,7 @@ func (s *session) endSpans(outcome, why string) {
 // requestOf returns the name of a command for traces and metrics.
 func requestOf(c *command.Command) string {
 	switch c.GetKind().(type) {
-	case *command.Command_Acquire, *command.Command_Take:
+	case *command.Command_Acquire, *command.Command_Take, *command.Command_LongTake:
 		return "acquire"
 	case *command.Command_Release:
 		return "release"

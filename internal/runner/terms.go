@@ -39,8 +39,8 @@ func (t Terms) Validate() error {
 	if t.Shared && t.AtLeast != 0 {
 		wrong = append(wrong, errors.New("--hold-at-least cannot be combined with --shared"))
 	}
-	if t.AtLeast < 0 || t.AtLeast > raftlock.TTLMax {
-		wrong = append(wrong, fmt.Errorf("--hold-at-least must be between 0 and %v, got %v", raftlock.TTLMax, t.AtLeast))
+	if t.AtLeast < 0 || t.AtLeast > raftlock.HoldAtLeastMax {
+		wrong = append(wrong, fmt.Errorf("--hold-at-least must be between 0 and %v, got %v", raftlock.HoldAtLeastMax, t.AtLeast))
 	}
 	if t.AtMost < 0 {
 		wrong = append(wrong, fmt.Errorf("--hold-at-most must not be negative, got %v", t.AtMost))

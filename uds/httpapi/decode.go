@@ -24,6 +24,7 @@ const (
 	metadataBytesMax = 4 << 10
 	ttlMin           = 200 * time.Millisecond
 	ttlMax           = 24 * time.Hour
+	holdAtLeastMax   = 366 * 24 * time.Hour
 	versionLimit     = 1 << 53
 	// durationBytesMax is the longest string that is parsed as a duration.
 	durationBytesMax = 100
@@ -80,11 +81,11 @@ var fieldParsers = map[string]func(*requestBody, json.RawMessage) error{
 		return err
 	},
 	"ttl": func(q *requestBody, v json.RawMessage) (err error) {
-		q.ttl, err = parseDuration("ttl", v, ttlMin)
+		q.ttl, err = parseDuration("ttl", v, ttlMin, ttlMax)
 		return err
 	},
 	"wait": func(q *requestBody, v json.RawMessage) (err error) {
-		q.wait, err = parseDuration("wait", v, 0)
+		q.wait, err = parseDuration("wait", v, 0, ttlMax)
 		return err
 	},
 	"priority": func(q *requestBody, v json.RawMessage) (err error) { q.priority, err = priorityOf(v); return err },
@@ -93,7 +94,7 @@ var fieldParsers = map[string]func(*requestBody, json.RawMessage) error{
 	"shared":   func(q *requestBody, v json.RawMessage) (err error) { q.shared, err = sharedOf(v); return err },
 	"permits":  func(q *requestBody, v json.RawMessage) (err error) { q.permits, err = permitsOf(v); return err },
 	"hold_at_least": func(q *requestBody, v json.RawMessage) (err error) {
-		q.holdAtLeast, err = parseDuration("hold_at_least", v, 0)
+		q.holdAtLeast, err = parseDuration("hold_at_least", v, 0, holdAtLeastMax)
 		return err
 	},
 }
@@ -274,9 +275,9 @@ func name(field, s string) error {
 	return nil
 }
 
-// parseDuration parses a duration of at least minimum. Only 0 may be without a
+// parseDuration parses a duration from minimum to maximum. Only 0 may be without a
 // unit: for other numbers, some programs mean seconds and others milliseconds.
-func parseDuration(field string, v json.RawMessage, minimum time.Duration) (*uint64, error) {
+func parseDuration(field string, v json.RawMessage, minimum, maximum time.Duration) (*uint64, error) {
 	s := string(v)
 	if len(v) > 0 && v[0] == '"' {
 		_ = json.Unmarshal(v, &s) // cannot fail: the decoder has already validated v
@@ -290,8 +291,8 @@ func parseDuration(field string, v json.RawMessage, minimum time.Duration) (*uin
 	switch {
 	case err != nil:
 		return nil, invalid(`%s: %v. It must be a string with a unit, such as "30s"`, field, err)
-	case d < minimum || d > ttlMax:
-		return nil, invalid("%s: %s is out of range; give a duration between %v and %v", field, quoted(s), minimum, ttlMax)
+	case d < minimum || d > maximum:
+		return nil, invalid("%s: %s is out of range; give a duration between %v and %v", field, quoted(s), minimum, maximum)
 	}
 	nanos := uint64(d)
 	return &nanos, nil

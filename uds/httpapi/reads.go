@@ -115,7 +115,7 @@ func listParameter(q *api.ListRequest, name, value string) (err error) {
 		q.People, err = parseBool(name, value)
 	case "expiring":
 		var within *uint64
-		if within, err = parseDuration(name, json.RawMessage(value), 1); err == nil {
+		if within, err = parseDuration(name, json.RawMessage(value), 1, ttlMax); err == nil {
 			q.ExpiringNanos = *within
 		}
 	case "stale":

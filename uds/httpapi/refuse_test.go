@@ -70,7 +70,7 @@ func TestBadBodies(t *testing.T) {
 		{"no permits", "acquire", `{` + good + `,"permits":0}`, 400, `permits: "0" is not a whole number above 0`},
 		{"permits negative", "acquire", `{` + good + `,"permits":-1}`, 400, "above 0"},
 		{"a minimum time without a unit", "acquire", `{` + good + `,"hold_at_least":300}`, 400, `hold_at_least: "300" has no unit`},
-		{"a minimum time too long", "acquire", `{` + good + `,"hold_at_least":"25h"}`, 400, "between 0s and 24h"},
+		{"a minimum time too long", "acquire", `{` + good + `,"hold_at_least":"8785h"}`, 400, "between 0s and 8784h"},
 		{"permits to renew", "renew", `{"key":"k","owner":"o","permits":3}`, 400, `"permits": renew has no such field`},
 		{"version zero", "release", `{"key":"k","owner":"o","version":0}`, 400, "version: "},
 		{"version empty", "release", `{"key":"k","owner":"o","version":""}`, 400, "version: "},

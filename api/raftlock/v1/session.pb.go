@@ -245,7 +245,7 @@ func (x Standing_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Standing_State.Descriptor instead.
 func (Standing_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{23, 0}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{24, 0}
 }
 
 // Describe replaces the metadata of a hold. It is answered with Converted. Safe to repeat.
@@ -319,6 +319,80 @@ func (x *Describe) GetNumber() uint64 {
 	return 0
 }
 
+// SetMinimum replaces the minimum time of a hold, or gives it one. The new time counts from when the
+// cluster applies it, also if it is repeated. It is answered with Converted, with UNSUPPORTED until
+// an upgrade to 0.4.0 is finished. Agents of older releases do not answer it.
+type SetMinimum struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The acquire's sequence and the token that the client knows.
+	Hold  uint64 `protobuf:"varint,1,opt,name=hold,proto3" json:"hold,omitempty"`
+	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// As in Terms.
+	LeastNanos uint64 `protobuf:"varint,3,opt,name=least_nanos,json=leastNanos,proto3" json:"least_nanos,omitempty"`
+	// See Convert.number.
+	Number        uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMinimum) Reset() {
+	*x = SetMinimum{}
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMinimum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMinimum) ProtoMessage() {}
+
+func (x *SetMinimum) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMinimum.ProtoReflect.Descriptor instead.
+func (*SetMinimum) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SetMinimum) GetHold() uint64 {
+	if x != nil {
+		return x.Hold
+	}
+	return 0
+}
+
+func (x *SetMinimum) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *SetMinimum) GetLeastNanos() uint64 {
+	if x != nil {
+		return x.LeastNanos
+	}
+	return 0
+}
+
+func (x *SetMinimum) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Acknowledgements: the client has received the answers to all sequence numbers up to ack_mark,
@@ -340,6 +414,7 @@ type SessionRequest struct {
 	//	*SessionRequest_Take
 	//	*SessionRequest_Convert
 	//	*SessionRequest_Describe
+	//	*SessionRequest_SetMinimum
 	Request isSessionRequest_Request `protobuf_oneof:"request"`
 	// The trace context of a request that has a sequence number. Optional; ignored if it is
 	// malformed.
@@ -350,7 +425,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[1]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +437,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[1]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +450,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{1}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SessionRequest) GetAckMark() uint64 {
@@ -516,6 +591,15 @@ func (x *SessionRequest) GetDescribe() *Describe {
 	return nil
 }
 
+func (x *SessionRequest) GetSetMinimum() *SetMinimum {
+	if x != nil {
+		if x, ok := x.Request.(*SessionRequest_SetMinimum); ok {
+			return x.SetMinimum
+		}
+	}
+	return nil
+}
+
 func (x *SessionRequest) GetTrace() *Trace {
 	if x != nil {
 		return x.Trace
@@ -579,6 +663,10 @@ type SessionRequest_Describe struct {
 	Describe *Describe `protobuf:"bytes,16,opt,name=describe,proto3,oneof"`
 }
 
+type SessionRequest_SetMinimum struct {
+	SetMinimum *SetMinimum `protobuf:"bytes,17,opt,name=set_minimum,json=setMinimum,proto3,oneof"`
+}
+
 func (*SessionRequest_Open) isSessionRequest_Request() {}
 
 func (*SessionRequest_Resume) isSessionRequest_Request() {}
@@ -605,6 +693,8 @@ func (*SessionRequest_Convert) isSessionRequest_Request() {}
 
 func (*SessionRequest_Describe) isSessionRequest_Request() {}
 
+func (*SessionRequest_SetMinimum) isSessionRequest_Request() {}
+
 // Terms say how a lock is to be held. Without any, it is an ordinary exclusive lock.
 type Terms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -612,7 +702,8 @@ type Terms struct {
 	// MODE_PERMIT: how many permits there are.
 	Permits uint32 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
 	// The minimum time: the lock stays taken for this long after the grant, even if its holder
-	// releases it or dies. Not allowed for shared locks.
+	// releases it or dies. Not allowed for shared locks. At most 366 days; above 24 hours, it is
+	// refused with UNSUPPORTED until an upgrade to 0.4.0 is finished.
 	LeastNanos    uint64 `protobuf:"varint,3,opt,name=least_nanos,json=leastNanos,proto3" json:"least_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -620,7 +711,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[2]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -632,7 +723,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[2]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,7 +736,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{2}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Terms) GetMode() Mode {
@@ -680,7 +771,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[3]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +783,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[3]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +796,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{3}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Take) GetAcquire() *Acquire {
@@ -733,7 +824,7 @@ type Convert struct {
 
 func (x *Convert) Reset() {
 	*x = Convert{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[4]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +836,7 @@ func (x *Convert) String() string {
 func (*Convert) ProtoMessage() {}
 
 func (x *Convert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[4]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +849,7 @@ func (x *Convert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convert.ProtoReflect.Descriptor instead.
 func (*Convert) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Convert) GetHold() uint64 {
@@ -801,7 +892,7 @@ type Trace struct {
 
 func (x *Trace) Reset() {
 	*x = Trace{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[5]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +904,7 @@ func (x *Trace) String() string {
 func (*Trace) ProtoMessage() {}
 
 func (x *Trace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[5]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +917,7 @@ func (x *Trace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trace.ProtoReflect.Descriptor instead.
 func (*Trace) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{5}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Trace) GetTraceparent() string {
@@ -867,7 +958,7 @@ type Open struct {
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[6]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +970,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[6]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +983,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{6}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Open) GetSession() []byte {
@@ -969,7 +1060,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[7]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1072,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[7]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1085,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{7}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Resume) GetSession() []byte {
@@ -1069,7 +1160,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[8]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1172,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[8]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1185,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{8}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Join) GetSession() []byte {
@@ -1136,7 +1227,7 @@ type Beat struct {
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[9]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1239,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[9]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1252,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{9}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Beat) GetClockNanos() uint64 {
@@ -1186,7 +1277,7 @@ type Acquire struct {
 
 func (x *Acquire) Reset() {
 	*x = Acquire{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[10]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1289,7 @@ func (x *Acquire) String() string {
 func (*Acquire) ProtoMessage() {}
 
 func (x *Acquire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[10]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1302,7 @@ func (x *Acquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acquire.ProtoReflect.Descriptor instead.
 func (*Acquire) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Acquire) GetSeq() uint64 {
@@ -1266,7 +1357,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[11]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1369,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[11]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1382,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Cancel) GetTarget() uint64 {
@@ -1315,7 +1406,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1418,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1431,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Release) GetSeq() uint64 {
@@ -1383,7 +1474,7 @@ type SetTTL struct {
 
 func (x *SetTTL) Reset() {
 	*x = SetTTL{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1486,7 @@ func (x *SetTTL) String() string {
 func (*SetTTL) ProtoMessage() {}
 
 func (x *SetTTL) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1499,7 @@ func (x *SetTTL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTTL.ProtoReflect.Descriptor instead.
 func (*SetTTL) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetTTL) GetSeq() uint64 {
@@ -1442,7 +1533,7 @@ type Reconcile struct {
 
 func (x *Reconcile) Reset() {
 	*x = Reconcile{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1545,7 @@ func (x *Reconcile) String() string {
 func (*Reconcile) ProtoMessage() {}
 
 func (x *Reconcile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1558,7 @@ func (x *Reconcile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reconcile.ProtoReflect.Descriptor instead.
 func (*Reconcile) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Reconcile) GetNext() uint64 {
@@ -1504,7 +1595,7 @@ type Belief struct {
 
 func (x *Belief) Reset() {
 	*x = Belief{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1607,7 @@ func (x *Belief) String() string {
 func (*Belief) ProtoMessage() {}
 
 func (x *Belief) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1620,7 @@ func (x *Belief) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Belief.ProtoReflect.Descriptor instead.
 func (*Belief) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Belief) GetSeq() uint64 {
@@ -1562,7 +1653,7 @@ type End struct {
 
 func (x *End) Reset() {
 	*x = End{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1665,7 @@ func (x *End) String() string {
 func (*End) ProtoMessage() {}
 
 func (x *End) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1678,7 @@ func (x *End) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use End.ProtoReflect.Descriptor instead.
 func (*End) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 type SessionResponse struct {
@@ -1609,7 +1700,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1712,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1725,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SessionResponse) GetResponse() isSessionResponse_Response {
@@ -1768,8 +1859,8 @@ func (*SessionResponse_Reach) isSessionResponse_Response() {}
 
 func (*SessionResponse_Converted) isSessionResponse_Response() {}
 
-// Converted answers Convert and Describe. standing is the lock's current status, even after a
-// refusal.
+// Converted answers Convert, Describe and SetMinimum. standing is the lock's current status, even
+// after a refusal.
 type Converted struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Hold   uint64                 `protobuf:"varint,1,opt,name=hold,proto3" json:"hold,omitempty"`
@@ -1786,7 +1877,7 @@ type Converted struct {
 
 func (x *Converted) Reset() {
 	*x = Converted{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1889,7 @@ func (x *Converted) String() string {
 func (*Converted) ProtoMessage() {}
 
 func (x *Converted) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1902,7 @@ func (x *Converted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Converted.ProtoReflect.Descriptor instead.
 func (*Converted) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Converted) GetHold() uint64 {
@@ -1869,7 +1960,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +1972,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +1985,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Reach) GetReason() Reason {
@@ -1925,7 +2016,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2028,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2041,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Attached) GetSeq() uint64 {
@@ -2026,7 +2117,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2129,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2142,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Answer) GetSeq() uint64 {
@@ -2106,7 +2197,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2209,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2222,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Update) GetStanding() *Standing {
@@ -2168,7 +2259,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[23]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2271,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[23]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2284,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Standing) GetSeq() uint64 {
@@ -2298,7 +2389,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[24]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2401,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[24]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2414,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Lease) GetDeadlineNanos() uint64 {
@@ -2355,7 +2446,7 @@ type Reconciled struct {
 
 func (x *Reconciled) Reset() {
 	*x = Reconciled{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2367,7 +2458,7 @@ func (x *Reconciled) String() string {
 func (*Reconciled) ProtoMessage() {}
 
 func (x *Reconciled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2380,7 +2471,7 @@ func (x *Reconciled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reconciled.ProtoReflect.Descriptor instead.
 func (*Reconciled) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Reconciled) GetStandings() []*Standing {
@@ -2421,7 +2512,7 @@ type Ended struct {
 
 func (x *Ended) Reset() {
 	*x = Ended{}
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2524,7 @@ func (x *Ended) String() string {
 func (*Ended) ProtoMessage() {}
 
 func (x *Ended) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_session_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2537,7 @@ func (x *Ended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ended.ProtoReflect.Descriptor instead.
 func (*Ended) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Ended) GetReason() Reason {
@@ -2468,7 +2559,14 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd8\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"o\n" +
+	"\n" +
+	"SetMinimum\x12\x12\n" +
+	"\x04hold\x18\x01 \x01(\x04R\x04hold\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1f\n" +
+	"\vleast_nanos\x18\x03 \x01(\x04R\n" +
+	"leastNanos\x12\x16\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\"\x94\x06\n" +
 	"\x0eSessionRequest\x12\x19\n" +
 	"\back_mark\x18\x01 \x01(\x04R\aackMark\x12\x1b\n" +
 	"\tack_above\x18\x02 \x03(\x04R\backAbove\x12'\n" +
@@ -2485,7 +2583,9 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\x04join\x18\f \x01(\v2\x11.raftlock.v1.JoinH\x00R\x04join\x12'\n" +
 	"\x04take\x18\x0e \x01(\v2\x11.raftlock.v1.TakeH\x00R\x04take\x120\n" +
 	"\aconvert\x18\x0f \x01(\v2\x14.raftlock.v1.ConvertH\x00R\aconvert\x123\n" +
-	"\bdescribe\x18\x10 \x01(\v2\x15.raftlock.v1.DescribeH\x00R\bdescribe\x12(\n" +
+	"\bdescribe\x18\x10 \x01(\v2\x15.raftlock.v1.DescribeH\x00R\bdescribe\x12:\n" +
+	"\vset_minimum\x18\x11 \x01(\v2\x17.raftlock.v1.SetMinimumH\x00R\n" +
+	"setMinimum\x12(\n" +
 	"\x05trace\x18\r \x01(\v2\x12.raftlock.v1.TraceR\x05traceB\t\n" +
 	"\arequest\"i\n" +
 	"\x05Terms\x12%\n" +
@@ -2689,89 +2789,91 @@ func file_api_raftlock_v1_session_proto_rawDescGZIP() []byte {
 }
 
 var file_api_raftlock_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_raftlock_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_api_raftlock_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_api_raftlock_v1_session_proto_goTypes = []any{
 	(Mode)(0),               // 0: raftlock.v1.Mode
 	(Reason)(0),             // 1: raftlock.v1.Reason
 	(Standing_State)(0),     // 2: raftlock.v1.Standing.State
 	(*Describe)(nil),        // 3: raftlock.v1.Describe
-	(*SessionRequest)(nil),  // 4: raftlock.v1.SessionRequest
-	(*Terms)(nil),           // 5: raftlock.v1.Terms
-	(*Take)(nil),            // 6: raftlock.v1.Take
-	(*Convert)(nil),         // 7: raftlock.v1.Convert
-	(*Trace)(nil),           // 8: raftlock.v1.Trace
-	(*Open)(nil),            // 9: raftlock.v1.Open
-	(*Resume)(nil),          // 10: raftlock.v1.Resume
-	(*Join)(nil),            // 11: raftlock.v1.Join
-	(*Beat)(nil),            // 12: raftlock.v1.Beat
-	(*Acquire)(nil),         // 13: raftlock.v1.Acquire
-	(*Cancel)(nil),          // 14: raftlock.v1.Cancel
-	(*Release)(nil),         // 15: raftlock.v1.Release
-	(*SetTTL)(nil),          // 16: raftlock.v1.SetTTL
-	(*Reconcile)(nil),       // 17: raftlock.v1.Reconcile
-	(*Belief)(nil),          // 18: raftlock.v1.Belief
-	(*End)(nil),             // 19: raftlock.v1.End
-	(*SessionResponse)(nil), // 20: raftlock.v1.SessionResponse
-	(*Converted)(nil),       // 21: raftlock.v1.Converted
-	(*Reach)(nil),           // 22: raftlock.v1.Reach
-	(*Attached)(nil),        // 23: raftlock.v1.Attached
-	(*Answer)(nil),          // 24: raftlock.v1.Answer
-	(*Update)(nil),          // 25: raftlock.v1.Update
-	(*Standing)(nil),        // 26: raftlock.v1.Standing
-	(*Lease)(nil),           // 27: raftlock.v1.Lease
-	(*Reconciled)(nil),      // 28: raftlock.v1.Reconciled
-	(*Ended)(nil),           // 29: raftlock.v1.Ended
-	nil,                     // 30: raftlock.v1.Describe.MetadataEntry
-	nil,                     // 31: raftlock.v1.Acquire.MetadataEntry
+	(*SetMinimum)(nil),      // 4: raftlock.v1.SetMinimum
+	(*SessionRequest)(nil),  // 5: raftlock.v1.SessionRequest
+	(*Terms)(nil),           // 6: raftlock.v1.Terms
+	(*Take)(nil),            // 7: raftlock.v1.Take
+	(*Convert)(nil),         // 8: raftlock.v1.Convert
+	(*Trace)(nil),           // 9: raftlock.v1.Trace
+	(*Open)(nil),            // 10: raftlock.v1.Open
+	(*Resume)(nil),          // 11: raftlock.v1.Resume
+	(*Join)(nil),            // 12: raftlock.v1.Join
+	(*Beat)(nil),            // 13: raftlock.v1.Beat
+	(*Acquire)(nil),         // 14: raftlock.v1.Acquire
+	(*Cancel)(nil),          // 15: raftlock.v1.Cancel
+	(*Release)(nil),         // 16: raftlock.v1.Release
+	(*SetTTL)(nil),          // 17: raftlock.v1.SetTTL
+	(*Reconcile)(nil),       // 18: raftlock.v1.Reconcile
+	(*Belief)(nil),          // 19: raftlock.v1.Belief
+	(*End)(nil),             // 20: raftlock.v1.End
+	(*SessionResponse)(nil), // 21: raftlock.v1.SessionResponse
+	(*Converted)(nil),       // 22: raftlock.v1.Converted
+	(*Reach)(nil),           // 23: raftlock.v1.Reach
+	(*Attached)(nil),        // 24: raftlock.v1.Attached
+	(*Answer)(nil),          // 25: raftlock.v1.Answer
+	(*Update)(nil),          // 26: raftlock.v1.Update
+	(*Standing)(nil),        // 27: raftlock.v1.Standing
+	(*Lease)(nil),           // 28: raftlock.v1.Lease
+	(*Reconciled)(nil),      // 29: raftlock.v1.Reconciled
+	(*Ended)(nil),           // 30: raftlock.v1.Ended
+	nil,                     // 31: raftlock.v1.Describe.MetadataEntry
+	nil,                     // 32: raftlock.v1.Acquire.MetadataEntry
 }
 var file_api_raftlock_v1_session_proto_depIdxs = []int32{
-	30, // 0: raftlock.v1.Describe.metadata:type_name -> raftlock.v1.Describe.MetadataEntry
-	9,  // 1: raftlock.v1.SessionRequest.open:type_name -> raftlock.v1.Open
-	10, // 2: raftlock.v1.SessionRequest.resume:type_name -> raftlock.v1.Resume
-	12, // 3: raftlock.v1.SessionRequest.beat:type_name -> raftlock.v1.Beat
-	13, // 4: raftlock.v1.SessionRequest.acquire:type_name -> raftlock.v1.Acquire
-	14, // 5: raftlock.v1.SessionRequest.cancel:type_name -> raftlock.v1.Cancel
-	15, // 6: raftlock.v1.SessionRequest.release:type_name -> raftlock.v1.Release
-	16, // 7: raftlock.v1.SessionRequest.set_ttl:type_name -> raftlock.v1.SetTTL
-	17, // 8: raftlock.v1.SessionRequest.reconcile:type_name -> raftlock.v1.Reconcile
-	19, // 9: raftlock.v1.SessionRequest.end:type_name -> raftlock.v1.End
-	11, // 10: raftlock.v1.SessionRequest.join:type_name -> raftlock.v1.Join
-	6,  // 11: raftlock.v1.SessionRequest.take:type_name -> raftlock.v1.Take
-	7,  // 12: raftlock.v1.SessionRequest.convert:type_name -> raftlock.v1.Convert
+	31, // 0: raftlock.v1.Describe.metadata:type_name -> raftlock.v1.Describe.MetadataEntry
+	10, // 1: raftlock.v1.SessionRequest.open:type_name -> raftlock.v1.Open
+	11, // 2: raftlock.v1.SessionRequest.resume:type_name -> raftlock.v1.Resume
+	13, // 3: raftlock.v1.SessionRequest.beat:type_name -> raftlock.v1.Beat
+	14, // 4: raftlock.v1.SessionRequest.acquire:type_name -> raftlock.v1.Acquire
+	15, // 5: raftlock.v1.SessionRequest.cancel:type_name -> raftlock.v1.Cancel
+	16, // 6: raftlock.v1.SessionRequest.release:type_name -> raftlock.v1.Release
+	17, // 7: raftlock.v1.SessionRequest.set_ttl:type_name -> raftlock.v1.SetTTL
+	18, // 8: raftlock.v1.SessionRequest.reconcile:type_name -> raftlock.v1.Reconcile
+	20, // 9: raftlock.v1.SessionRequest.end:type_name -> raftlock.v1.End
+	12, // 10: raftlock.v1.SessionRequest.join:type_name -> raftlock.v1.Join
+	7,  // 11: raftlock.v1.SessionRequest.take:type_name -> raftlock.v1.Take
+	8,  // 12: raftlock.v1.SessionRequest.convert:type_name -> raftlock.v1.Convert
 	3,  // 13: raftlock.v1.SessionRequest.describe:type_name -> raftlock.v1.Describe
-	8,  // 14: raftlock.v1.SessionRequest.trace:type_name -> raftlock.v1.Trace
-	0,  // 15: raftlock.v1.Terms.mode:type_name -> raftlock.v1.Mode
-	13, // 16: raftlock.v1.Take.acquire:type_name -> raftlock.v1.Acquire
-	0,  // 17: raftlock.v1.Convert.mode:type_name -> raftlock.v1.Mode
-	31, // 18: raftlock.v1.Acquire.metadata:type_name -> raftlock.v1.Acquire.MetadataEntry
-	5,  // 19: raftlock.v1.Acquire.terms:type_name -> raftlock.v1.Terms
-	18, // 20: raftlock.v1.Reconcile.named:type_name -> raftlock.v1.Belief
-	23, // 21: raftlock.v1.SessionResponse.attached:type_name -> raftlock.v1.Attached
-	24, // 22: raftlock.v1.SessionResponse.answer:type_name -> raftlock.v1.Answer
-	25, // 23: raftlock.v1.SessionResponse.update:type_name -> raftlock.v1.Update
-	27, // 24: raftlock.v1.SessionResponse.lease:type_name -> raftlock.v1.Lease
-	28, // 25: raftlock.v1.SessionResponse.reconciled:type_name -> raftlock.v1.Reconciled
-	29, // 26: raftlock.v1.SessionResponse.ended:type_name -> raftlock.v1.Ended
-	22, // 27: raftlock.v1.SessionResponse.reach:type_name -> raftlock.v1.Reach
-	21, // 28: raftlock.v1.SessionResponse.converted:type_name -> raftlock.v1.Converted
-	1,  // 29: raftlock.v1.Converted.reason:type_name -> raftlock.v1.Reason
-	26, // 30: raftlock.v1.Converted.standing:type_name -> raftlock.v1.Standing
-	1,  // 31: raftlock.v1.Reach.reason:type_name -> raftlock.v1.Reason
-	1,  // 32: raftlock.v1.Attached.reason:type_name -> raftlock.v1.Reason
-	1,  // 33: raftlock.v1.Answer.reason:type_name -> raftlock.v1.Reason
-	26, // 34: raftlock.v1.Answer.standing:type_name -> raftlock.v1.Standing
-	26, // 35: raftlock.v1.Update.standing:type_name -> raftlock.v1.Standing
-	2,  // 36: raftlock.v1.Standing.state:type_name -> raftlock.v1.Standing.State
-	1,  // 37: raftlock.v1.Standing.reason:type_name -> raftlock.v1.Reason
-	0,  // 38: raftlock.v1.Standing.mode:type_name -> raftlock.v1.Mode
-	26, // 39: raftlock.v1.Reconciled.standings:type_name -> raftlock.v1.Standing
-	24, // 40: raftlock.v1.Reconciled.answers:type_name -> raftlock.v1.Answer
-	1,  // 41: raftlock.v1.Ended.reason:type_name -> raftlock.v1.Reason
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	4,  // 14: raftlock.v1.SessionRequest.set_minimum:type_name -> raftlock.v1.SetMinimum
+	9,  // 15: raftlock.v1.SessionRequest.trace:type_name -> raftlock.v1.Trace
+	0,  // 16: raftlock.v1.Terms.mode:type_name -> raftlock.v1.Mode
+	14, // 17: raftlock.v1.Take.acquire:type_name -> raftlock.v1.Acquire
+	0,  // 18: raftlock.v1.Convert.mode:type_name -> raftlock.v1.Mode
+	32, // 19: raftlock.v1.Acquire.metadata:type_name -> raftlock.v1.Acquire.MetadataEntry
+	6,  // 20: raftlock.v1.Acquire.terms:type_name -> raftlock.v1.Terms
+	19, // 21: raftlock.v1.Reconcile.named:type_name -> raftlock.v1.Belief
+	24, // 22: raftlock.v1.SessionResponse.attached:type_name -> raftlock.v1.Attached
+	25, // 23: raftlock.v1.SessionResponse.answer:type_name -> raftlock.v1.Answer
+	26, // 24: raftlock.v1.SessionResponse.update:type_name -> raftlock.v1.Update
+	28, // 25: raftlock.v1.SessionResponse.lease:type_name -> raftlock.v1.Lease
+	29, // 26: raftlock.v1.SessionResponse.reconciled:type_name -> raftlock.v1.Reconciled
+	30, // 27: raftlock.v1.SessionResponse.ended:type_name -> raftlock.v1.Ended
+	23, // 28: raftlock.v1.SessionResponse.reach:type_name -> raftlock.v1.Reach
+	22, // 29: raftlock.v1.SessionResponse.converted:type_name -> raftlock.v1.Converted
+	1,  // 30: raftlock.v1.Converted.reason:type_name -> raftlock.v1.Reason
+	27, // 31: raftlock.v1.Converted.standing:type_name -> raftlock.v1.Standing
+	1,  // 32: raftlock.v1.Reach.reason:type_name -> raftlock.v1.Reason
+	1,  // 33: raftlock.v1.Attached.reason:type_name -> raftlock.v1.Reason
+	1,  // 34: raftlock.v1.Answer.reason:type_name -> raftlock.v1.Reason
+	27, // 35: raftlock.v1.Answer.standing:type_name -> raftlock.v1.Standing
+	27, // 36: raftlock.v1.Update.standing:type_name -> raftlock.v1.Standing
+	2,  // 37: raftlock.v1.Standing.state:type_name -> raftlock.v1.Standing.State
+	1,  // 38: raftlock.v1.Standing.reason:type_name -> raftlock.v1.Reason
+	0,  // 39: raftlock.v1.Standing.mode:type_name -> raftlock.v1.Mode
+	27, // 40: raftlock.v1.Reconciled.standings:type_name -> raftlock.v1.Standing
+	25, // 41: raftlock.v1.Reconciled.answers:type_name -> raftlock.v1.Answer
+	1,  // 42: raftlock.v1.Ended.reason:type_name -> raftlock.v1.Reason
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_session_proto_init() }
@@ -2779,7 +2881,7 @@ func file_api_raftlock_v1_session_proto_init() {
 	if File_api_raftlock_v1_session_proto != nil {
 		return
 	}
-	file_api_raftlock_v1_session_proto_msgTypes[1].OneofWrappers = []any{
+	file_api_raftlock_v1_session_proto_msgTypes[2].OneofWrappers = []any{
 		(*SessionRequest_Open)(nil),
 		(*SessionRequest_Resume)(nil),
 		(*SessionRequest_Beat)(nil),
@@ -2793,8 +2895,9 @@ func file_api_raftlock_v1_session_proto_init() {
 		(*SessionRequest_Take)(nil),
 		(*SessionRequest_Convert)(nil),
 		(*SessionRequest_Describe)(nil),
+		(*SessionRequest_SetMinimum)(nil),
 	}
-	file_api_raftlock_v1_session_proto_msgTypes[17].OneofWrappers = []any{
+	file_api_raftlock_v1_session_proto_msgTypes[18].OneofWrappers = []any{
 		(*SessionResponse_Attached)(nil),
 		(*SessionResponse_Answer)(nil),
 		(*SessionResponse_Update)(nil),
@@ -2810,7 +2913,7 @@ func file_api_raftlock_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_session_proto_rawDesc), len(file_api_raftlock_v1_session_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -272,7 +272,7 @@ class Resume(_message.Message):
     def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., seq: _Optional[int] = ..., clock_nanos: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., deadline_nanos: _Optional[int] = ..., long_lists: bool = ..., process_key: _Optional[bytes] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ["ack_above", "ack_mark", "acquire", "beat", "cancel", "convert", "describe", "end", "join", "open", "reconcile", "release", "resume", "set_ttl", "take", "trace"]
+    __slots__ = ["ack_above", "ack_mark", "acquire", "beat", "cancel", "convert", "describe", "end", "join", "open", "reconcile", "release", "resume", "set_minimum", "set_ttl", "take", "trace"]
     ACK_ABOVE_FIELD_NUMBER: _ClassVar[int]
     ACK_MARK_FIELD_NUMBER: _ClassVar[int]
     ACQUIRE_FIELD_NUMBER: _ClassVar[int]
@@ -286,6 +286,7 @@ class SessionRequest(_message.Message):
     RECONCILE_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     RESUME_FIELD_NUMBER: _ClassVar[int]
+    SET_MINIMUM_FIELD_NUMBER: _ClassVar[int]
     SET_TTL_FIELD_NUMBER: _ClassVar[int]
     TAKE_FIELD_NUMBER: _ClassVar[int]
     TRACE_FIELD_NUMBER: _ClassVar[int]
@@ -302,10 +303,11 @@ class SessionRequest(_message.Message):
     reconcile: Reconcile
     release: Release
     resume: Resume
+    set_minimum: SetMinimum
     set_ttl: SetTTL
     take: Take
     trace: Trace
-    def __init__(self, ack_mark: _Optional[int] = ..., ack_above: _Optional[_Iterable[int]] = ..., open: _Optional[_Union[Open, _Mapping]] = ..., resume: _Optional[_Union[Resume, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., acquire: _Optional[_Union[Acquire, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., set_ttl: _Optional[_Union[SetTTL, _Mapping]] = ..., reconcile: _Optional[_Union[Reconcile, _Mapping]] = ..., end: _Optional[_Union[End, _Mapping]] = ..., join: _Optional[_Union[Join, _Mapping]] = ..., take: _Optional[_Union[Take, _Mapping]] = ..., convert: _Optional[_Union[Convert, _Mapping]] = ..., describe: _Optional[_Union[Describe, _Mapping]] = ..., trace: _Optional[_Union[Trace, _Mapping]] = ...) -> None: ...
+    def __init__(self, ack_mark: _Optional[int] = ..., ack_above: _Optional[_Iterable[int]] = ..., open: _Optional[_Union[Open, _Mapping]] = ..., resume: _Optional[_Union[Resume, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., acquire: _Optional[_Union[Acquire, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., set_ttl: _Optional[_Union[SetTTL, _Mapping]] = ..., reconcile: _Optional[_Union[Reconcile, _Mapping]] = ..., end: _Optional[_Union[End, _Mapping]] = ..., join: _Optional[_Union[Join, _Mapping]] = ..., take: _Optional[_Union[Take, _Mapping]] = ..., convert: _Optional[_Union[Convert, _Mapping]] = ..., describe: _Optional[_Union[Describe, _Mapping]] = ..., set_minimum: _Optional[_Union[SetMinimum, _Mapping]] = ..., trace: _Optional[_Union[Trace, _Mapping]] = ...) -> None: ...
 
 class SessionResponse(_message.Message):
     __slots__ = ["answer", "attached", "converted", "ended", "lease", "reach", "reconciled", "update"]
@@ -326,6 +328,18 @@ class SessionResponse(_message.Message):
     reconciled: Reconciled
     update: Update
     def __init__(self, attached: _Optional[_Union[Attached, _Mapping]] = ..., answer: _Optional[_Union[Answer, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., lease: _Optional[_Union[Lease, _Mapping]] = ..., reconciled: _Optional[_Union[Reconciled, _Mapping]] = ..., ended: _Optional[_Union[Ended, _Mapping]] = ..., reach: _Optional[_Union[Reach, _Mapping]] = ..., converted: _Optional[_Union[Converted, _Mapping]] = ...) -> None: ...
+
+class SetMinimum(_message.Message):
+    __slots__ = ["hold", "least_nanos", "number", "token"]
+    HOLD_FIELD_NUMBER: _ClassVar[int]
+    LEAST_NANOS_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    hold: int
+    least_nanos: int
+    number: int
+    token: int
+    def __init__(self, hold: _Optional[int] = ..., token: _Optional[int] = ..., least_nanos: _Optional[int] = ..., number: _Optional[int] = ...) -> None: ...
 
 class SetTTL(_message.Message):
     __slots__ = ["seq", "ttl_nanos"]
