@@ -97,7 +97,7 @@ var comparisons = []comparison{
 		keys:   []string{"began", ctrlC}, want: "began|next|0", flock: "began|130", difference: "Ctrl-C, and the command handles it"},
 	{name: "when it returns", script: `lock bash -c '{ [ "$WRAPPER" = flock ] && await end; sleep 0.2; echo child; } &'; echo returned; touch end; lock true`,
 		want: "child|returned", flock: "returned|child", difference: "the command leaves processes behind"},
-	{name: "a daemon", script: `lock setsid -f bash -c 'await end; echo daemon; touch gone'; try true && echo free || echo held; touch end; await gone`,
+	{name: "a daemon", script: `lock setsid -f bash -c 'exec > log 2>&1; await end; echo daemon; touch gone'; try true && echo free || echo held; touch end; await gone; cat log`,
 		want: "free|daemon", flock: "held|daemon", difference: "the command starts a daemon"},
 	{name: "no such command", script: `lock no-such-command 2> /dev/null; echo $?; try=$(lock try true 2> /dev/null; echo $?); echo $try`,
 		want: "127|75", flock: "69|1", difference: "the command does not exist, or the lock is held"},

@@ -83,6 +83,7 @@ func newRun(g *global) *cobra.Command {
 	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report a held lock; -qq: report nothing")
 	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "lease duration; at least 6s to survive a failover")
 	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time from SIGTERM to SIGKILL (default: 2s, at most TTL/4), and for leftover processes (default: 5s)")
+	f.BoolVar(&cfg.SingleChild, "single-child", false, "forward signals to COMMAND alone, which manages its own workers")
 	f.Int32Var(&cfg.Priority, "priority", 0, "queue priority; higher goes first")
 	f.BoolVar(&cfg.Terms.Shared, "shared", false, "take a shared (read) lock")
 	f.IntVar(&cfg.Terms.Permits, "permits", 0, "maximum holders; RAFTLOCK_PERMIT has the permit's number, from 0")
@@ -163,6 +164,18 @@ func newWarden() *cobra.Command {
 			}
 			return internalOnly(runner.Warden(cmd.Context(), line, alarm))
 		},
+	}
+}
+
+// newExec returns the hidden command that becomes the user's command, if that has to find its own
+// PID in systemd's variables (see internal/runner).
+func newExec() *cobra.Command {
+	return &cobra.Command{
+		Use:                runner.ExecCommand + " RUNNER PROGRAM ARGV...",
+		Hidden:             true,
+		DisableFlagParsing: true,
+		Args:               cobra.MinimumNArgs(3),
+		RunE:               func(_ *cobra.Command, args []string) error { return exit(runner.Exec(args)) },
 	}
 }
 

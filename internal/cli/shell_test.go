@@ -65,7 +65,7 @@ func TestRunAfterTheRunThatStartedIt(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
 	end := filepath.Join(t.TempDir(), "end")
-	p := startWith(t, []string{inPath(t)}, "--socket", socket, "run", "a", "--", "sh", "-c",
+	p := startWith(t, []string{inPath(t)}, "--socket", socket, "run", "--stop-timeout", "100ms", "a", "--", "sh", "-c",
 		`setsid raftlock run a -- echo later & until [ -e "$0" ]; do sleep 0.01; done`, end)
 	await(t, a, "wait a")
 	if err := os.WriteFile(end, nil, 0o600); err != nil {

@@ -20,6 +20,9 @@ type descendant struct {
 	started                     uint64 // start time; detects PID reuse
 	ignored                     uint64 // bit n-1 is set if the process ignores signal n
 	exited                      bool   // a zombie
+	// hidden is true if /proc does not show the process (see hidden.go), and ownChild if it is also a
+	// child of this process.
+	hidden, ownChild bool
 }
 
 // parseStat reads a line of /proc/PID/stat.
@@ -100,6 +103,10 @@ func (d descendant) signal(signals ...syscall.Signal) {
 	if d.exited {
 		return
 	}
+	if d.hidden {
+		d.signalHidden(signals)
+		return
+	}
 	name := strconv.Itoa(d.pid)
 	dir, err := unix.Open("/proc/"+name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -127,6 +134,9 @@ func procIsOurs() bool {
 // whose parent exits, so none of them can escape.
 type family struct {
 	self descendant // this process as newFamily saw it, with the caller's group and session
+	// group and session are the caller's too, and command is the command's process until it is reaped.
+	// These ids are of this process's PID namespace.
+	group, session, command int
 	// strangers are the descendants that this process had at its start, inherited from a shell that ran
 	// it with exec. They and their own descendants are never signalled.
 	strangers []descendant
@@ -140,7 +150,7 @@ func newFamily() (*family, error) {
 	if !ok {
 		return nil, fmt.Errorf("cannot read /proc/self/stat: %w; mount /proc", os.ErrNotExist)
 	}
-	f := &family{self: self}
+	f := &family{self: self, group: unix.Getpgrp(), session: loginSession()}
 	if unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != unix.ECHILD {
 		f.strangers = f.members()
 	}
@@ -155,18 +165,18 @@ func newFamily() (*family, error) {
 func (f *family) members() []descendant {
 	children := map[int][]descendant{}
 	for _, d := range allProcesses() {
-		if !slices.ContainsFunc(f.strangers, d.is) {
-			children[d.parent] = append(children[d.parent], d)
+		children[d.parent] = append(children[d.parent], d)
+	}
+	found, seen := []descendant{f.self}, map[int]bool{f.self.pid: true}
+	for i := 0; i < len(found); i++ {
+		for _, d := range f.addHidden(found[i].pid, children[found[i].pid]) {
+			// A process can change its parent during the listing, and reused ids could form a loop.
+			if !seen[d.pid] && !slices.ContainsFunc(f.strangers, d.is) {
+				found, seen[d.pid] = append(found, d), true
+			}
 		}
 	}
-	found := children[f.self.pid]
-	delete(children, f.self.pid)
-	for i := 0; i < len(found); i++ {
-		pid := found[i].pid
-		found = append(found, children[pid]...)
-		delete(children, pid) // ids that were reused during the listing could form a loop
-	}
-	return slices.DeleteFunc(found, func(d descendant) bool { return d.exited && d.parent != f.self.pid })
+	return slices.DeleteFunc(found[1:], func(d descendant) bool { return d.exited && d.parent != f.self.pid })
 }
 
 // signal sends signals to the descendants that chosen selects, and returns those descendants.
@@ -221,9 +231,12 @@ func reap(exited func(pid int, status syscall.WaitStatus)) (left bool) {
 	}
 }
 
-// idsOf formats the PIDs for ps -p.
+// idsOf formats the PIDs for ps -p. Without any, the processes exist but could not be found.
 func idsOf(members []descendant) string {
 	const most = 10
+	if len(members) == 0 {
+		return "hidden in /proc"
+	}
 	var ids []string
 	for _, d := range members[:min(len(members), most)] {
 		ids = append(ids, strconv.Itoa(d.pid))

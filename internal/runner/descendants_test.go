@@ -93,3 +93,17 @@ func TestInnerWardenIsKilledLast(t *testing.T) {
 		t.Errorf("the warden did not see its job end: %v", err)
 	}
 }
+
+// A hidden process gets a signal only while the parent under which it was found still has it.
+func TestSignalToAHiddenProcess(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "sleep", "60")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	descendant{pid: cmd.Process.Pid, parent: os.Getppid(), hidden: true}.signal(syscall.SIGKILL)
+	descendant{pid: cmd.Process.Pid, parent: os.Getpid(), hidden: true}.signal(syscall.SIGTERM)
+	_ = cmd.Wait()
+	if got := cmd.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != syscall.SIGTERM {
+		t.Errorf("it died of %v", got)
+	}
+}

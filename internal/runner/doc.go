@@ -15,14 +15,16 @@
 // group as orphaned.
 //
 // The runner passes on signals that were sent to it alone (see relay and Witness). The warden
-// and the runner are subreapers, and find the job's processes in /proc (see family).
+// and the runner are subreapers, and find the job's processes in /proc (see family), or through
+// their parents if /proc hides them. The runner also reaps orphans, so it can be a container's PID 1.
 //
 // # Guarantees
 //
 // The command starts only after the lock was granted and the runner has joined the warden's
 // session. If the lock is not renewed, the whole job gets a SIGTERM and, after the stop timeout, a
 // SIGKILL. Both signals come before the holder deadline. The lock is released when the job is gone.
-// Daemons that the command started keep running, but only if the command exited on its own.
+// Processes that left the login session keep running, but only if the command exited on its own.
+// Unless they have closed the job's output, as daemons do, they are waited for, and then named.
 //
 // If the runner dies, the warden kills the job and then releases the lock. If the warden dies, the
 // kernel kills the command's own process (PDEATHSIG), and the runner inherits and kills the rest.
@@ -49,8 +51,8 @@
 //
 // # Goroutines
 //
-// The runner has four goroutines: to relay signals, read the witness's reports, wait for the
-// watchdog timer, and join the session. Run waits for all of them.
+// The runner has five goroutines: to relay signals, read the witness's reports, reap orphans, wait
+// for the watchdog timer, and join the session. Run waits for all of them.
 //
 // In the warden, the main goroutine makes all decisions and reaps the children. PDEATHSIG is tied
 // to its thread. Of the other goroutines:

@@ -45,11 +45,11 @@ var (
 	errTooLong    = errors.New("--hold-at-most has expired")
 	errWardenLate = errors.New("the lock was not renewed in time, because raftlock run was paused or the host too busy")
 	errNoRunner   = errors.New("raftlock run was killed")
-	errUnkillable = errors.New("the command's processes were killed, but have not ended")
+	errUnkillable = errors.New("some of the command's processes still run, because they hang in the kernel or belong to another user")
 )
 
 func unkillableError(left []descendant) error {
-	return fmt.Errorf("%w; inspect them with ps -o pid,user,stat,args -p %s", errUnkillable, idsOf(left))
+	return fmt.Errorf("%w (%s)", errUnkillable, idsOf(left))
 }
 
 // heldRun is one held lock and its job. Only the goroutine that runs warden.hold uses it.
@@ -120,7 +120,7 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 		return ExitSignal + int((<-h.early).(syscall.Signal)), nil
 	}
 	h.moveAlarm()
-	h.job, code, err = startJob(h.cfg.Command, h.environ(token))
+	h.job, code, err = startJob(&h.cfg, h.environ(token), h.runner)
 	return code, err
 }
 
@@ -187,7 +187,7 @@ func (h *heldRun) obey(o order) {
 		h.interruptedBy = o.Arrived
 	}
 	if o.Forward != 0 {
-		h.job.forward(o.Forward, o.SentToGroup)
+		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild)
 	}
 }
 
@@ -218,10 +218,10 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 		left := h.job.kill(h.mustEnd)
 		h.moveAlarm()
 		if late := now >= h.killAt+killTimeout; late && !h.lock.Valid() {
-			return 0, unkillableError(left)
+			return 0, fmt.Errorf("%w; they run without the lock", unkillableError(left))
 		} else if late && !h.unkillableReported {
 			h.unkillableReported = true
-			h.printMessage("%q: %v; the lock is kept", h.cfg.Lock, errUnkillable)
+			h.printMessage("%q: %v; the lock is kept", h.cfg.Lock, unkillableError(left))
 		}
 		if h.unkillableReported {
 			return checkInterval, nil
@@ -329,7 +329,40 @@ func (h *heldRun) leftoversGone() bool {
 		unreached := func(d descendant) bool { return (!h.job.inGroup(d) || d.ignores(by)) && !d.isWarden() }
 		h.job.signal(unreached, syscall.SIGTERM, syscall.SIGCONT)
 	}
-	return !h.endDaemons && now-h.endedAt >= daemonsAfter && !slices.ContainsFunc(h.job.members(), h.mustEnd)
+	if h.endDaemons || now-h.endedAt < daemonsAfter {
+		return false
+	}
+	left := h.job.members()
+	return !slices.ContainsFunc(left, h.mustEnd) && h.letGo(left)
+}
+
+// letGo reports whether the lock can be released although these processes, which have all left the
+// login session, still run. Those that have the job's output are waited for like other leftovers, but
+// never stopped. It names all that are not certainly daemons.
+func (h *heldRun) letGo(left []descendant) bool {
+	var writing, unknown []descendant
+	for _, d := range left {
+		switch has, err := d.hasOutput(); {
+		case d.exited && h.killAt == never:
+			return false // it may have forked; reap it and look again
+		case err != nil:
+			unknown = append(unknown, d)
+		case has:
+			writing = append(writing, d)
+		}
+	}
+	if len(writing) > 0 {
+		if h.killAt == never {
+			return false
+		}
+		h.printMessage("%q: processes that still have the command's output run on without the lock (%s); make the command wait for them, or redirect the output of a daemon",
+			h.cfg.Lock, idsOf(writing))
+	}
+	if len(unknown) > 0 || len(left) == 0 && h.job.reap() {
+		h.printMessage("%q: processes that this user cannot inspect run on without the lock (%s); unless they are daemons, make the command wait for them",
+			h.cfg.Lock, idsOf(unknown))
+	}
+	return true
 }
 
 // outcome returns the exit status and the error. If the command ended by itself, its own exit

@@ -103,16 +103,33 @@ func NameProcess(id int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	process, ok := readStat(strconv.Itoa(id))
-	if !ok {
-		return "", fmt.Errorf("cannot read /proc/%d/stat", id)
+	unique, err := incarnation(id)
+	if err != nil {
+		return "", err
 	}
 	host, err := os.Hostname()
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.Sum256([]byte(string(boot) + space + strconv.FormatUint(process.started, 10)))
+	sum := sha256.Sum256([]byte(string(boot) + space + strconv.FormatUint(unique, 10)))
 	return fmt.Sprintf("pid:%d@%s/%x", id, host, sum[:8]), nil
+}
+
+// incarnation returns a number that tells a process from others that had its PID: its start time or,
+// if /proc hides it, the inode of its pidfd. That inode is unique from Linux 6.9.
+func incarnation(id int) (uint64, error) {
+	if process, ok := readStat(strconv.Itoa(id)); ok {
+		return process.started, nil
+	}
+	if pidfd, err := unix.PidfdOpen(id, 0); err == nil {
+		defer unix.Close(pidfd)
+		var fs unix.Statfs_t
+		var file unix.Stat_t
+		if unix.Fstatfs(pidfd, &fs) == nil && fs.Type == unix.PID_FS_MAGIC && unix.Fstat(pidfd, &file) == nil {
+			return file.Ino, nil
+		}
+	}
+	return 0, fmt.Errorf("cannot read /proc/%d/stat", id)
 }
 
 // absolute returns a path that other processes can use, whatever their working directory.

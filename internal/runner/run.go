@@ -74,6 +74,10 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 		goroutines.Wait()
 	}()
 	goroutines.Go(func() { relay(ctx, signals, witness, w.line) })
+	exits := catch(syscall.SIGCHLD)
+	goroutines.Go(func() {
+		reapOrphans(ctx, exits, func(pid int) bool { return pid == w.process.Pid || witness.is(pid) })
+	})
 	late := make(chan struct{})
 	goroutines.Go(func() {
 		if _, err := w.alarm.Read(make([]byte, 8)); err == nil {
@@ -145,9 +149,10 @@ func takeOver(f *family, late <-chan struct{}) error {
 	}
 	var giveUp <-chan time.Time
 	for {
-		reap(func(int, syscall.WaitStatus) {})
+		// A child that cannot be found is one of the job's, unless there are strangers.
+		unseen := reap(func(int, syscall.WaitStatus) {}) && len(f.strangers) == 0
 		left := f.kill(everybody)
-		if len(left) == 0 {
+		if len(left) == 0 && !unseen {
 			return fmt.Errorf("%w; the command was killed, check for unfinished work", cause)
 		}
 		select {
@@ -155,7 +160,7 @@ func takeOver(f *family, late <-chan struct{}) error {
 		case <-late:
 			late, giveUp = nil, time.After(killTimeout)
 		case <-giveUp:
-			return unkillableError(left)
+			return fmt.Errorf("%w; %w; they run without the lock", cause, unkillableError(left))
 		}
 	}
 }

@@ -74,6 +74,8 @@ type Config struct {
 	// Linger is how long processes left behind by the command may keep running, with the lock held,
 	// before they are stopped.
 	Linger time.Duration
+	// SingleChild makes Run forward signals to the command alone, and not to its descendants.
+	SingleChild bool
 	// ConflictExit is the exit status if somebody else holds the lock.
 	ConflictExit int
 	// FailureExit is the exit status if the lock is lost, or cannot be acquired for any

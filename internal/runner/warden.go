@@ -25,6 +25,7 @@ const WardenCommand = "__warden"
 // warden is the state of the child process that holds the lock and runs the command.
 type warden struct {
 	*run
+	runner   int // its PID
 	line     *line
 	orders   chan order // closed when the runner is gone
 	alarm    int        // see wardenProcess.alarm
@@ -46,7 +47,7 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 	unix.CloseOnExec(lineFD)
 	unix.CloseOnExec(alarmFD)
 	w := &warden{
-		run: &run{}, line: newLine(os.NewFile(uintptr(lineFD), "runner")), orders: make(chan order), alarm: alarmFD,
+		run: &run{}, runner: runner, line: newLine(os.NewFile(uintptr(lineFD), "runner")), orders: make(chan order), alarm: alarmFD,
 		early: catch(ending...),
 	}
 	if err := w.line.Decode(&w.cfg); errors.Is(err, io.EOF) {

@@ -134,6 +134,16 @@ func (w *witness) saw(s syscall.Signal) time.Time {
 	return w.seen[s]
 }
 
+// is reports whether pid is the witness, and not a later process with its PID.
+func (w *witness) is(pid int) bool {
+	select {
+	case <-w.gone:
+		return false
+	default:
+		return pid == w.process.Pid
+	}
+}
+
 func (w *witness) dismiss() {
 	_ = w.process.Kill()
 	<-w.gone

@@ -1,0 +1,90 @@
+//go:build linux
+
+package runner
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// With the mount option hidepid, /proc hides the processes of other users, and also a user's own
+// processes that are not dumpable: programs with a file capability or a set-id bit, and ssh-agent.
+// Their parents still list them as children. The hidden child of a hidden process is found only when
+// its parent has exited, and this process has adopted it.
+
+// childrenOf returns the children of a process that /proc shows, including hidden children.
+func childrenOf(parent int) (pids []int) {
+	tasks := "/proc/" + strconv.Itoa(parent) + "/task/"
+	threads, _ := os.ReadDir(tasks)
+	for _, thread := range threads {
+		list, _ := os.ReadFile(tasks + thread.Name() + "/children")
+		for word := range strings.FieldsSeq(string(list)) {
+			if pid, err := strconv.Atoi(word); err == nil {
+				pids = append(pids, pid)
+			}
+		}
+	}
+	return pids
+}
+
+// addHidden adds the hidden children of parent to its visible ones.
+func (f *family) addHidden(parent int, visible []descendant) []descendant {
+	var pids []int
+	if procIsOurs() { // otherwise the ids in /proc mean nothing to system calls
+		pids = childrenOf(parent)
+	}
+	// The command is known even if the kernel lists no children.
+	if parent == f.self.pid && f.command != 0 && (procIsOurs() || len(visible) == 0) {
+		pids = append(pids, f.command)
+	}
+	all := visible
+	for _, pid := range pids {
+		if slices.ContainsFunc(all, func(d descendant) bool { return d.pid == pid }) {
+			continue
+		}
+		if d, ok := readStat(strconv.Itoa(pid)); ok && d.parent == parent { // it is newer than the listing
+			all = append(all, d)
+		} else if d, ok := f.describeHidden(pid, parent); ok {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// describeHidden returns what system calls tell about a hidden process. It returns false if the
+// process is gone.
+func (f *family) describeHidden(pid, parent int) (descendant, bool) {
+	d := descendant{pid: pid, parent: parent, group: -1, session: -1, hidden: true, ownChild: parent == f.self.pid}
+	group, err := unix.Getpgid(pid)
+	if err == unix.ESRCH {
+		return d, false
+	}
+	if group == f.group {
+		d.group = f.self.group
+	}
+	if session, _ := unix.Getsid(pid); session == f.session {
+		d.session = f.self.session
+	}
+	if pidfd, err := unix.PidfdOpen(pid, 0); err == nil {
+		d.exited = hasEnded(uintptr(pidfd))
+		_ = unix.Close(pidfd)
+	}
+	return d, true
+}
+
+// signalHidden is signal for a hidden process. Its start time is unknown, so its parent must confirm
+// that the PID was not reused. The PID of an own child is not reused before this process reaps it.
+func (d descendant) signalHidden(signals []syscall.Signal) {
+	process, _ := os.FindProcess(d.pid) // never fails on Linux; it opens a pidfd if it can
+	defer func() { _ = process.Release() }()
+	if d.ownChild || slices.Contains(childrenOf(d.parent), d.pid) {
+		for _, s := range signals {
+			_ = process.Signal(s)
+		}
+	}
+}

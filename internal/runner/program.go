@@ -1,0 +1,57 @@
+//go:build linux
+
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+)
+
+// execute runs a program with start. Like execvp(3), it gives a script without "#!" to the shell.
+func execute(program string, argv []string, start func(program string, argv []string) error) error {
+	err := start(program, argv)
+	if err == syscall.ENOEXEC {
+		err = start("/bin/sh", append([]string{"/bin/sh", program}, argv[1:]...))
+	}
+	return err
+}
+
+// lookup finds the program as a shell does, even if PATH is not set. It accepts a program
+// in the current directory if PATH includes that directory.
+func lookup(name string) (string, error) {
+	if _, given := os.LookupEnv("PATH"); !given {
+		_ = os.Setenv("PATH", "/usr/bin:/bin") // the default of execvp(3)
+		defer func() { _ = os.Unsetenv("PATH") }()
+	}
+	program, err := exec.LookPath(name)
+	if errors.Is(err, exec.ErrDot) {
+		err = nil
+	}
+	return program, err
+}
+
+// lookupError explains why lookup has failed.
+func lookupError(name string, err error) error {
+	next := "check the command's name and PATH"
+	switch {
+	case statusOf(err) == ExitNotRunnable:
+		next = "the command must be an executable file"
+	case strings.ContainsAny(name, " |&;<>$"):
+		next = fmt.Sprintf("to run a shell command line, write sh -c %q", name)
+	}
+	return fmt.Errorf("%s: %w; %s", name, errors.Unwrap(err), next) // an exec.Error repeats the name
+}
+
+// statusOf returns the exit status that shells use for a command that does not exist, or
+// that cannot be executed.
+func statusOf(err error) int {
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return ExitNotFound
+	}
+	return ExitNotRunnable
+}
