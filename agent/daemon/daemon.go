@@ -363,7 +363,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	}
 	core := []*part{
 		begin("agent", d.agent.Run),
-		begin("first election", d.electSoon),
+		begin("quick start", d.hurry),
 		begin("application socket", d.app.Run),
 		begin("administrator's socket", d.admin.Run),
 	}

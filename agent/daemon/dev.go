@@ -14,8 +14,9 @@ const (
 	devStill = time.Millisecond
 	// devLeave limits how long --dev announces its stop, which nobody hears.
 	devLeave = time.Millisecond
-	// devElectPoll is the interval between attempts of --dev to become the leader.
-	devElectPoll = 2 * time.Millisecond
+	// --dev hurries its start along at devHurryInterval. After devHurryMax, the usual timers take over.
+	devHurryInterval = 3 * time.Millisecond
+	devHurryMax      = 5 * time.Second
 	// testApplyTimeout lets --test outlast a disk that stalls. The only voter exits when a commit
 	// takes longer.
 	testApplyTimeout = time.Hour
@@ -33,15 +34,12 @@ func (d *Daemon) adaptToDev(cfg *agent.Config) {
 	}
 }
 
-// electSoon makes a --dev agent the leader without waiting for Raft's timeout. Like every part, it
-// returns only when ctx ends.
-func (d *Daemon) electSoon(ctx context.Context) error {
-	for began := time.Now(); d.opt.Dev && !d.agent.Leading() && time.Since(began) < d.opt.ElectionTimeout; {
-		if node := d.agent.Node(); node != nil {
-			_ = node.ElectIfAlone() // if it fails, Raft's timer starts the election
-		}
+// hurry lets a --dev agent grant locks without waiting for the timers that a real cluster needs. Like
+// every part, it returns only when ctx ends.
+func (d *Daemon) hurry(ctx context.Context) error {
+	for began := time.Now(); d.opt.Dev && time.Since(began) < devHurryMax && !d.agent.Raft().Hurry(); {
 		select {
-		case <-time.After(devElectPoll):
+		case <-time.After(devHurryInterval):
 		case <-ctx.Done():
 			return nil
 		}

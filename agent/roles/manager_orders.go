@@ -24,10 +24,7 @@ func (mgr *Manager) Order(o *linkpb.Order) *linkpb.OrderAnswer {
 	if refusal != "" {
 		return &linkpb.OrderAnswer{Detail: refusal}
 	}
-	select {
-	case mgr.wake <- struct{}{}:
-	default:
-	}
+	mgr.Hurry()
 	return &linkpb.OrderAnswer{Ok: true}
 }
 
