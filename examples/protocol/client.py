@@ -25,7 +25,7 @@ class Lock:
         self.session, self.id, self.name = session, id, name
         self.token = self.permit = 0
         self.frozen = math.inf  # the deadline at the time of a revocation
-        self.unlocked = self.revoked = self.asked = False
+        self.returned = self.unlocked = self.revoked = self.asked = False
         self.gone: LockError | None = None
 
     def valid(self) -> bool:
@@ -78,6 +78,7 @@ class Session:
                     lock.unlock()
                     raise
                 if lock.token:
+                    lock.returned = True
                     return lock
                 if lock.gone and lock.gone.args[0] != "AGAIN" and not lock.unlocked:  # 8
                     raise lock.gone
@@ -85,6 +86,10 @@ class Session:
 
     def close(self) -> None:
         with self.changed:
+            for lock in self.locks.values():
+                if not lock.returned:  # 7
+                    lock.token = 0
+                    lock.unlock()
             self.end(LockError("SESSION_ENDED", "the session was closed"))  # 9
             self.send(op="close")
 

@@ -26,8 +26,9 @@ import (
 
 func main() {
 	only := flag.String("run", "", "run only the scenarios whose name contains this `text`")
+	bin := flag.String("bin", "", "take raftlock-sidecar from this `directory`, and build nothing")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "Usage: go run ./tests/conformance [-run TEXT] -- DRIVER [ARGUMENT...]\nSee tests/conformance/README.md.")
+		fmt.Fprintln(os.Stderr, "Usage: go run ./tests/conformance [-run TEXT] [-bin DIRECTORY] -- DRIVER [ARGUMENT...]\nSee tests/conformance/README.md.")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -37,7 +38,7 @@ func main() {
 	}
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // clean up even if the output is a closed pipe
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	passed, err := conform(ctx, flag.Args(), *only)
+	passed, err := conform(ctx, flag.Args(), *only, *bin)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "conformance:", err)
@@ -48,8 +49,8 @@ func main() {
 	}
 }
 
-// conform builds the agent, starts a cluster, and runs the scenarios.
-func conform(ctx context.Context, command []string, only string) (passed bool, err error) {
+// conform starts a cluster, and runs the scenarios. If bin is empty, it builds the agent first.
+func conform(ctx context.Context, command []string, only, bin string) (passed bool, err error) {
 	chosen, err := choose(only)
 	if err != nil {
 		return false, err
@@ -57,19 +58,19 @@ func conform(ctx context.Context, command []string, only string) (passed bool, e
 	if _, err := exec.LookPath(command[0]); err != nil {
 		return false, err
 	}
-	module, err := exec.Command("go", "env", "GOMOD").Output()
-	if err != nil {
-		return false, fmt.Errorf("find the source of the agent: %w", err)
+	if bin == "" {
+		if bin, err = os.MkdirTemp("", "rl"); err != nil {
+			return false, err
+		}
+		defer os.RemoveAll(bin)
+		if err := build(bin); err != nil {
+			return false, err
+		}
 	}
-	bin, err := os.MkdirTemp("", "rl")
-	if err != nil {
+	if bin, err = filepath.Abs(bin); err != nil { // "." must not mean a search of PATH
 		return false, err
 	}
-	defer os.RemoveAll(bin)
-	fmt.Println("Building and starting three agents.")
-	if err := devagent.Programs(filepath.Dir(string(module)), bin); err != nil {
-		return false, err
-	}
+	fmt.Println("Starting three agents.")
 	c, err := startCluster(ctx, bin)
 	if err != nil {
 		return false, err
@@ -77,6 +78,15 @@ func conform(ctx context.Context, command []string, only string) (passed bool, e
 	defer c.stop()
 	passed = runAll(ctx, os.Stdout, c, command, chosen)
 	return passed, context.Cause(ctx)
+}
+
+func build(bin string) error {
+	module, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		return fmt.Errorf("find the source of the agent, or give -bin: %w", err)
+	}
+	fmt.Println("Building the agent.")
+	return devagent.Programs(filepath.Dir(string(module)), bin)
 }
 
 // choose returns the scenarios whose name contains text.

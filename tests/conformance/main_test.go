@@ -97,7 +97,9 @@ func pageDriver(t testing.TB, dir string) []string {
 	return []string{"env", "PYTHONPATH=" + dir, python, "-B", "testdata/page_driver.py"}
 }
 
-func newCluster(t testing.TB) *cluster {
+func newCluster(t testing.TB) *cluster { return newClusterOf(t, bin) }
+
+func newClusterOf(t testing.TB, bin string) *cluster {
 	c, err := startCluster(t.Context(), bin)
 	if err != nil {
 		t.Fatal(err)

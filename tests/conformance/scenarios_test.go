@@ -16,14 +16,45 @@ import (
 func TestOurClientsPass(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
-	for _, client := range []string{"page", "node", "java"} {
+	clientsPass(t, bin, "page", "node", "java")
+}
+
+func TestOurClientsPassWithAgentsOfTheThirdRelease(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	released, err := devagent.Released(root, "44f275b2") // 0.3.0
+	if err != nil {
+		t.Fatal(err)
+	}
+	clientsPass(t, released, "node", "java")
+}
+
+func clientsPass(t *testing.T, bin string, clients ...string) {
+	for _, client := range clients {
 		t.Run(client, func(t *testing.T) {
 			command := driverOf(t, client)
 			var out strings.Builder
-			if !runAll(t.Context(), &out, newCluster(t), command, scenarios) {
-				t.Errorf("the client failed:\n%s", &out)
+			if !runAll(t.Context(), &out, newClusterOf(t, bin), command, scenarios) || strings.Contains(out.String(), "does not know") {
+				t.Errorf("the client failed, or its driver lacks a command:\n%s", &out)
 			}
 		})
+	}
+}
+
+// A driver that was written before a command existed still passes.
+func TestUnknownCommandsAreSkipped(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	c := newCluster(t)
+	chosen, err := choose("permits")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, driver := range []string{"read line; echo ok", "read line; echo failed", "read line; exit 1"} {
+		var out strings.Builder
+		if !runAll(t.Context(), &out, c, []string{"sh", "-c", driver}, chosen) || !strings.HasPrefix(out.String(), "skip permits") {
+			t.Errorf("with the driver %q:\n%s", driver, &out)
+		}
 	}
 }
 
@@ -59,6 +90,7 @@ var omissions = []omission{
 	{dutyToken, "token in unlock", "minimum time", `id=self.id, token=self.token`, `id=self.id`},
 	{dutyToken, "token in hello", "broken connection", `"token": x.token`, `"token": 0`},
 	{dutyToken, "ignore held", "abandoned wait", `op == "held" and not lock.unlocked`, `op == "held"`},
+	{dutyToken, "cancel before close", "unused grant", `if not lock.returned:`, `if False:`},
 	{dutyGone, "again", "lost request", `lock.gone.args[0] != "AGAIN" and `, ``},
 	{dutyGone, "gone", "gone", `elif lock and op == "gone":`, `elif lock and op == "gone" and (lock.unlocked or not lock.token):`},
 	{dutyGone, "bye", "bye", `self.end(LockError(m["reason"], m.get("message", "")))`, `pass`},
@@ -67,6 +99,10 @@ var omissions = []omission{
 	{dutyFork, "child holds nothing", "fork", `os.register_at_fork(after_in_child=self.forked)`, `pass`},
 	{dutyFork, "close the copy", "fork", `self.socket.close()`, `pass`},
 	{dutyFork, "no shutdown", "fork", `self.socket.close()`, `self.socket.shutdown(socket.SHUT_RDWR)`},
+	{noDuty, "try", "try", `, **(options or {})`, ``},
+	{noDuty, "shared", "shared", `, **(options or {})`, ``},
+	{noDuty, "permit's number", "permits", `m.get("permit", 0)`, `0`},
+	{noDuty, "asked", "asked", `lock.asked = True`, `lock.asked = True; lock.unlock()`},
 }
 
 // apply writes the changed client into a new directory, and returns that.
@@ -116,10 +152,14 @@ func TestOmittedDutiesAreNamed(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				want := fmt.Sprintf("breaks %s of", o.duty)
+				if o.duty == noDuty {
+					want = "FAIL " + o.scenario
+				}
 				var out strings.Builder
 				// On a busy host, a scenario can miss the moment at which the fault shows.
 				for range 5 {
-					if !runAll(t.Context(), &out, c, command, chosen) && strings.Contains(out.String(), fmt.Sprintf("breaks %s of", o.duty)) {
+					if !runAll(t.Context(), &out, c, command, chosen) && strings.Contains(out.String(), want) {
 						return
 					}
 				}
