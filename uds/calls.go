@@ -93,11 +93,13 @@ func (l *calls) leave(uid uint32) {
 	}
 }
 
+const reasonRateLimited = "RATE_LIMITED"
+
 // rateLimited returns a RATE_LIMITED error in the API's format, so that an SDK knows that the request
 // was not applied.
 func rateLimited(why error) error {
 	st := status.New(codes.ResourceExhausted, why.Error())
-	if detailed, err := st.WithDetails(&errdetails.ErrorInfo{Reason: "RATE_LIMITED", Domain: "raftlock", Metadata: map[string]string{"applied": "no"}}); err == nil {
+	if detailed, err := st.WithDetails(&errdetails.ErrorInfo{Reason: reasonRateLimited, Domain: "raftlock", Metadata: map[string]string{"applied": "no"}}); err == nil {
 		st = detailed
 	}
 	return st.Err()

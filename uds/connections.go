@@ -29,6 +29,9 @@ type connections struct {
 	mu    sync.Mutex
 	open  map[*conn]struct{}
 	users map[uint32]int
+	// named is the last result of culprit.
+	named   string
+	namedAt time.Time
 }
 
 func newConnections(most int) *connections {
@@ -60,11 +63,12 @@ func (l *connections) admit(c *conn) (replaced *conn, err error) {
 	switch {
 	case l.users[uid] >= l.userMax:
 		if replaced = l.longestIdle(func(other *conn) bool { return other.peer.UID == uid }); replaced == nil {
-			return nil, fmt.Errorf("%w: %d are in use, which is the limit for one user; share one client within each process", errFullUser, l.userMax)
+			return nil, fmt.Errorf("%w: %s has %d, which is the limit; %s; share one client within each process, and close those that are not needed",
+				errFullUser, c.peer.Identity(), l.userMax, l.culprit())
 		}
 	case len(l.open) >= most:
 		if replaced = l.longestIdle(func(*conn) bool { return true }); replaced == nil {
-			return nil, fmt.Errorf("%w: %d are in use, which is the limit; more open files (LimitNOFILE) allow up to %d", errFull, len(l.open), ConnectionsDefault)
+			return nil, fmt.Errorf("%w: %d are in use, which is the limit; %s; more open files (LimitNOFILE) allow up to %d", errFull, len(l.open), l.culprit(), ConnectionsDefault)
 		}
 	}
 	if replaced != nil {

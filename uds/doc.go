@@ -17,6 +17,9 @@
 //     for each user. At a limit, a new connection replaces an idle one. A connection on
 //     which the client sends nothing is closed after some seconds, and so is a gRPC
 //     connection of a process that is stopped (SIGSTOP).
+//   - A client that is refused at a limit, or for lack of descriptors, is told why in its own
+//     protocol, and which program has the most connections. In a flood of refused connections
+//     that send nothing, it may only find its connection closed.
 //   - The memory of one user's unfinished requests and unread answers is limited: see
 //     [limit.Memory]. At the limit, the server refuses new gRPC calls. HTTP handlers
 //     refuse by themselves, with [limit.Full].
@@ -41,7 +44,7 @@
 // # Goroutines
 //
 // [Server.Run] starts them all and waits for them: one that accepts connections, one
-// that is notified of exits, one for each connection that has sent nothing yet or uses JSON lines,
-// and those of grpc-go and net/http with their handlers. Listen, [Peer.Watch] and
+// that is notified of exits, one for each connection that has sent nothing yet, is being refused
+// or uses JSON lines, and those of grpc-go and net/http with their handlers. Listen, [Peer.Watch] and
 // [Kernel] start none: ten thousand watched processes cost descriptors, not threads.
 package uds

@@ -22,6 +22,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/reflection"
+
+	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 // The server pings its clients, because the kernel reports that a process died, but
@@ -202,14 +204,22 @@ func (s *Server) Run(ctx context.Context) error {
 	running.Go(func() { _ = s.http.Serve(forHTTP) })
 	s.log.Info("serving", "socket", s.Addr(), "kernel", s.config.Kernel)
 
-	err = s.accept(ctx, func(n net.Conn) error {
+	refused := undecided.New(refusalsMax)
+	err = s.accept(ctx, func(n net.Conn) {
 		c, err := s.identify(n, watching)
 		if err == nil {
 			routing.Go(func() { s.route(silent, c, watching) })
+			return
 		}
-		return err
+		s.logNotServed(err)
+		refused.Add(n)
+		routing.Go(func() {
+			refuse(n, err, refusalTimeout)
+			refused.Remove(n)
+		})
 	})
 	cancel()
+	refused.Close()
 	s.answerLast(&running)
 	endSilent()
 	s.stopServing()
@@ -283,18 +293,21 @@ func (s *Server) countHTTP(_ net.Conn, state http.ConnState) {
 	}
 }
 
-// accept takes connections until ctx ends or the listener fails. It closes a connection if serve
-// returns an error for it.
-func (s *Server) accept(ctx context.Context, serve func(net.Conn) error) error {
+// accept hands connections to serve until ctx ends or the listener fails.
+func (s *Server) accept(ctx context.Context, serve func(net.Conn)) error {
+	var reserve spare
+	defer reserve.free()
 	for {
+		reserve.keep()
 		n, err := s.listener.Accept()
 		switch {
 		case ctx.Err() != nil && err != nil:
 			return nil
 		case outOfResources(err):
 			// Retry after a pause: connections that end meanwhile free descriptors and memory.
+			err = s.connections.shortage(err)
 			s.logNotServed(err)
-			if !wait(ctx, acceptPause) {
+			if !reserve.refuseNext(s.listener, err) && !wait(ctx, acceptPause) {
 				return nil
 			}
 			continue
@@ -302,10 +315,7 @@ func (s *Server) accept(ctx context.Context, serve func(net.Conn) error) error {
 			return fmt.Errorf("accept at %s: %w", s.Addr(), err)
 		}
 		s.accepted = time.Now()
-		if err := serve(n); err != nil {
-			_ = n.Close()
-			s.logNotServed(err)
-		}
+		serve(n)
 	}
 }
 
@@ -316,6 +326,9 @@ func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 		return nil, err
 	}
 	peer, err := s.config.Kernel.peerOf(u, watching)
+	if outOfResources(err) {
+		err = s.connections.shortage(err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -324,7 +337,7 @@ func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 	if err := s.connections.add(c); err != nil {
 		c.answered()
 		peer.release()
-		return nil, fmt.Errorf("refuse pid %d of %s: %w", peer.PID, peer.Identity(), err)
+		return nil, fmt.Errorf("pid %d is refused: %w", peer.PID, err)
 	}
 	return c, nil
 }

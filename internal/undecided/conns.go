@@ -1,5 +1,6 @@
 // Package undecided limits the number of connections that have not completed their handshake or
-// authentication. The peer, gossip and metrics ports use it.
+// authentication. The peer, gossip and metrics ports use it, and so do the Unix sockets for the
+// connections that they refuse.
 package undecided
 
 import (

@@ -28,7 +28,7 @@ var table = []row{
 		"the state machine is pure; it knows the log's messages and nothing else"},
 	{[]string{"lease/..."}, []string{"lease/...", "fsm/command"},
 		"leases know no Raft, no network and no state machine"},
-	{[]string{"uds/..."}, []string{"uds/...", "api/...", "internal/page", "internal/typed"},
+	{[]string{"uds/..."}, []string{"uds/...", "api/...", "internal/page", "internal/typed", "internal/undecided"},
 		"edges do not know each other: agent introduces them"},
 	{[]string{"link/..."}, []string{"link/...", "fsm/command", "api/...", "internal/undecided"},
 		"edges do not know each other; frames carry commands as they are (docs/decisions/0003)"},
