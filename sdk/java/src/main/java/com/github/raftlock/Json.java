@@ -2,19 +2,14 @@ package com.github.raftlock;
 
 import static java.util.stream.Collectors.joining;
 
+import java.io.IOException;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 
-/** As much of JSON as the protocol needs. */
-final class Json {
-  private final String text;
-  private int at;
-
-  private Json(String text) {
-    this.text = text;
-  }
-
+/** As much of JSON as the agent's answers need. An instance is a decoded object. */
+record Json(Map<String, Object> fields) {
   /** Encodes maps, lists, strings, numbers and booleans. */
   static String encode(Object value) {
     if (value instanceof Map<?, ?> map) {
@@ -33,46 +28,86 @@ final class Json {
     return value.toString();
   }
 
-  /** Returns the fields of an object as texts, without nested ones; none if the line is cut off. */
-  static Map<String, String> decode(String line) {
-    Json json = new Json(line);
-    Map<String, String> fields = new HashMap<>();
+  /** Decodes an object. Numbers and booleans stay texts, and null counts as absent. */
+  static Json decode(String text) throws IOException {
     try {
-      while (line.charAt(json.at) != '}') {
-        fields.put(json.next(), json.next());
-      }
-      return fields;
-    } catch (IndexOutOfBoundsException cutOff) {
-      return Map.of();
+      return (Json) new Parser(text).value();
+    } catch (IndexOutOfBoundsException | ClassCastException | NumberFormatException e) {
+      throw new IOException(String.format("expected a JSON object, got \"%.60s\"", text));
     }
   }
 
-  // Skips a delimiter, and reads up to the next one that is outside strings and brackets.
-  private String next() {
-    StringBuilder value = new StringBuilder();
-    boolean quoted = false;
-    for (int depth = 0; ; ) {
-      char c = text.charAt(++at);
-      if (c == '"') {
-        quoted = !quoted;
-      } else if (quoted) {
-        value.append(c == '\\' ? unescape() : c);
-      } else if (depth == 0 && ":,}".indexOf(c) >= 0) {
-        return value.toString();
-      } else if ("{[]}".indexOf(c) >= 0) {
-        depth += c == '{' || c == '[' ? 1 : -1;
-      } else if (c > ' ') {
-        value.append(c);
-      }
-    }
+  String text(String field, String otherwise) {
+    return fields.get(field) instanceof String text ? text : otherwise;
   }
 
-  private char unescape() {
-    char c = text.charAt(++at);
-    if (c != 'u') {
-      return "\"\\/\b\f\n\r\t".charAt("\"\\/bfnrt".indexOf(c));
+  long number(String field) {
+    return (long) Double.parseDouble(text(field, "0"));
+  }
+
+  Json object(String field) {
+    return fields.get(field) instanceof Json object ? object : new Json(Map.of());
+  }
+
+  List<Json> objects(String field) {
+    List<?> list = fields.get(field) instanceof List<?> found ? found : List.of();
+    return list.stream().map(Json.class::cast).toList();
+  }
+
+  private static final class Parser {
+    private static final Object NULL = new Object();
+
+    private final String text;
+    private int at;
+
+    Parser(String text) {
+      this.text = text;
     }
-    at += 4;
-    return (char) Integer.parseInt(text, at - 3, at + 1, 16);
+
+    Object value() {
+      if (take('{')) {
+        Map<String, Object> fields = new HashMap<>();
+        while (!take('}')) {
+          fields.put((String) value(), value());
+        }
+        return new Json(fields);
+      } else if (take('[')) {
+        List<Object> list = new ArrayList<>();
+        while (!take(']')) {
+          list.add(value());
+        }
+        return list;
+      } else if (take('"')) {
+        StringBuilder string = new StringBuilder();
+        for (char c = text.charAt(at++); c != '"'; c = text.charAt(at++)) {
+          string.append(c == '\\' ? unescape() : c);
+        }
+        return string.toString();
+      }
+      int start = at++;
+      while (",]} \t\r\n".indexOf(text.charAt(at)) < 0) {
+        at++;
+      }
+      return text.startsWith("null", start) ? NULL : text.substring(start, at);
+    }
+
+    // Skips white space and separators, and then the wanted character if it is next.
+    private boolean take(char wanted) {
+      while (",: \t\r\n".indexOf(text.charAt(at)) >= 0) {
+        at++;
+      }
+      boolean found = text.charAt(at) == wanted;
+      at += found ? 1 : 0;
+      return found;
+    }
+
+    private char unescape() {
+      char c = text.charAt(at++);
+      if (c != 'u') {
+        return "\"\\/\b\f\n\r\t".charAt("\"\\/bfnrt".indexOf(c));
+      }
+      at += 4;
+      return (char) Integer.parseInt(text, at - 4, at, 16);
+    }
   }
 }

@@ -6,11 +6,16 @@ import java.util.Map;
 
 /** How to take a lock. Each method changes this object and returns it. The agent checks values. */
 public final class LockOptions {
-  private static final Duration LONGEST = Duration.ofDays(36_500);
+  static final Duration LONGEST = Duration.ofDays(36_500);
 
   final Map<String, Object> fields = new HashMap<>();
   long timeoutMs; // 0: the default
-  long holdAtMostMs = LONGEST.toMillis();
+  long holdAtMostMs; // 0: no limit
+  long holdAtLeastMs;
+  String traceparent;
+
+  /** Creates options for an exclusive lock without time limits. */
+  public LockOptions() {}
 
   /** Ends the wait with the reason TIMEOUT. Default: none for lock, 5 s for tryLock. */
   public LockOptions timeout(Duration timeout) {
@@ -33,9 +38,12 @@ public final class LockOptions {
     return with("priority", priority);
   }
 
-  /** The lock stays taken for this long, even if it is closed or the process dies. */
+  /**
+   * The lock stays taken for this long, even if it is closed or the process dies: 366 days at most.
+   */
   public LockOptions holdAtLeast(Duration time) {
-    return with("hold_at_least_ms", millis("holdAtLeast", time, 0, LONGEST));
+    holdAtLeastMs = millis("holdAtLeast", time, 0, LONGEST);
+    return with("hold_at_least_ms", holdAtLeastMs);
   }
 
   /** The lock is lost and released after this long, so that a job that hangs blocks nobody. */
@@ -44,14 +52,27 @@ public final class LockOptions {
     return this;
   }
 
-  /** Shown with the holder. */
+  /** Shown with the holder. Null means none. */
   public LockOptions metadata(Map<String, String> metadata) {
-    return with("metadata", Map.copyOf(metadata));
+    return with("metadata", metadata == null ? Map.of() : Map.copyOf(metadata));
   }
 
-  /** The W3C trace context. */
+  /** The W3C trace context, in place of OpenTelemetry's current span. Null means none. */
   public LockOptions traceparent(String traceparent) {
-    return with("traceparent", traceparent);
+    String rule = "traceparent must have at most 512 characters";
+    require(traceparent == null || traceparent.length() <= 512, rule, traceparent);
+    this.traceparent = traceparent;
+    return this;
+  }
+
+  LockOptions copy() {
+    LockOptions copy = new LockOptions();
+    copy.fields.putAll(fields);
+    copy.timeoutMs = timeoutMs;
+    copy.holdAtMostMs = holdAtMostMs;
+    copy.holdAtLeastMs = holdAtLeastMs;
+    copy.traceparent = traceparent;
+    return copy;
   }
 
   private LockOptions with(String field, Object value) {

@@ -1,334 +1,481 @@
 package com.github.raftlock;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
-import java.io.BufferedReader;
-import java.io.File;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.net.BindException;
-import java.net.UnixDomainSocketAddress;
-import java.nio.ByteBuffer;
-import java.nio.channels.Channels;
-import java.nio.channels.SocketChannel;
+import java.nio.file.InvalidPathException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * The client's side of docs/protocol.md; "duty" refers to the list on that page. It opens a session
- * when a lock is wanted, resumes it after a break, and replaces it when it ends. Three daemon
- * threads read, write and keep time, until the client is closed.
+ * when a lock is wanted, resumes it after a break, replaces it when it ends, and closes it when it
+ * is idle. One daemon thread reads, writes and keeps time while there is a session. Callers do not
+ * write themselves, because an interrupt could close the channel (duty 9).
+ *
+ * <p>An error such as a full heap can stop any method halfway. So a request stays in one of the two
+ * collections until it has ended, and {@link #recover} rebuilds the rest by resuming.
  */
 final class Session {
   /** How long to wait for an answer that needs no queue. An election takes less. */
   static final long PATIENCE_MS = 5000;
 
+  /** A session without locks or waits is closed after this time. */
+  static final long IDLE_MS = 3000;
+
   static final System.Logger LOG = System.getLogger("com.github.raftlock");
+  static final String NOT_AN_AGENT =
+      "the server on the socket is not a RaftLock agent of 0.3.0 or later";
+
   private static final int MAX_LOCKS = 4096;
-  private static final Set<String> LOCK_OPS = Set.of("held", "asked", "revoked", "gone");
-  private static final String HOST_SOCKET = "/run/raftlock.sock";
-  private static final String POD_SOCKET = "/run/raftlock/raftlock.sock";
+  private static final long MAX_SLEEP_MS = 1000; // timers stand still during a suspend
+  private static final long RECOVERY_PAUSE_MS = 100;
+  private static final int RECOVERY_BYTES = 256 << 10;
+  private static final String NO_ANSWER = "the agent has not answered";
+  private static final AtomicLong THREADS = new AtomicLong();
+
+  final String socket; // empty: the default
+  final Clock clock;
 
   /** Why the agent cannot serve us now, or empty if it can. */
-  volatile String trouble = "the agent has not answered";
+  volatile String trouble = NO_ANSWER;
 
-  private final String socket; // empty: the default
+  /** The session's public id, or empty if the agent does not tell it. */
+  volatile String id = "";
+
+  /** The error from which the session has yet to recover, or null. */
+  volatile Throwable failure;
+
+  volatile boolean closed;
+
   private final long ttlMs;
-  private final Thread reader = daemon(() -> runOrStop(this::connect));
-  // Callers do not write themselves, because an interrupt would close the channel (duty 9).
-  private final ExecutorService writer = Executors.newSingleThreadExecutor(Session::daemon);
   private final Map<Long, Lock> locks = new LinkedHashMap<>();
   private final Set<Lock> unsent = new LinkedHashSet<>();
-  private SocketChannel channel;
+  private Thread thread;
+  private Connection connection;
   private String key;
+  private long protocol;
   private long lastId;
   private long until;
   private long nextPing;
+  private long nextConnect;
+  private long lastUse;
+  private long hangUpAt; // 0 until close is sent
   private boolean opened; // the session was welcomed
-  private boolean ready; // this connection was welcomed
-  private boolean closed;
+  private boolean ready; // this connection was welcomed, and takes requests
+  private boolean pinned; // the application asked for the session, so it is never idle
 
-  Session(String socket, long ttlMs) {
+  Session(String socket, long ttlMs, Clock clock) {
     this.socket = socket;
     this.ttlMs = ttlMs;
-    reader.start();
-    daemon(() -> runOrStop(this::keepTime)).start();
+    this.clock = clock;
   }
 
+  /** Queues a request. One without a name only waits for the session, and ends with OK. */
   synchronized void ask(Lock lock) {
     if (closed) {
       lock.end("CLOSED", "the client was closed");
-    } else if (ready && lock.name.isEmpty()) {
-      lock.end("OK", ""); // it only waited for the session
     } else if (locks.size() + unsent.size() >= MAX_LOCKS) {
       lock.end("LIMIT", "a client can hold or wait for at most " + MAX_LOCKS + " locks");
-    } else if (ready) {
-      lock.id = ++lastId;
-      lock.unlockSent = false;
-      locks.put(lock.id, lock);
-      lock.fields.put("id", lock.id);
-      send(lock.fields);
     } else {
       unsent.add(lock);
-      notifyAll();
+      if (thread == null || !thread.isAlive()) {
+        thread = daemon("session", this::run);
+        thread.start();
+      }
+      wake();
     }
   }
 
-  /** Ends a wait. Returns false if the lock was granted first. */
-  synchronized boolean giveUp(Lock lock, String reason, String what) {
-    if (lock.token == 0) {
-      release(lock, reason, trouble.isEmpty() ? what : what + ": " + trouble);
+  /**
+   * Gives a granted lock to the caller, and reports whether its wait is over. Until then the
+   * request can be cancelled without its minimum time (duty 7).
+   */
+  synchronized boolean claim(Lock lock) {
+    if (lock.offer != 0 && lock.endReason == null && !lock.unlocked && failure == null) {
+      long now = clock.millis();
+      if (now < Math.min(deadline(), lock.frozen)) {
+        lock.begin(now);
+      } else {
+        unlock(lock); // too late to be safe: ask again when it is gone (duty 4)
+      }
+      if (lock.limit - now < MAX_SLEEP_MS) {
+        wake();
+      }
     }
-    return lock.token == 0;
+    return lock.token != 0 || lock.endReason != null;
+  }
+
+  /** Ends a wait. */
+  synchronized void giveUp(Lock lock, String reason, String what) {
+    lock.end(reason, trouble.isEmpty() ? what : what + ": " + trouble);
+    unsent.remove(lock);
+    unlock(lock);
   }
 
   /** Ends a hold. Returns false if it was lost first. */
-  synchronized boolean closeHold(Lock hold) {
-    if (remainingMs(hold) > 0) {
-      release(hold, "RELEASED", "it was closed");
+  synchronized boolean release(Lock hold) {
+    if (isValid(hold)) {
+      hold.end("RELEASED", "it was closed");
     }
+    unlock(hold);
     return hold.endReason.equals("RELEASED");
   }
 
-  /** Returns how long a hold is still safe. One whose deadline has passed is lost (duties 3, 4). */
-  synchronized long remainingMs(Lock hold) {
-    long now = Clock.millis();
-    long remaining = Math.min(until, hold.limit) - now;
-    if (remaining <= 0) {
-      String late = "it was not renewed within the TTL of " + ttlMs + " ms";
-      release(hold, "LOST", now < hold.limit ? late : hold.limitCause);
+  synchronized boolean isValid(Lock hold) {
+    if (failure != null) {
+      hold.end("LOST", "the client met " + failure);
+    } else {
+      expire(hold, clock.millis());
     }
-    return hold.endReason == null ? remaining : 0;
+    return hold.endReason == null;
   }
 
-  /** Ends all holds and waits for good. Returns the thread that ends with the agent's answer. */
-  synchronized Thread stop(String why) {
+  /**
+   * Ends all holds and waits for good. Returns the thread that still talks to the agent, if any.
+   */
+  synchronized Thread close() {
     closed = true;
-    end("CLOSED", why); // before the agent can release anything (duty 9)
-    send(Map.of("op", "close"));
-    channel = null;
-    writer.shutdown();
-    notifyAll();
-    return reader;
-  }
-
-  private void connect() throws InterruptedException {
-    while (awaitDemand()) {
-      boolean inPod = !new File(HOST_SOCKET).exists() && new File(POD_SOCKET).exists();
-      String path = socket.isEmpty() ? (inPod ? POD_SOCKET : HOST_SOCKET) : socket;
-      boolean denied = false;
-      try (SocketChannel connection = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
-        runOrStop(() -> read(connection)); // a failure loses all holds before the close (duty 9)
-      } catch (IOException e) {
-        trouble = "cannot reach the agent at " + path + ": " + e.getMessage();
-        denied = e instanceof BindException; // this is how Java reports EACCES
+    unsent.forEach(lock -> lock.end("CLOSED", "the client was closed"));
+    for (Lock lock : locks.values()) {
+      lock.end("CLOSED", "the client was closed"); // before the agent releases it (duty 9)
+      if (lock.token == 0) {
+        unlock(lock); // duty 7
       }
-      pauseAfterBreak(denied);
+    }
+    unsent.clear();
+    wake();
+    return thread;
+  }
+
+  /** Gives up a request whose caller met an error. It needs no memory. */
+  synchronized void abandon(Lock lock, Throwable error) {
+    lock.unlocked = true;
+    failure = failure == null ? error : failure;
+    wake();
+  }
+
+  synchronized void wake() {
+    notifyAll();
+    if (connection != null) {
+      connection.wake();
     }
   }
 
-  private void read(SocketChannel connection) throws IOException {
-    BufferedReader lines = new BufferedReader(Channels.newReader(connection, UTF_8));
-    for (boolean open = hello(connection); open; ) {
-      String line = lines.readLine();
-      open = line != null && receive(line);
+  private void run() {
+    while (true) {
+      try {
+        Connection current;
+        long sleepMs;
+        synchronized (this) {
+          Thread.interrupted(); // only close and idleness end this thread
+          if (failure != null) {
+            wait(RECOVERY_PAUSE_MS);
+            recover();
+          }
+          sleepMs = step();
+          current = connection;
+          if (sleepMs == 0) {
+            thread = null;
+            return;
+          } else if (current == null) {
+            wait(sleepMs);
+            continue;
+          }
+        }
+        current.await(sleepMs);
+      } catch (InterruptedException ignored) {
+        // See above.
+      } catch (Throwable e) { // the heap may be full, so nothing here needs memory
+        synchronized (this) {
+          failure = failure == null ? e : failure;
+        }
+      }
     }
   }
 
-  private synchronized boolean awaitDemand() throws InterruptedException {
-    while (!closed && !opened && unsent.isEmpty()) {
-      wait();
+  // Loses all holds, and hangs up (duty 9). The next hello settles every id with the agent.
+  private void recover() {
+    // A class that is first used while the heap is full, as the logger's may be, stays broken.
+    byte[] room = new byte[RECOVERY_BYTES];
+    Throwable cause = failure;
+    for (Lock lock : locks.values()) {
+      if (lock.token != 0) {
+        lock.end("LOST", "the client met " + cause);
+      }
+      // Work that counts on holdAtMost, such as a task of ShedLock, cannot be stopped. Its lock
+      // stays taken as if the client hung.
+      lock.unlocked |= lock.token == 0 || lock.limit == Long.MAX_VALUE;
+      lock.frozen = Math.min(lock.frozen, deadline());
     }
-    return !closed;
+    unsent.removeIf(lock -> lock.id != 0 || lock.unlocked);
+    hangUp("the client met " + cause);
+    Event.run(() -> LOG.log(Level.WARNING, "the client met an error, and connects again", cause));
+    failure = null;
   }
 
-  private synchronized void pauseAfterBreak(boolean denied) throws InterruptedException {
-    if (denied && !opened) {
-      end("DENIED", trouble);
+  // Does all that is due. Returns how long to sleep, or 0 if the thread is not needed any more.
+  private long step() {
+    if (connection != null) {
+      read();
     }
-    channel = null;
-    ready = false;
-    wait(closed ? 1 : 10 + (long) (Math.random() * Math.min(240, ttlMs / 9)));
+    long now = clock.millis();
+    lastUse = pinned || !locks.isEmpty() || !unsent.isEmpty() ? now : lastUse;
+    boolean unwanted = connection == null && !opened && unsent.isEmpty();
+    boolean ending = closed || unwanted || now - lastUse >= IDLE_MS;
+    if (connection == null && (ending ? opened : now >= nextConnect)) {
+      connect();
+    }
+    if (ending && connection != null && hangUpAt == 0) {
+      connection.send(Map.of("op", "close"));
+      hangUpAt = now + PATIENCE_MS;
+      ready = false;
+    }
+    if (hangUpAt != 0 && now >= hangUpAt) {
+      hangUp(NO_ANSWER);
+    }
+    if (ending && connection == null) {
+      end("CLOSED", "the client was closed");
+      return 0;
+    }
+    long next = Math.min(now + MAX_SLEEP_MS, connection == null ? nextConnect : ping(now));
+    for (Lock lock : locks.values()) {
+      next = Math.min(next, expire(lock, now));
+      sendChange(lock, now);
+    }
+    while (ready && !unsent.isEmpty()) {
+      sendRequest(unsent.iterator().next());
+    }
+    if (connection != null) {
+      connection.flush();
+    }
+    return Math.max(next - now, 1);
   }
 
-  // Duties 1 and 6. Returns false if the client was closed meanwhile.
-  private synchronized boolean hello(SocketChannel connection) {
+  // Duties 1 and 6.
+  private void connect() {
+    String path = Connection.path(socket);
+    try {
+      connection = new Connection(path);
+    } catch (IOException | InvalidPathException e) {
+      hangUp("cannot reach the agent at " + path + ": " + e.getMessage());
+      if (e instanceof BindException && !opened) { // this is how Java reports EACCES
+        end("DENIED", trouble);
+      }
+      return;
+    }
     if (!opened) {
       key = UUID.randomUUID().toString();
       lastId = 0;
     }
     List<Object> list = new ArrayList<>();
-    locks.forEach((id, lock) -> list.add(Map.of("id", id, "name", lock.name, "token", lock.token)));
-    Map<String, Object> hello = new LinkedHashMap<>(Map.of("op", "hello", "id", ++lastId));
-    hello.putAll(Map.of("key", key, "locks", list));
-    hello.putAll(Map.of("ttl_ms", ttlMs, "now", Clock.millis() - Clock.STEP_MS, "until", until));
-    channel = closed ? null : connection;
-    send(hello);
-    locks.values().stream().filter(lock -> lock.unlockSent).forEach(this::unlock);
-    return !closed;
+    for (Lock lock : locks.values()) {
+      list.add(Map.of("id", lock.id, "name", lock.name, "token", lock.token));
+      lock.offer = 0; // the agent accepts a token only after it has sent it again
+      lock.sentChange = null;
+    }
+    Map<String, Object> hello = new HashMap<>(Map.of("op", "hello", "id", ++lastId, "key", key));
+    hello.putAll(Map.of("locks", list, "ttl_ms", ttlMs, "now", clock.millis(), "until", until));
+    connection.send(hello);
+    locks.values().stream().filter(lock -> lock.unlocked).forEach(this::sendUnlock);
   }
 
-  // Pings (duty 2), and reports each loss at its deadline.
-  private synchronized void keepTime() throws InterruptedException {
-    while (!closed) {
-      long now = Clock.millis();
-      if (now >= nextPing) {
-        send(Map.of("op", "ping", "now", now - Clock.STEP_MS));
-        nextPing = now + ttlMs / 9 / Clock.STEP_MS * Clock.STEP_MS;
+  private void hangUp(String why) {
+    if (hangUpAt != 0) { // the session was closed: what is asked for meanwhile gets a new one
+      forget("AGAIN", why);
+    } else {
+      nextConnect = clock.millis() + 10 + (long) (Math.random() * Math.min(240, ttlMs / 9));
+    }
+    trouble = why;
+    ready = false;
+    hangUpAt = 0;
+    try (Connection old = connection) {
+      connection = null;
+    }
+  }
+
+  // Duty 2. Returns when the next ping is due.
+  private long ping(long now) {
+    if (now >= nextPing) {
+      if (connection.isFlushed() && hangUpAt == 0) {
+        connection.send(Map.of("op", "ping", "now", now));
       }
-      wait(Math.min(nextPing - now, expire()));
+      nextPing = now + ttlMs / 9;
+    }
+    return nextPing;
+  }
+
+  private long deadline() {
+    return until - Clock.LAG_MS;
+  }
+
+  // Loses a hold whose time has passed (duties 3 and 4). Returns when to look again.
+  private long expire(Lock hold, long now) {
+    if (hold.token == 0 || hold.unlocked) {
+      return Long.MAX_VALUE;
+    }
+    long end = Math.min(deadline(), Math.min(hold.limit, hold.frozen));
+    if (now < end) {
+      return end;
+    } else if (end == hold.limit) {
+      hold.end("LOST", "holdAtMost has passed");
+    } else if (end == hold.frozen) {
+      hold.end("LOST", "an administrator revoked it");
+    } else {
+      String why = trouble.isEmpty() ? "the process or the agent was paused or too slow" : trouble;
+      hold.end("LOST", "it was not renewed within the TTL of " + ttlMs + " ms: " + why);
+    }
+    unlock(hold);
+    return Long.MAX_VALUE;
+  }
+
+  private void sendRequest(Lock lock) {
+    if (lock.name.isEmpty()) {
+      pinned = true;
+      lock.end("OK", "");
+    } else {
+      locks.put(++lastId, lock);
+      lock.id = lastId;
+      lock.fields.put("id", lock.id);
+      connection.send(lock.fields);
+    }
+    unsent.remove(lock);
+  }
+
+  private void sendChange(Lock hold, long now) {
+    if (hold.change == null || hold.sentChange != null || hold.unlocked || !ready) {
+      return;
+    }
+    hold.sentChange = hold.change;
+    if (protocol < 2) {
+      hold.changed("UNSUPPORTED", "changing a minimum time needs an agent of 0.4.0 or later");
+    } else {
+      long ms = Math.max(hold.change.end() - now, 0);
+      connection.send(
+          Map.of("op", "change", "id", hold.id, "token", hold.token, "hold_at_least_ms", ms));
     }
   }
 
-  // Ends the holds whose deadline has passed, and returns the time until the next deadline.
-  private long expire() {
-    var holds = locks.values().stream().filter(lock -> lock.token != 0);
-    return holds.mapToLong(this::remainingMs).filter(ms -> ms > 0).min().orElse(ttlMs);
+  // What cannot be sent now follows the next hello.
+  private void unlock(Lock lock) {
+    if (!lock.unlocked) {
+      lock.unlocked = true;
+      if (connection != null && hangUpAt == 0 && locks.get(lock.id) == lock) {
+        sendUnlock(lock);
+        connection.wake();
+      }
+    }
   }
 
-  // Returns false if the server speaks another protocol.
-  private synchronized boolean receive(String line) {
-    if (!line.startsWith("{")) {
-      end("UNSUPPORTED", "the server on the socket is not a RaftLock agent of 0.3.0 or later");
-      return false;
+  private void sendUnlock(Lock lock) {
+    Map<String, Object> message = new HashMap<>(lock.releaseTrace);
+    message.putAll(Map.of("op", "unlock", "id", lock.id, "token", lock.token));
+    connection.send(message);
+  }
+
+  private void read() {
+    List<String> lines;
+    try {
+      lines = connection.read();
+    } catch (IOException e) {
+      boolean explained = !trouble.isEmpty() && !trouble.equals(NO_ANSWER);
+      String broke = "cannot reach the agent at " + Connection.path(socket) + ": " + e.getMessage();
+      hangUp(explained ? trouble : broke);
+      return;
     }
-    Map<String, String> message = Json.decode(line);
-    String reason = message.getOrDefault("reason", "");
-    String what = message.getOrDefault("message", reason);
-    Lock lock = locks.get(number(message, "id"));
-    String op = message.getOrDefault("op", "");
-    switch (lock == null && LOCK_OPS.contains(op) ? "" : op) {
+    try {
+      for (int i = 0; i < lines.size() && connection != null; i++) {
+        receive(Json.decode(lines.get(i)));
+      }
+    } catch (IOException notJson) {
+      end("UNSUPPORTED", NOT_AN_AGENT);
+      hangUp(NO_ANSWER);
+    }
+  }
+
+  private void receive(Json message) {
+    String reason = message.text("reason", "");
+    String what = message.text("message", reason);
+    Lock lock = locks.get(message.number("id"));
+    switch (message.text("op", "")) {
       case "welcome" -> {
-        opened = ready = true;
+        protocol = message.number("protocol");
+        id = message.text("session", "");
+        opened = true;
+        ready = hangUpAt == 0;
         trouble = "";
-        List<Lock> waiting = List.copyOf(unsent);
-        unsent.clear();
-        waiting.forEach(this::ask);
       }
       case "valid" -> {
-        expire(); // a deadline that has passed does not move (duty 4)
-        until = Math.max(until, number(message, "until"));
+        long now = clock.millis();
+        locks.values().forEach(hold -> expire(hold, now)); // a passed deadline stays (duty 4)
+        until = Math.max(until, message.number("until"));
       }
       case "reach" -> trouble = reason.equals("OK") ? "" : what;
-      case "bye" -> end(reason, what); // the agent closes the connection next
-      case "held" -> grant(lock, number(message, "token"), (int) number(message, "permit"));
-      case "asked" -> {
-        String why = message.containsKey("why") ? ": " + message.get("why") : "";
-        Lock.announce(lock.asked, message.getOrDefault("by", "somebody") + " asks for it" + why);
+      case "bye" -> {
+        if (hangUpAt != 0 || reason.equals("EXPIRED") || reason.equals("SESSION_ENDED")) {
+          forget("AGAIN", what);
+        } else {
+          end(reason, what);
+        }
+        hangUp(NO_ANSWER);
       }
+      default -> {
+        if (lock != null) {
+          receive(lock, message, reason, what);
+        }
+      }
+    }
+  }
+
+  private void receive(Lock lock, Json message, String reason, String what) {
+    switch (message.text("op", "")) {
+      case "waiting" -> lock.queued();
+      case "held" -> lock.offered(message.number("token"), (int) message.number("permit"));
+      case "changed" -> lock.changed(reason, what);
+      case "asked" -> lock.announceAsked(message.text("by", "somebody"), message.text("why", ""));
       case "revoked" -> {
-        lock.limit = Math.min(lock.limit, until); // duty 5
-        lock.limitCause = "an administrator revoked it";
-        Lock.announce(lock.revoked, lock.limitCause);
+        lock.frozen = Math.min(lock.frozen, deadline()); // duty 5
+        lock.announceRevoked();
       }
       case "gone" -> {
+        boolean unseen = lock.unlocked || lock.offer != 0; // the caller may still want it
+        lock.end(unseen ? "AGAIN" : reason, what); // duty 8
+        lock.gone.countDown();
         locks.remove(lock.id);
-        retryOrFail(lock, lock.unlockSent || reason.equals("AGAIN"), reason, what);
       }
       default -> {
         // A later version may send more.
       }
     }
-    return true;
   }
 
-  private static long number(Map<String, String> message, String field) {
-    return (long) Double.parseDouble(message.getOrDefault(field, "0"));
+  // Ends the session with all holds and waits.
+  private void end(String reason, String what) {
+    forget(reason, what);
+    unsent.forEach(lock -> lock.end(reason, what));
+    unsent.clear();
   }
 
-  private void grant(Lock lock, long token, int permit) {
-    long now = Clock.millis();
-    if (lock.unlockSent || lock.token != 0) {
-      return;
-    } else if (now >= until) {
-      unlock(lock); // too late to be safe: ask again when it is gone (duty 4)
-      return;
-    }
-    lock.token = token;
-    lock.permit = permit;
-    lock.limit = now + lock.holdAtMostMs;
-    lock.decided.countDown();
-    if (Math.min(until, lock.limit) < nextPing) {
-      notifyAll(); // keepTime has to wake earlier
-    }
-  }
-
-  // Duty 8.
-  private void retryOrFail(Lock lock, boolean retry, String reason, String what) {
-    if (retry && lock.token == 0 && lock.endReason == null) {
-      ask(lock);
-    } else {
-      lock.end(lock.token == 0 ? reason : "LOST", what);
+  // Ends the session with all that was sent in it.
+  private void forget(String reason, String what) {
+    for (Lock lock : locks.values()) {
+      lock.end(reason, what);
       lock.gone.countDown();
     }
-  }
-
-  // Ends the session with all its holds. If it only expired, the waits continue in a new one.
-  private void end(String reason, String what) {
-    List<Lock> all = new ArrayList<>(locks.values());
-    all.addAll(unsent);
     locks.clear();
-    unsent.clear();
-    opened = ready = false;
+    opened = ready = pinned = false;
     until = 0;
-    boolean expired = reason.equals("EXPIRED") || reason.equals("SESSION_ENDED");
-    all.forEach(lock -> retryOrFail(lock, expired, reason, what));
   }
 
-  private void release(Lock lock, String reason, String what) {
-    lock.end(reason, what);
-    unsent.remove(lock);
-    if (!lock.unlockSent && locks.get(lock.id) == lock) {
-      unlock(lock);
-    }
-  }
-
-  private void unlock(Lock lock) {
-    lock.unlockSent = true;
-    send(Map.of("op", "unlock", "id", lock.id, "token", lock.token));
-  }
-
-  // What cannot be sent now is made up for by the next hello.
-  private void send(Map<String, ?> message) {
-    SocketChannel target = channel;
-    if (target != null) {
-      ByteBuffer line = UTF_8.encode(Json.encode(message) + "\n");
-      writer.execute(() -> runOrStop(() -> write(target, line)));
-    }
-  }
-
-  private static void write(SocketChannel target, ByteBuffer line) throws IOException {
-    while (line.hasRemaining()) {
-      target.write(line);
-    }
-  }
-
-  private interface Task {
-    void run() throws IOException, InterruptedException;
-  }
-
-  // If a thread fails, nobody may be left waiting for it.
-  private void runOrStop(Task task) {
-    try {
-      task.run();
-    } catch (IOException expected) {
-      // The connection broke, and the reader connects again.
-    } catch (InterruptedException | RuntimeException | Error e) {
-      synchronized (this) {
-        until = 0; // no hold is valid now, even if there is no memory for the rest
-        stop("the client has failed: " + e);
-      }
-    }
-  }
-
-  static Thread daemon(Runnable task) {
-    Thread thread = new Thread(task, "raftlock");
+  static Thread daemon(String job, Runnable task) {
+    Thread thread = new Thread(task, "raftlock-" + job + "-" + THREADS.incrementAndGet());
     thread.setDaemon(true);
     return thread;
   }

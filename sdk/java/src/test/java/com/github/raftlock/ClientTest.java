@@ -6,25 +6,30 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
-import java.nio.channels.Channels;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -78,6 +83,7 @@ class ClientTest {
     assertEquals(1, client.lock("permits", options().permits(2)).permit());
     String trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     client.lock("data", options().priority(1).traceparent(trace).metadata(Map.of("a", "größe")));
+    client.lock("nulls", options().traceparent(null).metadata(null));
     assertContains(raftlock("get data --json"), "\"größe\"");
   }
 
@@ -89,7 +95,7 @@ class ClientTest {
     }
     try (Lock next = client.lock("twice")) {
       old.close();
-      assertFalse(old.isValid() || old.lost().isDone());
+      assertFalse(old.isValid());
       assertFails("RELEASED", "it was closed", old::token);
       assertTrue(client.tryLock("twice", options()).isEmpty());
     }
@@ -191,44 +197,112 @@ class ClientTest {
     }
   }
 
-  // The agent may take the hang-up for the death of the process, and release its locks (duty 9).
   @Test
-  void outOfMemoryInTheReaderLosesHoldsBeforeItHangsUp() throws Exception {
-    String socket = System.getenv("RAFTLOCK_SOCKET") + ".memory";
-    Session session = new Session(socket, HOUR.toMillis());
-    Lock hold = new Lock(session, "held", options(), false);
-    Lock other = new Lock(session, "other", options(), false);
-    other.fields.put(
-        "priority",
-        new Object() {
-          private int uses;
+  void oneListenerCannotSpoilAnother() throws Exception {
+    Lock lock = client.lock("listeners");
+    final CompletableFuture<String> first = lock.lost();
+    lock.lost().orTimeout(1, TimeUnit.MILLISECONDS).exceptionally(e -> "").get();
+    lock.lost().cancel(true);
+    lock.lost().complete("not true");
+    Set<Object> polled = Stream.generate(lock::lost).limit(10_000).collect(Collectors.toSet());
+    assertTrue(polled.size() <= 1000, "polling must not fill the heap");
+    client.close();
+    assertContains(first.get(), "the client was closed");
+    assertTrue(lock.lost().isDone());
+  }
 
-          @Override
-          public String toString() {
-            if (++uses > 1) {
-              throw new OutOfMemoryError("when the lock is asked for again");
+  @Test
+  void closeEndsEveryFutureButRunsNoListenerOfLoss() throws Exception {
+    Lock lock = client.lock("resigns");
+    var futures = List.of(lock.lost().thenRun(() -> {}), lock.revoked(), lock.asked());
+    assertEquals("lock \"resigns\" with token " + lock.token(), lock.toString());
+    lock.close();
+    for (Future<?> future : futures) {
+      Throwable cause = assertThrows(ExecutionException.class, future::get).getCause();
+      assertEquals("RELEASED", ((RaftLockException) cause).reason());
+    }
+  }
+
+  @Test
+  void manyLossesNeedFewThreadsAndBlockedListenersStopNoOther() throws Exception {
+    int count = 300;
+    int blocked = 20;
+    CountDownLatch heard = new CountDownLatch(count);
+    CompletableFuture<Void> finished = new CompletableFuture<>();
+    Set<Thread> used = ConcurrentHashMap.newKeySet();
+    for (int i = 0; i < count; i++) {
+      boolean blocks = i < blocked;
+      Runnable listener =
+          () -> {
+            used.add(Thread.currentThread());
+            heard.countDown();
+            if (blocks) {
+              finished.join();
             }
-            return "0";
-          }
-        });
-    try (ServerSocketChannel agent = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-      agent.bind(UnixDomainSocketAddress.of(socket));
-      session.ask(hold);
-      session.ask(other);
-      try (SocketChannel peer = agent.accept()) {
-        String lines =
-            """
-            {"op":"welcome"}
-            {"op":"valid","until":9000000000000}
-            {"op":"held","id":2,"token":7}
-            {"op":"gone","id":3,"reason":"AGAIN"}
-            """;
-        peer.write(UTF_8.encode(lines));
-        Channels.newInputStream(peer).readAllBytes();
-        assertFalse(hold.isValid());
-        assertContains(hold.lost().get(), "OutOfMemoryError");
+          };
+      client.lock("shard " + i).lost().thenRun(listener);
+    }
+    client.close();
+    heard.await();
+    finished.complete(null);
+    assertTrue(used.size() < count / 3, used.size() + " threads");
+  }
+
+  @Test
+  void closeKeepsNoLockThatNobodyGot() throws Exception {
+    for (int i = 0; i < 40; i++) {
+      String name = "closing " + i;
+      Client closing = new Client();
+      closing.connect(HOUR);
+      Future<?> call = threads.submit(() -> closing.tryLock(name, options().holdAtLeast(HOUR)));
+      LockSupport.parkNanos(i * 100_000L);
+      closing.close();
+      try {
+        call.get();
+        assertTrue(client.tryLock(name, options()).isEmpty());
+      } catch (ExecutionException closed) {
+        client.lock(name, options());
       }
     }
+  }
+
+  @Test
+  void threadThatWaitsForItselfIsWarned() throws Exception {
+    try (Log log = new Log();
+        Client second = new Client()) {
+      client.lock("shared by itself", options().shared());
+      client.lock("shared by itself", options().shared());
+      Future<?> waiting = threads.submit(() -> second.lock(client.lock("itself").name()));
+      assertContains(log.await("which it holds"), "lock \"itself\"");
+      assertFalse(waiting.isDone());
+    }
+  }
+
+  @Test
+  void getShowsWhoHoldsTheLock() throws Exception {
+    for (String name : List.of("..", "a/../b c?d%#ü", "acquire", "/x//")) {
+      assertTrue(client.get(name).isEmpty());
+      try (Lock lock = client.lock(name, options().metadata(Map.of("value", "größe")))) {
+        LockInfo info = client.get(name).orElseThrow();
+        assertEquals(List.of(name, lock.token()), List.of(info.name(), info.token()));
+        assertEquals(Map.of("value", "größe"), info.metadata());
+        assertFalse(info.owner().isEmpty() || info.kept() || info.shared());
+      }
+    }
+    client.lock("readers", options().shared());
+    client.lock("readers", options().shared());
+    assertEquals(2, client.get("readers").orElseThrow().holders().size());
+    client.lock("done", options().holdAtLeast(HOUR)).close();
+    assertTrue(client.get("done").orElseThrow().kept());
+    client.close();
+    assertFails("CLOSED", "", () -> client.get("done"));
+  }
+
+  @Test
+  void minimumTimeCanBeOneYear() throws Exception {
+    client.lock("yearly", options().holdAtLeast(Duration.ofDays(366))).close();
+    assertTrue(client.tryLock("yearly", options()).isEmpty());
+    assertFails("INVALID", "", () -> client.lock("a", options().holdAtLeast(Duration.ofDays(367))));
   }
 
   @Test
@@ -274,22 +348,17 @@ class ClientTest {
   }
 
   @Test
-  void clockIsTheUptime() throws Exception {
-    long before = Clock.millis();
-    double seconds = Double.parseDouble(Files.readString(Path.of("/proc/uptime")).split(" ")[0]);
-    long uptime = Math.round(seconds * 1000) + Clock.STEP_MS;
-    assertTrue(before <= uptime && uptime <= Clock.millis());
-  }
-
-  @Test
-  void jsonSkipsNestedFieldsAndCutOffLines() {
+  void jsonKeepsNestedFieldsApartAndRefusesCutOffText() throws Exception {
     String line = "{\"new\": {\"id\":1, \"x\":[\"}\"]}, \"id\": 2, \"why\":\"a,\\n\\\"\\u003c\"}";
-    assertEquals("2", Json.decode(line).get("id"));
-    assertEquals("a,\n\"<", Json.decode(line).get("why"));
+    assertEquals(2, Json.decode(line).number("id"));
+    assertEquals(1, Json.decode(line).object("new").number("id"));
+    assertEquals("a,\n\"<", Json.decode(line).text("why", ""));
+    assertEquals("absent", Json.decode("{\"why\":null}").text("why", "absent"));
     for (int length = 0; length < line.length(); length++) {
-      assertEquals(Map.of(), Json.decode(line.substring(0, length)));
+      String part = line.substring(0, length);
+      assertThrows(IOException.class, () -> Json.decode(part));
     }
     Map<String, String> odd = Map.of("a\\", "\"\t😀");
-    assertEquals(odd, Json.decode(Json.encode(odd)));
+    assertEquals(odd, Json.decode(Json.encode(odd)).fields());
   }
 }

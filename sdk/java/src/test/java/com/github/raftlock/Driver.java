@@ -7,6 +7,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.FutureTask;
 
 /** The driver for tests/conformance. */
 final class Driver {
@@ -33,9 +34,33 @@ final class Driver {
       }
       case "lock" -> {
         var options = new LockOptions().timeout(millis(words[2])).holdAtLeast(millis(words[3]));
-        Lock lock = client.lock(words[1], options);
-        locks.put(words[1], lock);
-        return "held " + lock.token();
+        return held(client.lock(words[1], options));
+      }
+      case "knows" -> {
+        return "yes";
+      }
+      case "try" -> {
+        return client.tryLock(words[1]).map(this::held).orElse("taken");
+      }
+      case "share" -> {
+        return held(client.lock(words[1], new LockOptions().timeout(millis(words[2])).shared()));
+      }
+      case "permit" -> {
+        var options = new LockOptions().timeout(millis(words[2]));
+        Lock lock = client.lock(words[1], options.permits(Integer.parseInt(words[3])));
+        return held(lock) + " " + lock.permit();
+      }
+      case "asked" -> {
+        return locks
+            .get(words[1])
+            .asked()
+            .thenApply(why -> "yes")
+            .exceptionally(e -> "no")
+            .getNow("no");
+      }
+      case "begin" -> {
+        var options = new LockOptions().holdAtLeast(millis(words[2]));
+        Session.daemon("driver", new FutureTask<>(() -> client.lock(words[1], options))).start();
       }
       case "check" -> {
         return locks.get(words[1]).isValid() ? "valid" : "lost";
@@ -53,6 +78,11 @@ final class Driver {
       }
     }
     return "ok";
+  }
+
+  private String held(Lock lock) {
+    locks.put(lock.name(), lock);
+    return "held " + lock.token();
   }
 
   private static Duration millis(String number) {

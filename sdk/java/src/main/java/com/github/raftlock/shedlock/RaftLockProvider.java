@@ -5,44 +5,100 @@ import com.github.raftlock.Lock;
 import com.github.raftlock.LockOptions;
 import com.github.raftlock.RaftLockException;
 import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+import net.javacrumbs.shedlock.core.AbstractSimpleLock;
+import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
-import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.SimpleLock;
 
 /**
  * Keeps ShedLock's locks in RaftLock. If the process dies, its lock is free once lockAtLeastFor has
  * passed, without waiting for lockAtMostFor. Only this class needs ShedLock on the class path.
+ *
+ * <p>It has its own sessions, whose TTL covers lockAtMostFor, and which end when they are idle. It
+ * has no close method on purpose: Spring would call that while tasks still run.
  */
-public final class RaftLockProvider implements LockProvider {
+public final class RaftLockProvider implements ExtensibleLockProvider {
   private static final System.Logger LOG = System.getLogger("com.github.raftlock");
+  private static final Duration MIN_TTL = Duration.ofSeconds(3); // outlasts an election
+  private static final Duration MAX_TTL = Duration.ofHours(24);
+  private static final Duration LONGEST = Duration.ofDays(36_500);
 
-  private final Client client;
+  private final Client template;
+  private final Map<Duration, Client> clients = new ConcurrentHashMap<>();
 
-  /** Creates a provider. The caller closes the client. */
+  /** Creates a provider for the default socket. */
+  public RaftLockProvider() {
+    this(new Client());
+  }
+
+  /** Creates a provider for the client's socket. The client's TTL and its close do not matter. */
   public RaftLockProvider(Client client) {
-    this.client = Objects.requireNonNull(client, "client");
+    template = Objects.requireNonNull(client, "client");
   }
 
   @Override
   public Optional<SimpleLock> lock(LockConfiguration task) {
     LockOptions options =
-        new LockOptions().holdAtLeast(task.getLockAtLeastFor()).holdAtMost(task.getLockAtMostFor());
+        new LockOptions().holdAtLeast(task.getLockAtLeastFor()).holdAtMost(atMost(task));
+    Client client = clients.computeIfAbsent(ttlFor(task.getLockAtMostFor()), template::withTtl);
     try {
-      return client.tryLock(task.getName(), options).map(lock -> () -> unlock(lock));
+      return client.tryLock(task.getName(), options).map(lock -> new TaskLock(task, lock));
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return Optional.empty();
     }
   }
 
-  // ShedLock unlocks in a finally block, where an exception would hide the task's own result.
-  private static void unlock(Lock lock) {
-    try {
-      lock.close();
-    } catch (RaftLockException lost) {
-      LOG.log(Level.WARNING, "the task outlasted its lock: {0}", lost.getMessage());
+  // A session survives an outage of four fifths of its TTL. Rounding up to three binary digits
+  // adds a quarter at most, and leaves about sixty different TTLs.
+  static Duration ttlFor(Duration atMost) {
+    long seconds = (clamp(atMost, Duration.ZERO, MAX_TTL).toMillis() + 799) / 800;
+    long step = Math.max(Long.highestOneBit(seconds) / 4, 1);
+    return clamp(Duration.ofSeconds((seconds + step - 1) / step * step), MIN_TTL, MAX_TTL);
+  }
+
+  private static Duration atMost(LockConfiguration task) {
+    return clamp(task.getLockAtMostFor(), Duration.ofMillis(1), LONGEST);
+  }
+
+  private static Duration clamp(Duration time, Duration min, Duration max) {
+    return time.compareTo(min) < 0 ? min : time.compareTo(max) > 0 ? max : time;
+  }
+
+  private static final class TaskLock extends AbstractSimpleLock {
+    private final Lock lock;
+
+    TaskLock(LockConfiguration task, Lock lock) {
+      super(task);
+      this.lock = lock;
+    }
+
+    // ShedLock unlocks in a finally block, where an exception would hide the task's own result.
+    @Override
+    protected void doUnlock() {
+      try {
+        lock.close();
+      } catch (RaftLockException lost) {
+        LOG.log(Level.WARNING, "the task outlasted its lock: {0}", lost.getMessage());
+      }
+    }
+
+    @Override
+    protected Optional<SimpleLock> doExtend(LockConfiguration task) {
+      try {
+        lock.extend(atMost(task), task.getLockAtLeastFor());
+        return Optional.of(new TaskLock(task, lock));
+      } catch (RaftLockException e) {
+        if (e.reason().equals("LOST") || e.reason().equals("NOT_HELD")) {
+          return Optional.empty();
+        }
+        throw e;
+      }
     }
   }
 }

@@ -1,5 +1,6 @@
 package com.github.raftlock.shedlock;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.time.Duration.ZERO;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
@@ -7,8 +8,12 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.github.raftlock.Client;
+import com.github.raftlock.Log;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.HashSet;
+import java.util.Set;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockAssert;
 import net.javacrumbs.shedlock.core.LockConfiguration;
@@ -16,6 +21,7 @@ import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.LockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockingTaskExecutor.Task;
 import net.javacrumbs.shedlock.core.LockingTaskExecutor.TaskWithResult;
+import net.javacrumbs.shedlock.core.SimpleLock;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -24,6 +30,7 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(120)
 class RaftLockProviderTest {
   private static final Duration HOUR = Duration.ofHours(1);
+  private static final Duration WEEK = Duration.ofDays(7);
 
   private final Client here = new Client(null, HOUR);
   private final Client there = new Client(null, HOUR);
@@ -78,6 +85,57 @@ class RaftLockProviderTest {
     assertTrue(executor.executeWithLock(() -> 1, task("brief", HOUR, atLeast)).wasExecuted());
     there.lock("brief");
     assertTrue(System.nanoTime() - began >= atLeast.toNanos());
+  }
+
+  @Test
+  void ttlCoversLockAtMostFor() {
+    Set<Duration> ttls = new HashSet<>();
+    for (long ms = 0; ms < Duration.ofHours(19).toMillis(); ms += 1 + ms / 100) {
+      Duration ttl = RaftLockProvider.ttlFor(Duration.ofMillis(ms));
+      assertTrue(
+          ttl.toMillis() >= ms * 5 / 4 && ttl.toMillis() <= Math.max(2 * ms, 3000), ms + " ms");
+      ttls.add(ttl);
+    }
+    assertTrue(ttls.size() <= 64);
+    assertEquals(Duration.ofHours(24), RaftLockProvider.ttlFor(ChronoUnit.FOREVER.getDuration()));
+  }
+
+  @Test
+  void sessionHasThatTtlAndOutlastsTheClientThatSpringCloses() throws Exception {
+    Client bean = new Client();
+    LockConfiguration task = task("shutdown", Duration.ofMinutes(10), ZERO);
+    final SimpleLock running = new RaftLockProvider(bean).lock(task).orElseThrow();
+    bean.close();
+    assertTrue(other.lock(task).isEmpty());
+    Process get = new ProcessBuilder("raftlock", "get", "shutdown", "--json").start();
+    String shown = new String(get.getInputStream().readAllBytes(), UTF_8);
+    assertTrue(shown.contains("768"), shown);
+    running.unlock();
+    assertTrue(other.lock(task).isPresent());
+  }
+
+  @Test
+  void extendingKeepsTheTokenAndReplacesBothTimes() throws Exception {
+    SimpleLock first = other.lock(task("extended", HOUR, ZERO)).orElseThrow();
+    long token = there.get("extended").orElseThrow().token();
+    SimpleLock second = first.extend(HOUR, HOUR).orElseThrow();
+    assertEquals(token, there.get("extended").orElseThrow().token());
+    assertThrows(IllegalStateException.class, first::unlock);
+    second.unlock();
+    assertTrue(there.get("extended").orElseThrow().kept());
+
+    SimpleLock weekly = other.lock(task("weekly", WEEK, WEEK)).orElseThrow();
+    SimpleLock brief = weekly.extend(Duration.ofSeconds(2), ZERO).orElseThrow();
+    there.lock("weekly");
+    assertTrue(brief.extend(HOUR, ZERO).isEmpty());
+  }
+
+  @Test
+  void lossIsLoggedWhileTheTaskRuns() throws Throwable {
+    try (Log log = new Log()) {
+      Task hangs = () -> log.await("lost: holdAtMost has passed");
+      executor.executeWithLock(hangs, task("logged", ZERO, ZERO));
+    }
   }
 
   @Test

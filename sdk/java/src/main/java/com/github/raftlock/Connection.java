@@ -1,0 +1,123 @@
+package com.github.raftlock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.ByteArrayOutputStream;
+import java.io.File;
+import java.io.IOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
+import java.nio.channels.SelectionKey;
+import java.nio.channels.Selector;
+import java.nio.channels.SocketChannel;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+
+/**
+ * Lines to and from the agent's socket. Only {@link #await} blocks. The owner's monitor guards the
+ * other methods.
+ */
+final class Connection implements AutoCloseable {
+  private static final String HOST_SOCKET = "/run/raftlock.sock";
+  private static final String POD_SOCKET = "/run/raftlock/raftlock.sock";
+
+  private final ByteBuffer input = ByteBuffer.allocate(16_384);
+  private final ByteArrayOutputStream line = new ByteArrayOutputStream();
+  private final Queue<ByteBuffer> output = new ArrayDeque<>();
+  private final Selector selector = Selector.open();
+  private SocketChannel channel;
+  private SelectionKey key;
+
+  Connection(String path) throws IOException {
+    try {
+      channel = SocketChannel.open(StandardProtocolFamily.UNIX);
+      channel.configureBlocking(false);
+      if (!channel.connect(UnixDomainSocketAddress.of(path)) && !channel.finishConnect()) {
+        throw new IOException("it does not accept the connection");
+      }
+      key = channel.register(selector, SelectionKey.OP_READ);
+    } finally {
+      if (key == null) {
+        close();
+      }
+    }
+  }
+
+  /** Returns the socket's path. If none is given, that is the default which exists. */
+  static String path(String socket) {
+    if (!socket.isEmpty()) {
+      return socket;
+    }
+    return !new File(HOST_SOCKET).exists() && new File(POD_SOCKET).exists()
+        ? POD_SOCKET
+        : HOST_SOCKET;
+  }
+
+  /** Queues a message for {@link #flush}. */
+  void send(Map<String, ?> message) {
+    write(Json.encode(message) + "\n");
+  }
+
+  void write(String text) {
+    output.add(UTF_8.encode(text));
+  }
+
+  boolean isFlushed() {
+    return output.isEmpty();
+  }
+
+  /** Writes as much as the socket takes. */
+  void flush() {
+    try {
+      while (!output.isEmpty() && channel.write(output.peek()) > 0) {
+        if (!output.peek().hasRemaining()) {
+          output.remove();
+        }
+      }
+    } catch (IOException broken) {
+      output.clear(); // read reports the break, after the agent's last lines
+    }
+    key.interestOps(SelectionKey.OP_READ | (output.isEmpty() ? 0 : SelectionKey.OP_WRITE));
+  }
+
+  /** Returns the complete lines that have arrived. Throws if the agent has hung up. */
+  List<String> read() throws IOException {
+    if (channel.read(input.clear()) < 0) {
+      throw new IOException("it has closed the connection");
+    }
+    List<String> lines = new ArrayList<>();
+    for (input.flip(); input.hasRemaining(); ) {
+      byte next = input.get();
+      if (next == '\n') {
+        lines.add(line.toString(UTF_8));
+        line.reset();
+      } else {
+        line.write(next);
+      }
+    }
+    return lines;
+  }
+
+  /** Waits for something to read or write, for {@link #wake} or for an interrupt. */
+  void await(long ms) throws IOException {
+    selector.select(Math.max(ms, 1));
+    selector.selectedKeys().clear();
+  }
+
+  void wake() {
+    selector.wakeup();
+  }
+
+  @Override
+  public void close() {
+    try (SocketChannel last = channel) {
+      selector.close();
+    } catch (IOException ignored) {
+      // The descriptors are closed all the same.
+    }
+  }
+}

@@ -1,0 +1,129 @@
+package com.github.raftlock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Queue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentLinkedQueue;
+
+/**
+ * A real agent for the tests of an application, with faults on command. It runs the program that
+ * RAFTLOCK_SIDECAR names, or else raftlock-sidecar from the PATH. It ends with {@link #close} or
+ * with the JVM, and leaves nothing behind. In JUnit, make it a field with {@code @AutoClose}.
+ */
+public final class TestAgent implements AutoCloseable {
+  private static final long TIMEOUT_SECONDS = 60;
+
+  private final Queue<Client> clients = new ConcurrentLinkedQueue<>();
+  private final CompletableFuture<String> log = new CompletableFuture<>();
+  private final Process process;
+  private final String socket;
+
+  /** Starts an agent, and waits until it can grant a lock. */
+  public TestAgent() {
+    String named = System.getenv().getOrDefault("RAFTLOCK_SIDECAR", "");
+    try {
+      process = new ProcessBuilder(named.isEmpty() ? "raftlock-sidecar" : named, "--test").start();
+    } catch (IOException e) {
+      throw new UncheckedIOException("put raftlock-sidecar on the PATH, or in RAFTLOCK_SIDECAR", e);
+    }
+    log.completeAsync(this::readLog, task -> Session.daemon("test-agent", task).start());
+    socket = exchange("").text("socket", "");
+  }
+
+  /** Returns the path of its socket. */
+  public String socket() {
+    return socket;
+  }
+
+  /** Returns a new client with the default TTL, which is closed with the agent. */
+  public Client client() {
+    Client client = new Client(socket, Duration.ofSeconds(10));
+    clients.add(client);
+    return client;
+  }
+
+  /** Takes the lock away, and returns when this handle knows that it is lost. */
+  public void lose(Lock lock) {
+    lock.token(); // a handle that has ended must not cost the next holder its lock
+    CompletableFuture<String> lost = lock.lost();
+    command(Map.of("do", "lose", "lock", lock.name()));
+    lost.orTimeout(TIMEOUT_SECONDS, SECONDS).join();
+  }
+
+  /** Takes the lock away from its holders, who learn of it a moment later. */
+  public void lose(String name) {
+    command(Map.of("do", "lose", "lock", name));
+  }
+
+  /** Makes the cluster unreachable. */
+  public void disconnect() {
+    command(Map.of("do", "disconnect"));
+  }
+
+  /** Makes the cluster reachable again. */
+  public void reconnect() {
+    command(Map.of("do", "reconnect"));
+  }
+
+  /** Ends all sessions, with their locks. */
+  public void expire() {
+    command(Map.of("do", "expire"));
+  }
+
+  /** Reconnects, and frees all locks, even those with a minimum time. */
+  public void reset() {
+    command(Map.of("do", "reset"));
+  }
+
+  /** Stops the agent, and closes its clients. It can be repeated. */
+  @Override
+  public void close() {
+    clients.forEach(client -> client.session.close());
+    try {
+      process.getOutputStream().close();
+    } catch (IOException exited) {
+      // It has stopped already.
+    }
+    process.onExit().completeOnTimeout(process, TIMEOUT_SECONDS, SECONDS).join().destroyForcibly();
+  }
+
+  private void command(Map<String, String> command) {
+    String error = exchange(Json.encode(command) + "\n").text("error", "");
+    if (!error.isEmpty()) {
+      throw new IllegalStateException("the test agent refuses " + command.get("do") + ": " + error);
+    }
+  }
+
+  private synchronized Json exchange(String line) {
+    CompletableFuture<Process> watchdog = new CompletableFuture<>();
+    watchdog
+        .completeOnTimeout(process, TIMEOUT_SECONDS, SECONDS)
+        .thenAccept(Process::destroyForcibly);
+    try {
+      process.getOutputStream().write(line.getBytes(UTF_8));
+      process.getOutputStream().flush();
+      return Json.decode(Objects.toString(process.inputReader(UTF_8).readLine(), ""));
+    } catch (IOException e) {
+      String why = log.completeOnTimeout("", 1, SECONDS).join();
+      close();
+      throw new UncheckedIOException("raftlock-sidecar --test has stopped:\n" + why, e);
+    } finally {
+      watchdog.cancel(false);
+    }
+  }
+
+  private String readLog() {
+    try {
+      return new String(process.getErrorStream().readAllBytes(), UTF_8);
+    } catch (IOException e) {
+      return "";
+    }
+  }
+}

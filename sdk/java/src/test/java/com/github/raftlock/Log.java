@@ -1,0 +1,41 @@
+package com.github.raftlock;
+
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.logging.Handler;
+import java.util.logging.LogRecord;
+import java.util.logging.Logger;
+import java.util.logging.SimpleFormatter;
+
+/** Collects what the client logs. */
+public final class Log extends Handler implements AutoCloseable {
+  private final Logger logger = Logger.getLogger("com.github.raftlock");
+  private final BlockingQueue<String> lines = new LinkedBlockingQueue<>();
+
+  /** Starts to collect. */
+  public Log() {
+    logger.addHandler(this);
+  }
+
+  /** Waits for the next line with this text, and returns it. */
+  public String await(String part) throws InterruptedException {
+    String line;
+    do {
+      line = lines.take();
+    } while (!line.contains(part));
+    return line;
+  }
+
+  @Override
+  public void publish(LogRecord entry) {
+    lines.add(new SimpleFormatter().formatMessage(entry));
+  }
+
+  @Override
+  public void flush() {}
+
+  @Override
+  public void close() {
+    logger.removeHandler(this);
+  }
+}

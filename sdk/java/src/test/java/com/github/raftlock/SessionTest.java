@@ -1,0 +1,219 @@
+package com.github.raftlock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.opentelemetry.api.trace.Span;
+import io.opentelemetry.api.trace.SpanContext;
+import io.opentelemetry.api.trace.TraceFlags;
+import io.opentelemetry.api.trace.TraceState;
+import io.opentelemetry.context.Context;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.Channels;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.LockSupport;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Plays the agent, on a clock without /proc/uptime that the test moves, as on a Mac. */
+@Timeout(120)
+class SessionTest {
+  private static final Duration HOUR = Duration.ofHours(1);
+
+  @TempDir Path dir;
+  private final AtomicLong suspendedMs = new AtomicLong();
+  private final ExecutorService threads = Executors.newCachedThreadPool();
+  @AutoClose private final Log log = new Log();
+  @AutoClose private ServerSocketChannel agent;
+  @AutoClose private SocketChannel peer;
+  private BufferedReader lines;
+  private Client client;
+
+  @BeforeEach
+  void start() throws IOException {
+    String socket = dir.resolve("s").toString();
+    agent = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+    agent.bind(UnixDomainSocketAddress.of(socket));
+    client = new Client(socket, HOUR, new Clock(dir + "/uptime", () -> 0, suspendedMs::get));
+  }
+
+  @AfterEach
+  void stop() {
+    client.session.close();
+    threads.shutdownNow();
+  }
+
+  private Json accept(int protocol) throws IOException {
+    peer = agent.accept();
+    lines = new BufferedReader(Channels.newReader(peer, UTF_8));
+    Json hello = expect("hello");
+    say("{'op':'welcome','protocol':" + protocol + "}\n{'op':'valid','until':3600000}");
+    return hello;
+  }
+
+  private void say(String line) throws IOException {
+    peer.write(UTF_8.encode(line.replace('\'', '"') + "\n"));
+  }
+
+  private Json expect(String op) throws IOException {
+    Json message;
+    do {
+      message = Json.decode(lines.readLine());
+    } while (message.text("op", "").equals("ping"));
+    assertEquals(op, message.text("op", ""));
+    return message;
+  }
+
+  private Lock hold(int protocol, LockOptions options) throws Exception {
+    Future<Lock> call = threads.submit(() -> client.lock("a", options));
+    accept(protocol);
+    say("{'op':'held','id':" + expect("lock").number("id") + ",'token':7}");
+    return call.get();
+  }
+
+  private void pass(long ms) {
+    suspendedMs.addAndGet(ms);
+    client.session.wake();
+  }
+
+  // The client sees the break, and connects after its pause.
+  private void awaitPause() throws IOException {
+    while (client.session.trouble.isEmpty()) {
+      LockSupport.parkNanos(1_000_000);
+    }
+    peer.close();
+    synchronized (client.session) {
+      pass(250);
+    }
+  }
+
+  @Test
+  void suspendLosesTheLockAndSaysWhy() throws Exception {
+    Lock lock = hold(2, new LockOptions());
+    pass(HOUR.toMillis() - Clock.LAG_MS - 1);
+    assertTrue(lock.isValid());
+    pass(1);
+    log.await("lock \"a\" with token 7: lost: it was not renewed within the TTL");
+    assertFalse(lock.isValid());
+  }
+
+  @Test
+  void lockAndUnlockCarryTheCurrentTrace() throws Exception {
+    String trace = "a1".repeat(16);
+    TraceState state = TraceState.builder().put("k", "v").build();
+    var span = Span.wrap(SpanContext.create(trace, "12".repeat(8), TraceFlags.getSampled(), state));
+    Context.root()
+        .with(span)
+        .wrap(threads)
+        .submit(
+            () -> {
+              client.lock("a").close();
+              return null;
+            });
+    accept(2);
+    Json lock = expect("lock");
+    say("{'op':'held','id':2,'token':7}");
+    for (Json message : List.of(lock, expect("unlock"))) {
+      assertTrue(message.text("traceparent", "").contains(trace));
+      assertEquals("k=v", message.text("tracestate", ""));
+    }
+  }
+
+  @Test
+  void idleSessionEndsAndTheNextCallOpensAnother() throws Exception {
+    final Future<?> closing = threads.submit(hold(2, new LockOptions())::close);
+    expect("unlock");
+    pass(2 * Session.IDLE_MS); // it is not idle before the release is confirmed
+    say("{'op':'gone','id':2,'reason':'RELEASED'}");
+    closing.get();
+    pass(Session.IDLE_MS);
+    expect("close");
+    threads.submit(() -> client.lock("b"));
+    say("{'op':'bye','reason':'OK'}");
+    assertEquals(1, accept(2).number("id"));
+    assertEquals("b", expect("lock").text("name", ""));
+  }
+
+  @Test
+  void closeCancelsWaitsFirstAndResumesIfItHasTo() throws Exception {
+    threads.submit(() -> client.lock("a", new LockOptions().holdAtLeast(HOUR)));
+    accept(2);
+    expect("lock");
+    peer.close();
+    while (!client.session.trouble.startsWith("cannot reach")) {
+      LockSupport.parkNanos(1_000_000);
+    }
+    client.session.close();
+    assertEquals(1, accept(2).objects("locks").size());
+    assertEquals(0, expect("unlock").number("token"));
+    expect("close");
+  }
+
+  @Test
+  void extensionOutlastsTheOldLimitAndIsRepeatedAfterBreak() throws Exception {
+    Lock lock = hold(2, new LockOptions().holdAtMost(Duration.ofSeconds(1)));
+    final Future<?> call = threads.submit(() -> lock.extend(HOUR, Duration.ofMinutes(1)));
+    assertEquals(60_000, expect("change").number("hold_at_least_ms"));
+    pass(2000);
+    peer.close();
+    awaitPause();
+    accept(2);
+    assertEquals(7, expect("change").number("token"));
+    say("{'op':'changed','id':2,'reason':'OK'}");
+    call.get();
+    assertEquals(7, lock.token());
+  }
+
+  @Test
+  void oldAgentNeverHearsOfExtensions() throws Exception {
+    Duration minute = Duration.ofMinutes(1);
+    Lock lock = hold(0, new LockOptions().holdAtMost(minute).holdAtLeast(minute));
+    pass(30_000);
+    lock.extend(minute, Duration.ofSeconds(31)); // as KeepAliveLockProvider does
+    RaftLockException e = assertThrows(RaftLockException.class, () -> lock.extend(HOUR, HOUR));
+    assertEquals("UNSUPPORTED", e.reason());
+    assertTrue(e.getMessage().contains("0.4.0"), e.getMessage());
+    pass(59_999);
+    assertTrue(lock.isValid());
+    pass(1);
+    expect("unlock");
+  }
+
+  // The agent may take the hang-up for the death of the process, and release its locks (duty 9).
+  @Test
+  void errorLosesHoldsBeforeTheHangUpAndKeepsTasksProtected() throws Exception {
+    final Lock task = hold(2, new LockOptions().holdAtMost(Duration.ofMinutes(10)));
+    Future<Lock> call = threads.submit(() -> client.lock("b"));
+    say("{'op':'held','id':" + expect("lock").number("id") + ",'token':8}");
+    final Lock plain = call.get();
+    client.session.failure = new OutOfMemoryError("Java heap space");
+    client.session.wake();
+    lines.lines().forEach(untilTheHangUp -> {});
+    assertTrue(task.lost().isDone() && plain.lost().get().contains("Java heap space"));
+    awaitPause();
+    assertEquals(2, accept(2).objects("locks").size());
+    assertEquals(8, expect("unlock").number("token"));
+    threads.submit(() -> client.lock("c"));
+    expect("lock");
+    pass(Duration.ofMinutes(10).toMillis());
+    assertEquals(7, expect("unlock").number("token"));
+  }
+}
