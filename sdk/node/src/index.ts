@@ -1,30 +1,100 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { clock } from './clock.js';
+import { acquire } from './acquire.js';
 import { RaftLockError } from './error.js';
-import { type ClientOptions, check, checkRequest, checkTimeout, type LockOptions } from './options.js';
-import { PATIENCE_MS, Request, Session, within } from './session.js';
+import type { Lock } from './lock.js';
+import type { ClientOptions, LeadOptions, LockOptions, WaitOptions } from './options.js';
+import { callOptions, check, checkNoMore, checkTimeout, clientOptions, lockOptions } from './options.js';
+import { get, type Holder, type LockInfo } from './read.js';
+import { Request } from './request.js';
+import { Session } from './session.js';
+import { PATIENCE_MS, within } from './wait.js';
+import { lead, runAndUnlock } from './work.js';
 
-export { type ClientOptions, type LockOptions, RaftLockError };
+export type { ClientOptions, Holder, LeadOptions, Lock, LockInfo, LockOptions, WaitOptions };
+export { RaftLockError };
 
-const warn = (message: string) => process.emitWarning(message, 'RaftLockWarning');
+/** Work that needs a lock. It should stop when lock.signal aborts. */
+export type Work<T> = (lock: Lock) => T;
 
-/** A client of the agent on this host. One is enough for a process. It connects when it is first used. */
+/** A client of the agent on this host. One is enough for a process. It is connected only while it is in use. */
 export class Client implements AsyncDisposable {
   readonly #session: Session;
+  readonly #closed = new AbortController();
   #closing?: Promise<void>;
 
-  constructor(options: ClientOptions = {}) {
-    const { socket = process.env.RAFTLOCK_SOCKET || undefined, ttlMs = 10_000, ...unknown } = options;
-    const isKnown = typeof options === 'object' && Object.keys(unknown).length === 0;
-    check(isKnown, 'the options of a client are socket and ttlMs', options);
-    check(ttlMs >= 200 && ttlMs <= 86_400_000, 'ttlMs must be from 200 to 86400000', ttlMs);
-    clock(); // fail here, and not in a timer, if the host has no /proc
-    this.#session = new Session(socket?.replace(/^unix:(\/\/)?/, ''), ttlMs);
+  constructor(options?: ClientOptions);
+  constructor(options?: ClientOptions, ...rest: unknown[]) {
+    checkNoMore('new Client(options)', rest);
+    const { socket, ttlMs } = clientOptions(options);
+    this.#session = new Session(socket, ttlMs);
+  }
+
+  /**
+   * Waits for the lock, runs the work, unlocks, and resolves to the work's result. It rejects with the
+   * work's own error if there is one, and else with LOST if the lock was lost before the work had ended.
+   */
+  withLock<T>(name: string, options: LockOptions, work: Work<T>): Promise<Awaited<T>>;
+  withLock<T>(name: string, work: Work<T>): Promise<Awaited<T>>;
+  async withLock(name: string, ...rest: unknown[]): Promise<unknown> {
+    const [options, work] = optionsAndWork('withLock', name, rest);
+    return await runAndUnlock(await acquire(this.#session, name, options, false), work);
+  }
+
+  /** Is like withLock, but if the lock is taken, it resolves to null and does not run the work. */
+  tryWithLock<T>(name: string, options: LockOptions, work: Work<T>): Promise<Awaited<T> | null>;
+  tryWithLock<T>(name: string, work: Work<T>): Promise<Awaited<T> | null>;
+  async tryWithLock(name: string, ...rest: unknown[]): Promise<unknown> {
+    const [options, work] = optionsAndWork('tryWithLock', name, rest);
+    const lock = await acquire(this.#session, name, options, true).catch(nullIfHeld);
+    return lock && (await runAndUnlock(lock, work));
+  }
+
+  /** Waits for the lock, and if necessary for the agent and a leader. Locks are not reentrant. */
+  lock(name: string, options?: LockOptions): Promise<Lock>;
+  async lock(name: string, options?: LockOptions, ...rest: unknown[]): Promise<Lock> {
+    checkNoMore('lock(name, options)', rest);
+    return await acquire(this.#session, name, lockOptions(name, options), false);
+  }
+
+  /** Takes the lock if it is free, and resolves to null if it is not. */
+  tryLock(name: string, options?: LockOptions): Promise<Lock | null>;
+  async tryLock(name: string, options?: LockOptions, ...rest: unknown[]): Promise<Lock | null> {
+    checkNoMore('tryLock(name, options)', rest);
+    return await acquire(this.#session, name, lockOptions(name, options), true).catch(nullIfHeld);
+  }
+
+  /**
+   * Runs an election for ever: it waits for the lock, runs the work, unlocks when the work has returned, and
+   * waits again. The lock's signal aborts when the term is lost or revoked, or when options.signal aborts.
+   *
+   * It rejects with the reason of options.signal, with CLOSED, with an error of the work during its term, or
+   * with a refusal that would never change, such as DENIED.
+   */
+  lead(name: string, options: LeadOptions, work: Work<unknown>): Promise<never>;
+  lead(name: string, work: Work<unknown>): Promise<never>;
+  async lead(name: string, ...rest: unknown[]): Promise<never> {
+    const [options, work] = optionsAndWork('lead', name, rest);
+    check(options.timeoutMs === undefined, 'lead has no timeoutMs: stop it with a signal', options.timeoutMs);
+    const campaign = () => acquire(this.#session, name, options, false);
+    const { warnings } = this.#session;
+    return await lead({ campaign, work, stop: options.signal, closed: this.#closed.signal, warnings });
+  }
+
+  /** Resolves to who holds the lock, or to null if it is free. */
+  get(name: string, options?: WaitOptions): Promise<LockInfo | null>;
+  async get(name: string, options?: WaitOptions, ...rest: unknown[]): Promise<LockInfo | null> {
+    checkNoMore('get(name, options)', rest);
+    const { signal, timeoutMs, ...unknown } = callOptions(name, options);
+    check(Object.keys(unknown).length === 0, 'the options of get are signal and timeoutMs', unknown);
+    return await get(() => this.#session.path, name, { signal, timeoutMs }, this.#closed.signal);
   }
 
   /** Waits until the agent has opened a session. Call it if the program should not start without one. */
-  async connect(timeoutMs = PATIENCE_MS): Promise<void> {
+  connect(timeoutMs?: number): Promise<void>;
+  async connect(given?: number, ...rest: unknown[]): Promise<void> {
+    const timeoutMs = given ?? PATIENCE_MS;
     checkTimeout(timeoutMs);
+    checkNoMore('connect(timeoutMs)', rest);
     const probe = new Request('', {});
     this.#session.ask(probe);
     await within(timeoutMs, probe.decided);
@@ -32,118 +102,35 @@ export class Client implements AsyncDisposable {
     if (probe.error?.reason !== 'OK') throw probe.error;
   }
 
-  /** Waits for the lock, and if necessary for the agent and a leader. Locks are not reentrant. */
-  lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    return this.#acquire(name, options, false);
-  }
-
-  /** Takes the lock if it is free, and resolves to null if it is not. */
-  async tryLock(name: string, options: LockOptions = {}): Promise<Lock | null> {
-    try {
-      return await this.#acquire(name, options, true);
-    } catch (error) {
-      if (error instanceof RaftLockError && error.reason === 'HELD') return null;
-      throw error;
-    }
-  }
-
-  /** Releases all locks and ends all waits. If the agent cannot be reached, the locks end with their TTL. */
-  close(): Promise<void> {
+  /** Ends all waits and releases all locks. If the agent cannot be reached in 5 s, they end with the TTL or the process. */
+  close(): Promise<void>;
+  close(...rest: unknown[]): Promise<void> {
+    this.#session.warnings.ignored('close', rest);
     this.#closing ??= this.#session.close();
+    this.#closed.abort();
     return this.#closing;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
-
-  async #acquire(name: string, options: LockOptions, once: boolean): Promise<Lock> {
-    checkRequest(name, options);
-    const { signal, timeoutMs = once ? PATIENCE_MS : 0, holdAtLeastMs, ...same } = options;
-    signal?.throwIfAborted();
-    const session = this.#session;
-    const request = new Request(name, { try: once, hold_at_least_ms: holdAtLeastMs, ...structuredClone(same) });
-
-    const giveUp = (reason: string, what: string) => request.token || session.release(request, reason, what);
-    const abort = () => giveUp('CANCELLED', 'the wait was aborted');
-    const timeOut = () =>
-      giveUp('TIMEOUT', `not granted in ${timeoutMs} ms${session.trouble && `: ${session.trouble}`}`);
-    let warned = false;
-    const warnOnce = () => {
-      if (session.trouble && !warned) warn(`still waiting for "${name}": ${session.trouble}`);
-      warned ||= session.trouble !== '';
-    };
-    // This timer also keeps the process alive.
-    const timer = timeoutMs ? setTimeout(timeOut, timeoutMs) : setInterval(warnOnce, PATIENCE_MS);
-    signal?.addEventListener('abort', abort);
-    session.ask(request);
-    await request.decided;
-    clearTimeout(timer);
-    signal?.removeEventListener('abort', abort);
-
-    if (request.token) return new Lock(session, request);
-    signal?.throwIfAborted();
-    throw request.error;
-  }
 }
 
-/** One grant of a lock. Once it is lost or unlocked, it never becomes valid again. */
-class Lock implements AsyncDisposable {
-  readonly #session: Session;
-  readonly #hold: Request;
-
-  /** @internal */
-  constructor(session: Session, hold: Request) {
-    this.#session = session;
-    this.#hold = hold;
-  }
-
-  /** Which of the lock's permits this is, from 0. */
-  get permit(): number {
-    return this.#hold.permit;
-  }
-
-  /** Reports whether the lock is held now. It reads the clock, so it is right after a blocked event loop too. */
-  valid(): boolean {
-    return this.#session.remainingMs(this.#hold) > 0;
-  }
-
-  /** The fencing token. Reading it throws if the lock was lost or unlocked. */
-  get token(): number {
-    if (!this.valid()) throw this.#hold.error;
-    return this.#hold.token;
-  }
-
-  /** Aborts when the lock is lost or unlocked. Pass it to the work. */
-  get signal(): AbortSignal {
-    if (!this.valid()) this.#hold.over.abort(this.#hold.error);
-    return this.#hold.over.signal;
-  }
-
-  /** Aborts when an administrator takes the lock away. It is valid for at most one more TTL: stop and unlock. */
-  get revoked(): AbortSignal {
-    return this.#hold.revoked.signal;
-  }
-
-  /** Aborts when somebody asks for the lock. You decide. */
-  get asked(): AbortSignal {
-    return this.#hold.asked.signal;
-  }
-
-  /**
-   * Releases the lock, and waits up to 5 s for the cluster to confirm it; after that the release
-   * continues in the background. Rejects with LOST if the lock was lost before. It can be repeated.
-   */
-  async unlock(): Promise<void> {
-    const hold = this.#hold;
-    if (this.valid()) this.#session.release(hold, 'RELEASED', 'it was unlocked');
-    if (hold.error?.reason !== 'RELEASED') throw hold.error;
-    if (!(await within(PATIENCE_MS, hold.gone))) warn(`the release of lock "${hold.name}" is not confirmed yet`);
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.unlock();
-  }
+function optionsAndWork(call: string, name: string, given: unknown[]): [LockOptions, Work<unknown>] {
+  const [options, work, ...rest] = typeof given[0] === 'function' ? [undefined, ...given] : given;
+  const checked = lockOptions(name, options as LockOptions);
+  check(typeof work === 'function', `the work in ${call}(name, options, work) must be a function`, work);
+  // A generator's body would run only after the unlock.
+  check(!/Generator/.test(Object(work)[Symbol.toStringTag]), 'the work must not be a generator', work);
+  check(
+    rest.every((value) => value == null),
+    `the work is the last argument of ${call}(name, options, work)`,
+    rest[0],
+  );
+  return [checked, work as Work<unknown>];
 }
 
-export type { Lock };
+function nullIfHeld(error: unknown): null {
+  if (error instanceof RaftLockError && error.reason === 'HELD') return null;
+  throw error;
+}

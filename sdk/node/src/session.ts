@@ -1,97 +1,73 @@
 // The client's side of docs/protocol.md. "Duty" refers to the list on that page.
-import { randomUUID } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { createHash, randomUUID } from 'node:crypto';
 import net from 'node:net';
-import { CLOCK_STEP_MS, clock } from './clock.js';
-import { RaftLockError } from './error.js';
+import { CLOCK_STEP_MS, clock, monotonic, suspended } from './clock.js';
+import { defaultSocket } from './options.js';
+import type { Request } from './request.js';
+import { clearTimeout, PATIENCE_MS, setImmediate, setTimeout, within } from './wait.js';
+import { Warnings } from './warnings.js';
 
-/** How long to wait for an answer that needs no queue. An election takes less. */
-export const PATIENCE_MS = 5000;
+export const CLOSED = 'the client was closed';
 const MAX_REQUESTS = 4096;
+const NO_ANSWER = 'the agent has not answered';
 const REVOKED = 'an administrator revoked it';
-const SOCKETS = ['/run/raftlock.sock', '/run/raftlock/raftlock.sock'] as const;
+
+// The agent limits a user's connections. So a session without requests ends after IDLE_MS, or
+// sooner if more than MAX_IDLE are idle, as when a server makes a client for each request.
+const IDLE_MS = 5000;
+const MAX_IDLE = 16;
+const idle = new Map<Session, NodeJS.Timeout>();
 
 type Message =
   | { op: 'welcome' }
   | { op: 'valid'; until: number }
   | { op: 'reach' | 'bye'; reason: string; message?: string }
   | { op: 'held'; id: number; token: number; permit?: number }
-  | { op: 'asked'; id: number; by?: string; why?: string }
-  | { op: 'revoked'; id: number }
+  | { op: 'asked' | 'revoked'; id: number; by?: string; why?: string }
   | { op: 'gone'; id: number; reason: string; message?: string };
-
-/** One call for a lock, and then its hold. One without a name only waits for the session, and ends with OK. */
-export class Request {
-  id = 0;
-  /** 0 until the application has the lock (duty 7). */
-  token = 0;
-  permit = 0;
-  /** The deadline at the time of a revocation (duty 5). */
-  frozen = Infinity;
-  unlockSent = false;
-  /** Why the wait or the hold is over. It is set once. */
-  error?: RaftLockError;
-  markDecided = () => {};
-  /** Resolves when the lock is granted or the request is over. */
-  readonly decided = new Promise<void>((resolve) => {
-    this.markDecided = resolve;
-  });
-  readonly over = new AbortController();
-  readonly revoked = new AbortController();
-  readonly asked = new AbortController();
-  markGone = () => {};
-  readonly gone = new Promise<void>((resolve) => {
-    this.markGone = resolve;
-  });
-
-  constructor(
-    readonly name: string,
-    readonly fields: object,
-  ) {}
-
-  failure(reason: string, what: string): RaftLockError {
-    const token = this.token ? ` with token ${this.token}` : '';
-    return new RaftLockError(reason, this.name ? `lock "${this.name}"${token}: ${what}` : what);
-  }
-
-  end(reason: string, what: string): void {
-    if (this.error) return;
-    this.error = this.failure(reason, what);
-    this.markDecided();
-    notify(this.over, this.error);
-  }
-}
-
-// Listeners run later, because they may call the session while it changes its state.
-function notify(controller: AbortController, reason: Error): void {
-  queueMicrotask(() => controller.abort(reason));
-}
 
 /** Opens a session when a lock is wanted, resumes it after a break, and replaces it when it ends. */
 export class Session {
   /** Why the agent cannot serve us now, or '' if it can. */
-  trouble = 'the agent has not answered';
+  trouble = NO_ANSWER;
+  readonly warnings = new Warnings();
   readonly #requests = new Map<number, Request>();
   readonly #unsent = new Set<Request>();
   #socket?: net.Socket;
   #timer?: NodeJS.Timeout;
+  #redial?: NodeJS.Timeout;
   #key = '';
   #lastId = 0;
   #until = 0;
-  #nextPing = 0;
   #opened = false; // the session was welcomed
   #ready = false; // this connection was welcomed
-  #dialing = false; // there is a connection, or a timer for the next one
   #closed = false;
+  #markEnded = () => {};
+  #watching = false;
+  #suspendedAtRenewal = 0;
+  // These times are monotonic, and no safety depends on them.
+  #nextPing = 0;
+  #lastTurn = 0; // when the event loop was last seen to run
+  #block = { ms: 0, end: -Infinity }; // the longest recent time in which it did not
 
   constructor(
-    private readonly path: string | undefined,
+    readonly socketOption: string | undefined,
     private readonly ttlMs: number,
   ) {}
 
+  get path(): string {
+    return this.socketOption ?? defaultSocket();
+  }
+
+  /** The id under which the agent shows the session. */
+  get id(): string | undefined {
+    if (!this.#opened) return undefined;
+    return createHash('sha256').update(`raftlock session id\0${this.#key}`).digest('hex').slice(0, 32);
+  }
+
   ask(request: Request): void {
     if (this.#closed) {
-      request.end('CLOSED', 'the client was closed');
+      request.end('CLOSED', CLOSED);
     } else if (this.#ready && !request.name) {
       request.end('OK', '');
     } else if (this.#requests.size + this.#unsent.size >= MAX_REQUESTS) {
@@ -101,62 +77,101 @@ export class Session {
       request.unlockSent = false;
       this.#requests.set(request.id, request);
       this.#send({ ...request.fields, op: 'lock', id: request.id, name: request.name });
+      if (!this.#watching) this.#watchTurns();
     } else {
       this.#unsent.add(request);
-      if (!this.#dialing) this.#dial();
+      this.#dial();
     }
+    this.#checkIdle();
   }
 
   /** Ends a wait or a hold, and tells the agent. */
   release(request: Request, reason: string, what: string): void {
     request.end(reason, what);
-    this.#unsent.delete(request);
+    if (this.#unsent.delete(request)) this.#checkIdle();
     if (!request.unlockSent && this.#requests.get(request.id) === request) this.#unlock(request);
   }
 
   /** Returns how long a hold is still safe. One whose deadline has passed is lost (duties 3 and 4). */
   remainingMs(hold: Request, now = clock()): number {
-    const remaining = Math.min(this.#until, hold.frozen) - now;
+    const remaining = Math.min(this.#until, hold.limit) - now;
     if (remaining <= 0 && !hold.error) {
-      const late = `it was not renewed within the TTL of ${this.ttlMs} ms`;
-      this.release(hold, 'LOST', `lost: ${now < hold.frozen ? late : REVOKED}`);
+      this.#lose(hold, hold.limit <= this.#until ? hold.whyLimited : this.#notRenewed());
+      this.#unlock(hold);
     }
     return hold.error ? 0 : remaining;
   }
 
   async close(): Promise<void> {
-    const socket = this.#socket;
-    const opened = this.#opened;
     this.#closed = true;
-    this.#end('CLOSED', 'the client was closed'); // before the agent can release anything (duty 9)
-    if (!socket) return;
-    socket.write('{"op":"close"}\n');
-    if (opened) await within(PATIENCE_MS, new Promise((resolve) => socket.once('close', resolve)));
-    socket.destroy();
+    for (const request of [...this.#unsent, ...this.#requests.values()]) {
+      if (request.token)
+        request.end('LOST', `lost: ${CLOSED}`); // before the agent can release it (duty 9)
+      else this.release(request, 'CLOSED', CLOSED); // so that a grant on its way keeps no minimum time (duty 7)
+    }
+    if (this.#ready || this.#requests.size > 0) {
+      this.#send({ op: 'close' });
+      const ended = new Promise<void>((resolve) => {
+        this.#markEnded = resolve;
+      });
+      if (!(await within(PATIENCE_MS, ended)))
+        this.warnings.emit('release', `close() is not confirmed: ${this.trouble || NO_ANSWER}`);
+    }
+    this.#leave();
+  }
+
+  #checkIdle(): void {
+    clearTimeout(idle.get(this));
+    idle.delete(this);
+    if (this.#closed || this.#requests.size + this.#unsent.size > 0) return;
+    idle.set(this, setTimeout(() => this.#leave(), IDLE_MS).unref());
+    const [oldest] = idle.keys();
+    if (oldest && idle.size > MAX_IDLE) oldest.#leave();
+  }
+
+  // Ends the session without waiting for the agent.
+  #leave(): void {
+    const socket = this.#socket;
+    this.#send({ op: 'close' });
+    this.#socket = undefined;
+    this.#end('CLOSED', CLOSED);
+    socket?.destroy();
+    this.trouble = NO_ANSWER;
+    clearTimeout(idle.get(this));
+    idle.delete(this);
   }
 
   #dial(): void {
-    this.#dialing = this.#opened || this.#unsent.size > 0;
-    if (!this.#dialing) return;
-    const path = this.path ?? SOCKETS.find(existsSync) ?? SOCKETS[0];
+    if (this.#socket || this.#redial || !(this.#opened || this.#unsent.size > 0)) return;
+    const path = this.path;
     const socket = net.connect({ path }, () => this.#socket === socket && this.#hello());
     this.#socket = socket.setEncoding('utf8').unref();
     let rest = '';
     socket.on('data', (data) => {
       const lines = (rest + data).split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) if (this.#socket === socket) this.#receive(line, socket);
+      for (const line of lines) if (this.#socket === socket) this.#receive(parse(line));
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
+      if (this.#socket !== socket) return;
       this.trouble = `cannot reach the agent at ${path}: ${error.code}`;
       if (error.code === 'EACCES' && !this.#opened) this.#end('DENIED', `this user may not open ${path}`);
     });
     socket.on('close', () => {
+      if (this.#socket !== socket) return;
       this.trouble ||= 'the agent closed the connection';
-      this.#socket = undefined;
-      this.#ready = false;
-      setTimeout(() => this.#dial(), 10 + Math.random() * Math.min(240, this.ttlMs / 9)).unref();
+      this.#dialLater();
     });
+  }
+
+  #dialLater(): void {
+    this.#socket = undefined;
+    this.#ready = false;
+    const dial = () => {
+      this.#redial = undefined;
+      this.#dial();
+    };
+    this.#redial = setTimeout(dial, 10 + Math.random() * Math.min(240, this.ttlMs / 9)).unref();
   }
 
   // Duties 1 and 6.
@@ -164,32 +179,66 @@ export class Session {
     if (!this.#opened) {
       this.#key = randomUUID();
       this.#lastId = 0;
+      this.#lastTurn = monotonic();
     }
     const requests = [...this.#requests.values()];
     const locks = requests.map(({ id, name, token }) => ({ id, name, token }));
     const times = { ttl_ms: this.ttlMs, now: clock() - CLOCK_STEP_MS, until: this.#until };
     this.#send({ op: 'hello', id: ++this.#lastId, key: this.#key, ...times, locks });
     for (const request of requests) if (request.unlockSent) this.#unlock(request);
+    if (this.#closed) this.#send({ op: 'close' });
     this.#tick();
   }
 
   // Ends the holds whose deadline has passed, and pings (duty 2).
   #tick(): void {
     const now = clock();
-    if (now >= this.#nextPing) {
+    const turn = this.#noteTurn();
+    if (turn >= this.#nextPing) {
       this.#send({ op: 'ping', now: now - CLOCK_STEP_MS });
-      this.#nextPing = now + Math.floor(this.ttlMs / 9 / CLOCK_STEP_MS) * CLOCK_STEP_MS;
+      this.#nextPing = turn + Math.floor(this.ttlMs / 9) - 1; // timers round to milliseconds
     }
-    let delay = this.#nextPing - now;
+    let delay = this.#nextPing - turn;
     for (const request of this.#requests.values()) {
       if (request.token) delay = Math.min(delay, this.remainingMs(request, now) || delay);
     }
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#tick(), delay).unref();
+    this.#timer = setTimeout(() => this.#tick(), Math.ceil(delay)).unref();
   }
 
-  #receive(line: string, socket: net.Socket): void {
-    const message = parse(line);
+  // No timer runs between an I/O callback and the setImmediate that it awaits. To ping between two
+  // such chunks of work, this runs in each turn of the event loop. With unref, it causes no turn.
+  #watchTurns(): void {
+    this.#watching = this.#requests.size > 0;
+    if (!this.#watching) return;
+    setImmediate(() => {
+      if (this.#opened && this.#noteTurn() >= this.#nextPing) this.#tick();
+      this.#watchTurns();
+    }).unref();
+  }
+
+  #noteTurn(): number {
+    const now = monotonic();
+    const ms = now - this.#lastTurn;
+    if (ms > this.#block.ms || now - this.#block.end > this.ttlMs) this.#block = { ms, end: now };
+    this.#lastTurn = now;
+    return now;
+  }
+
+  #notRenewed(): string {
+    const blockedMs = Math.round(Math.max(this.#block.ms, monotonic() - this.#lastTurn));
+    const suspendedMs = Math.round(suspended() - this.#suspendedAtRenewal);
+    const tooLong = this.ttlMs / 3; // after this long without a ping, the agent stops renewing
+    const causes = [
+      blockedMs > tooLong && `the event loop was blocked, or the process paused, for about ${blockedMs} ms`,
+      suspendedMs > tooLong && `the host was suspended, or its clock set forward, by about ${suspendedMs} ms`,
+      this.trouble,
+    ];
+    const cause = causes.filter(Boolean).join('; ') || 'the agent or the cluster did not answer';
+    return `it was not renewed within the TTL of ${this.ttlMs} ms: ${cause}`;
+  }
+
+  #receive(message: Message): void {
     if (message.op === 'welcome') {
       this.#opened = this.#ready = true;
       this.trouble = '';
@@ -200,11 +249,16 @@ export class Session {
     } else if (message.op === 'valid') {
       this.#tick(); // a deadline that has passed does not move (duty 4)
       this.#until = Math.max(this.#until, message.until);
+      this.#suspendedAtRenewal = suspended();
     } else if (message.op === 'reach') {
       this.trouble = message.reason === 'OK' ? '' : message.message || message.reason;
     } else if (message.op === 'bye') {
-      this.#end(message.reason, message.message || `the session ended (${message.reason})`);
-      socket.destroy();
+      const socket = this.#socket;
+      this.#tick(); // for a hold whose deadline has passed, that is the cause
+      this.#dialLater();
+      this.trouble = message.message || `the session ended (${message.reason})`;
+      this.#end(message.reason, this.trouble);
+      socket?.destroy();
     } else if ('id' in message) {
       const request = this.#requests.get(message.id);
       if (request) this.#update(request, message);
@@ -216,35 +270,48 @@ export class Session {
       this.#grant(request, message.token, message.permit ?? 0);
     } else if (message.op === 'asked') {
       const why = message.why ? `: ${message.why}` : '';
-      notify(request.asked, request.failure('ASKED', `${message.by || 'somebody'} asks for it${why}`));
+      request.notify(request.asked, 'ASKED', `${message.by || 'somebody'} asks for it${why}`);
     } else if (message.op === 'revoked') {
-      request.frozen = Math.min(request.frozen, this.#until);
-      notify(request.revoked, request.failure('REVOKED', REVOKED));
+      const why = [REVOKED, message.by, message.why].filter(Boolean).join(': ');
+      request.limitTo(this.#until, why);
+      request.notify(request.revoked, 'REVOKED', why);
     } else if (message.op === 'gone') {
+      const { reason } = message;
+      const known = reason === 'REVOKED' ? REVOKED : reason === 'LOST' ? this.#notRenewed() : reason;
       this.#requests.delete(request.id);
-      this.#retryOrFail(request, request.unlockSent || message.reason === 'AGAIN', message.reason, message.message);
+      this.#retryOrFail(request, request.unlockSent || reason === 'AGAIN', reason, message.message ?? known);
+      this.#checkIdle();
     }
   }
 
   #grant(request: Request, token: number, permit: number): void {
-    if (clock() >= this.#until) {
+    const now = clock();
+    if (now >= this.#until) {
       this.#unlock(request); // too late to be safe: ask again when it is gone (duty 4)
       return;
     }
     request.token = token;
     request.permit = permit;
+    request.limitTo(now + request.holdAtMostMs, `it was held for the ${request.holdAtMostMs} ms of holdAtMostMs`);
     request.markDecided();
-    if (this.#until < this.#nextPing) this.#tick();
+    if (Math.min(this.#until, request.limit) - now < this.ttlMs / 9) this.#tick();
   }
 
   // Duty 8.
-  #retryOrFail(request: Request, retry: boolean, reason: string, what = reason): void {
+  #retryOrFail(request: Request, retry: boolean, reason: string, what: string): void {
     if (retry && !request.token && !request.error) {
       this.ask(request);
-    } else {
-      request.end(request.token ? 'LOST' : reason, request.token ? `lost: ${what}` : what);
-      request.markGone();
+      return;
     }
+    if (request.token) this.#lose(request, what);
+    else request.end(reason, what);
+    request.markGone();
+  }
+
+  #lose(hold: Request, why: string): void {
+    if (hold.error) return;
+    hold.end('LOST', `lost: ${why}`);
+    this.warnings.emit('lost', hold.describe(`lost: ${why}`));
   }
 
   // Ends the session with all its holds. If it only expired, the waits continue in a new one.
@@ -252,17 +319,17 @@ export class Session {
     const requests = [...this.#requests.values(), ...this.#unsent];
     this.#requests.clear();
     this.#unsent.clear();
-    this.#socket = undefined;
     this.#opened = this.#ready = false;
     this.#until = 0;
     clearTimeout(this.#timer);
     const expired = reason === 'EXPIRED' || reason === 'SESSION_ENDED';
     for (const request of requests) this.#retryOrFail(request, expired, reason, what);
+    this.#markEnded();
   }
 
   #unlock(request: Request): void {
     request.unlockSent = true;
-    this.#send({ op: 'unlock', id: request.id, token: request.token });
+    this.#send({ ...request.unlockTrace, op: 'unlock', id: request.id, token: request.token });
   }
 
   #send(message: object): void {
@@ -278,15 +345,4 @@ function parse(line: string): Message {
     const message = `the server on the socket is not a RaftLock agent of 0.3.0 or later: it said ${line.trim()}`;
     return { op: 'bye', reason: 'UNSUPPORTED', message };
   }
-}
-
-/** Reports whether the promise resolved in time. It keeps the process alive meanwhile. */
-export function within(ms: number, promise: Promise<unknown>): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms, false);
-    void promise.then(() => {
-      clearTimeout(timer);
-      resolve(true);
-    });
-  });
 }

@@ -1,24 +1,13 @@
 // These tests need an agent and the CLI: tests/clients runs them. tests/conformance covers the protocol's duties.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
+import { getEventListeners } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { Client, type LockOptions } from 'raftlock';
-
-const raftlock = (...args: string[]) => execFileSync('raftlock', args, { encoding: 'utf8' });
-const PATIENT = { timeoutMs: 60_000 };
-const HOUR = 3_600_000;
-
-// A held lock does not keep the process alive, so this does.
-async function aborted(signal: AbortSignal): Promise<string> {
-  const timer = setTimeout(() => assert.fail('the signal did not abort'), PATIENT.timeoutMs);
-  if (!signal.aborted) await once(signal, 'abort');
-  clearTimeout(timer);
-  return signal.reason.message;
-}
+import { aborted, block, HOUR, PATIENT, raftlock, warningsOf } from './support.js';
 
 test('options reach the agent', async () => {
   await using client = new Client({ ttlMs: HOUR });
@@ -69,9 +58,9 @@ test('a blocked event loop loses the hold, and the client goes on', async () => 
   await using client = new Client({ ttlMs: 1000 });
   const lock = await client.lock('blocked');
   const waiting = client.lock('blocked', PATIENT);
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+  block(1500);
   assert.deepEqual([lock.signal.aborted, lock.valid()], [true, false]);
-  assert.throws(() => lock.token, { reason: 'LOST' });
+  assert.throws(() => lock.token, { reason: 'LOST', message: /the event loop was blocked.* for about \d{4,} ms/ });
   await assert.rejects(lock.unlock(), { reason: 'LOST' });
   await waiting;
   assert.equal(lock.valid(), false);
@@ -84,7 +73,7 @@ test('time in suspend counts', async (t) => {
   const read = t.mock.method(fs, 'readSync', (_: number, buffer: Buffer) => buffer.write(afterSuspend));
   assert.equal(lock.valid(), false);
   read.mock.restore();
-  assert.equal(lock.valid(), false);
+  assert.throws(() => lock.token, /the host was suspended.* by about 360\d{4} ms/);
 });
 
 test('a wait that ends leaves nothing behind, not even a minimum time', async () => {
@@ -137,6 +126,9 @@ test('errors name the cause', async () => {
 
 test('wrong arguments change nothing', async () => {
   assert.throws(() => new Client({ ttlMs: 10 }), /ttlMs must be from 200 to 86400000, got 10/);
+  assert.throws(() => new Client({ ttlMs: '5000' } as object), /ttlMs must be a whole number .*, got '5000'/);
+  assert.throws(() => new Client({ socket: 7 } as object), /socket must be a path, got 7/);
+  assert.throws(() => new Client({ socket: '/a'.repeat(60) }), /socket must be a path of 1 to 108 bytes/);
   assert.throws(() => new Client({ ttl: 10 } as object), /are socket and ttlMs, got { ttl: 10 }/);
   await using client = new Client({ ttlMs: HOUR });
   await using lock = await client.lock('kept');
@@ -150,10 +142,152 @@ test('wrong arguments change nothing', async () => {
     [{ timeoutMs: Number.NaN }, /timeoutMs must be from 1 to \d+, got NaN/],
     [{ metadata: { a: 1 } }, /must be a string, got number/],
     [{ metadata: { a: 'x'.repeat(9e6) } }, /at most 64 KiB/],
+    [{ holdAtLeastMs: Number.NaN }, /holdAtLeastMs must be a finite number.*, got NaN/],
+    [{ permits: Infinity }, /permits must be a finite number/],
+    [{ onLost() {} }, /onLost must be .*, got \[Function/],
+    [{ name: 'b' }, /name is not an option/],
+    [{ metadata: new Map([['a', 'b']]) }, /metadata must be an object of strings/],
+    [{ metadata: { a: Number.NaN } }, /metadata.a must be a string, got NaN/],
+    [{ holdAtMostMs: 0 }, /holdAtMostMs must be a number above 0, got 0/],
+    [{ signal: new AbortController() }, /signal must be an AbortSignal/],
     [{ permits: 0 }, /between 1 and 4096/],
     [{ shared: true, permits: 2 }, { reason: 'INVALID' }],
   ] as const) {
     await assert.rejects(client.lock('a', options as LockOptions), error);
   }
   assert.ok(lock.valid());
+});
+
+test('no argument is ignored in silence', async (t) => {
+  const warnings = warningsOf(t);
+  await using client = new Client({ ttlMs: HOUR });
+  const call = (object: object, method: string, ...args: unknown[]) => Reflect.get(object, method).apply(object, args);
+  const work = () => assert.fail('the work ran');
+  for (const method of ['lock', 'tryLock']) {
+    await assert.rejects(
+      call(client, method, 'extra', {}, work),
+      /takes no more arguments \(withLock takes a callback/,
+    );
+    await assert.rejects(call(client, method, 'extra', work), /withLock takes a callback/);
+  }
+  for (const method of ['withLock', 'tryWithLock', 'lead']) {
+    await assert.rejects(call(client, method, 'extra', {}), /must be a function, got undefined/);
+    await assert.rejects(call(client, method, 'extra', work, { shared: true }), /the work is the last argument/);
+    await assert.rejects(
+      call(client, method, 'extra', function* () {}),
+      /must not be a generator/,
+    );
+  }
+  await assert.rejects(call(client, 'lead', 'extra', PATIENT, work), /lead has no timeoutMs/);
+  await assert.rejects(call(client, 'get', 'extra', { stale: true }), /the options of get are .*, got { stale/);
+  await assert.rejects(call(client, 'connect', 1000, work), /takes no more arguments/);
+  assert.throws(() => Reflect.construct(Client, [{}, 1000]), /takes no more arguments, got 1000/);
+  assert.equal(await client.get('extra', PATIENT), null);
+
+  await call(await client.lock('extra', { traceparent: 'wrong' }), 'unlock', work);
+  assert.equal(await client.get('extra', PATIENT), null);
+  assert.match(
+    warnings.join('\n'),
+    /traceparent must have W3C's format, got "wrong"\nunlock\(\) ignores its arguments/,
+  );
+});
+
+test('null means absent', async () => {
+  await using client = new Client({ socket: null, ttlMs: null } as object);
+  const keys = ['signal', 'timeoutMs', 'shared', 'permits', 'priority', 'holdAtLeastMs', 'holdAtMostMs', 'traceparent'];
+  const options = { ...Object.fromEntries(keys.map((key) => [key, null])), metadata: { a: 'b', c: null } };
+  await client.lock('null', options as object);
+  assert.deepEqual((await client.get('null', PATIENT))?.metadata, { a: 'b' });
+});
+
+test('the stack of an error has the call that gets it', async () => {
+  await using client = new Client({ ttlMs: HOUR });
+  await using nobody = new Client({ socket: '/nonexistent' });
+  const lock = await client.lock('stack');
+  const lost = await client.lock('stack lost', { holdAtMostMs: 1 });
+  await aborted(lost.signal);
+  for (const call of [
+    () => client.lock('stack', { timeoutMs: 1 }),
+    () => client.withLock('stack', { timeoutMs: 1 }, () => {}),
+    () => client.tryLock('stack', { permits: 0 }),
+    () => nobody.connect(1),
+    () => nobody.get('stack', { timeoutMs: 1 }),
+    () => lost.unlock(),
+    async () => lost.token,
+  ]) {
+    const chargeCustomer = () => call();
+    await assert.rejects(chargeCustomer(), { stack: /^RaftLockError: .*\n(.*\n)* +at chargeCustomer/ });
+  }
+  assert.ok(lock.valid());
+});
+
+test('a lock prints its name, token and state', async () => {
+  await using client = new Client({ ttlMs: HOUR });
+  const lock = await client.lock('a "name"');
+  const { token } = lock;
+  assert.equal(inspect(lock), `Lock("a \\"name\\"", token ${token}, held)`);
+  await lock.unlock();
+  assert.equal(`${lock}`, `Lock("a \\"name\\"", token ${token}, unlocked)`);
+  assert.deepEqual(JSON.parse(JSON.stringify(lock)), { name: 'a "name"', token, valid: false });
+});
+
+test('holdAtMostMs ends a hold, but does not count the wait', async (t) => {
+  const warnings = warningsOf(t);
+  await using client = new Client({ ttlMs: HOUR });
+  const first = await client.lock('at most', { holdAtMostMs: 300 });
+  const long = await client.lock('at most', { ...PATIENT, holdAtMostMs: 366 * 24 * HOUR });
+  assert.match(await aborted(first.signal), /lost: it was held for the 300 ms of holdAtMostMs/);
+  assert.deepEqual(warnings, [first.signal.reason.message]);
+  assert.ok(long.valid());
+});
+
+test('thousands of calls share one listener, and those over the limit are told', async () => {
+  await using client = new Client({ ttlMs: HOUR });
+  const stop = new AbortController();
+  const reasonOf = (i: number) => client.lock(`many/${i}`, { signal: stop.signal }).catch((error) => error.reason);
+  const calls = Array.from({ length: 4096 }, (_, i) => reasonOf(i));
+  assert.equal(getEventListeners(stop.signal, 'abort').length, 1);
+  assert.equal(await reasonOf(4096), 'LIMIT');
+  stop.abort({ reason: 'stop' });
+  assert.deepEqual(await Promise.all(calls), Array(4096).fill('stop'));
+  assert.equal(getEventListeners(stop.signal, 'abort').length, 0);
+});
+
+test('get tells who holds a lock', async () => {
+  await using client = new Client({ ttlMs: HOUR });
+  for (const name of ['get/../a b?c#%41ü', '..', 'acquire']) {
+    assert.equal(await client.get(name, PATIENT), null);
+    await using lock = await client.lock(name, { metadata: { job: 'nightly' } });
+    const info = await client.get(name, PATIENT);
+    assert.deepEqual(
+      [info?.name, info?.token, info?.metadata, info?.keptMs],
+      [name, lock.token, { job: 'nightly' }, 0],
+    );
+    assert.match(info?.holders[0]?.owner ?? '', /@/);
+  }
+
+  const readers = [await client.lock('get', { shared: true }), await client.lock('get', { shared: true })];
+  client.lock('get').catch(() => {});
+  await (await client.lock('get kept', { holdAtLeastMs: HOUR })).unlock();
+  const [shared, kept] = await Promise.all([client.get('get', PATIENT), client.get('get kept', PATIENT)]);
+  assert.deepEqual([shared?.shared, shared?.waiters], [true, 1]);
+  assert.deepEqual(
+    shared?.holders.map((holder) => holder.token),
+    readers.map((lock) => lock.token),
+  );
+  assert.ok(kept && kept.holders.length === 0 && kept.keptMs > HOUR / 2 && kept.keptMs < 2 * HOUR);
+  assert.equal((await Promise.all(Array.from({ length: 50 }, () => client.get('get', PATIENT)))).length, 50);
+});
+
+test('get waits for the agent, until its timeout, its signal or close', async () => {
+  const socket = `${process.env.RAFTLOCK_SOCKET}.later`;
+  const client = new Client({ socket });
+  await assert.rejects(client.get('a', { timeoutMs: 1 }), { reason: 'TIMEOUT' });
+  await assert.rejects(client.get('a', { signal: AbortSignal.abort(new Error('enough')) }), /enough/);
+  const later = client.get('get later', PATIENT);
+  await setImmediate();
+  fs.symlinkSync(`${process.env.RAFTLOCK_SOCKET}`, socket);
+  assert.equal(await later, null);
+  fs.unlinkSync(socket);
+  await Promise.all([assert.rejects(client.get('a', PATIENT), { reason: 'CLOSED' }), client.close()]);
 });

@@ -5,6 +5,12 @@ import { Client, type Lock } from 'raftlock';
 let client = new Client();
 const locks = new Map<string, Lock>();
 
+function held(lock: Lock | null): string {
+  if (!lock) return 'taken';
+  locks.set(lock.name, lock);
+  return `held ${lock.token}`;
+}
+
 async function run([command, name = '', ...numbers]: string[]): Promise<string> {
   const [first, second] = numbers.map(Number);
   switch (command) {
@@ -12,11 +18,23 @@ async function run([command, name = '', ...numbers]: string[]): Promise<string> 
       client = new Client({ socket: name, ttlMs: first });
       await client.connect(600_000);
       return 'ok';
-    case 'lock': {
-      const lock = await client.lock(name, { timeoutMs: first, holdAtLeastMs: second });
-      locks.set(name, lock);
-      return `held ${lock.token}`;
+    case 'knows':
+      return ['try', 'share', 'permit', 'asked', 'begin'].includes(name) ? 'yes' : 'no';
+    case 'lock':
+      return held(await client.lock(name, { timeoutMs: first, holdAtLeastMs: second }));
+    case 'try':
+      return held(await client.tryLock(name, { timeoutMs: 600_000 }));
+    case 'share':
+      return held(await client.lock(name, { timeoutMs: first, shared: true }));
+    case 'permit': {
+      const lock = await client.lock(name, { timeoutMs: first, permits: second });
+      return `${held(lock)} ${lock.permit}`;
     }
+    case 'begin':
+      client.lock(name, { holdAtLeastMs: first }).catch(console.error);
+      return 'ok';
+    case 'asked':
+      return locks.get(name)?.asked.aborted ? 'yes' : 'no';
     case 'check':
       return locks.get(name)?.valid() ? 'valid' : 'lost';
     case 'unlock':
@@ -30,6 +48,11 @@ async function run([command, name = '', ...numbers]: string[]): Promise<string> 
   }
 }
 
-for await (const line of createInterface({ input: process.stdin })) {
-  console.log(await run(line.split(' ')).catch((error) => `failed ${error}`));
+async function main(): Promise<void> {
+  for await (const line of createInterface({ input: process.stdin })) {
+    console.log(await run(line.split(' ')).catch((error) => `failed ${error}`));
+  }
+  await client.close(); // a wait from "begin" would keep the process alive
 }
+
+void main();

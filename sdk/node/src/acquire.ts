@@ -1,0 +1,82 @@
+import { Lock } from './lock.js';
+import type { LockOptions } from './options.js';
+import { OwnHolds } from './own-holds.js';
+import { Request } from './request.js';
+import type { Session } from './session.js';
+import { isTraceparent, Span, type TraceContext } from './trace.js';
+import { clearTimeout, onAbort, PATIENCE_MS, setInterval, setTimeout } from './wait.js';
+
+/** Waits for a lock, or with once only tries it. The options have been checked. */
+export async function acquire(session: Session, name: string, options: LockOptions, once: boolean): Promise<Lock> {
+  const {
+    signal,
+    timeoutMs = once ? PATIENCE_MS : 0,
+    holdAtLeastMs,
+    holdAtMostMs,
+    traceparent,
+    tracestate,
+    ...same
+  } = options;
+  if (signal?.aborted) throw signal.reason;
+  const given = givenTrace(session, traceparent, tracestate);
+  const span = new Span('acquire', { lock: name, try: once }, given);
+  const fields = { try: once, hold_at_least_ms: holdAtLeastMs, ...same, ...span.context };
+  const request = new Request(name, fields, holdAtMostMs);
+  const own = new OwnHolds(session.socketOption, name);
+
+  const giveUp = (reason: string, what: string) => request.token || session.release(request, reason, what);
+  const timeOut = () => {
+    const cause = session.trouble || (own.inTheWay(options.permits) ? 'this process holds it' : '');
+    giveUp('TIMEOUT', `not granted in ${timeoutMs} ms${cause && `: ${cause}`}`);
+  };
+  const timeout = timeoutMs ? setTimeout(timeOut, timeoutMs) : undefined;
+  // This timer also keeps the process alive.
+  const watch = setInterval(explainWait(session, name, own, options.permits, !timeoutMs), PATIENCE_MS);
+  const forget = onAbort([signal], () => giveUp('CANCELLED', 'the wait was aborted'));
+  session.ask(request);
+  await request.decided;
+  clearTimeout(timeout);
+  clearTimeout(watch);
+  forget();
+
+  if (request.token) {
+    span.end(() => ({ session: session.id, outcome: 'held', token: request.token }));
+    own.add(request);
+    return new Lock(session, request, given);
+  }
+  const reason = request.error?.reason;
+  const gaveUp = reason === 'TIMEOUT' || reason === 'CANCELLED';
+  const isFault = gaveUp ? session.trouble !== '' : reason !== 'HELD';
+  span.end(() => ({ session: session.id, outcome: gaveUp ? 'cancelled' : 'refused' }), request.error, isFault);
+  throw signal?.aborted ? signal.reason : request.error;
+}
+
+// A wrong trace context often comes from a request's header, so it must not fail the call.
+function givenTrace(session: Session, traceparent = '', tracestate?: string): TraceContext | undefined {
+  if (isTraceparent(traceparent)) return { traceparent, tracestate };
+  if (traceparent || tracestate) {
+    const got = JSON.stringify(traceparent).slice(0, 80);
+    session.warnings.emit('trace', `the trace context is ignored: traceparent must have W3C's format, got ${got}`);
+  }
+  return undefined;
+}
+
+// Returns a function to be called while the wait lasts. It warns of a wait that may never end.
+function explainWait(session: Session, name: string, own: OwnHolds, permits: number | undefined, isEndless: boolean) {
+  let last = own.inTheWay(permits);
+  let warnOfTrouble = isEndless;
+  return () => {
+    const hold = own.inTheWay(permits);
+    if (session.trouble) {
+      if (warnOfTrouble) session.warnings.emit('waiting', `still waiting for "${name}": ${session.trouble}`);
+      warnOfTrouble = false;
+    } else if (hold && hold === last && own.shouldWarn()) {
+      const advice = 'Locks are not reentrant: if the holder awaits this call, it waits for ever';
+      session.warnings.emit(
+        'own hold',
+        `still waiting for "${name}", which this process holds itself with token ${hold.token}. ${advice}`,
+      );
+    }
+    last = hold;
+  };
+}

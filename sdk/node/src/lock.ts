@@ -1,0 +1,105 @@
+import { inspect } from 'node:util';
+import { type RaftLockError, rethrow } from './error.js';
+import type { Request } from './request.js';
+import type { Session } from './session.js';
+import { Span, type TraceContext } from './trace.js';
+import { PATIENCE_MS, within } from './wait.js';
+
+/** One grant of a lock. Once it is lost or unlocked, it never becomes valid again. */
+export class Lock implements AsyncDisposable {
+  readonly #session: Session;
+  readonly #hold: Request;
+  readonly #trace?: TraceContext;
+  #unlocked = false;
+
+  /** @internal */
+  constructor(session: Session, hold: Request, trace: TraceContext | undefined) {
+    this.#session = session;
+    this.#hold = hold;
+    this.#trace = trace;
+  }
+
+  /** @internal Aborts the lock's signal, although the lock may still be valid. */
+  static stopWork(lock: Lock, reason: unknown): void {
+    lock.#hold.over.abort(reason);
+  }
+
+  get name(): string {
+    return this.#hold.name;
+  }
+
+  /** Which of the lock's permits this is, from 0. */
+  get permit(): number {
+    return this.#hold.permit;
+  }
+
+  /** Reports whether the lock is held now. It reads the clock, so it is right after a blocked event loop too. */
+  valid(): boolean {
+    return this.#session.remainingMs(this.#hold) > 0;
+  }
+
+  /** The fencing token. Reading it throws if the lock was lost or unlocked. */
+  get token(): number {
+    if (!this.valid()) rethrow(this.#hold.error as RaftLockError);
+    return this.#hold.token;
+  }
+
+  /** Aborts when the lock is lost or unlocked. Pass it to the work. */
+  get signal(): AbortSignal {
+    if (!this.valid()) this.#hold.over.abort(this.#hold.error);
+    return this.#hold.over.signal;
+  }
+
+  /** Aborts when an administrator takes the lock away. It is valid for at most one more TTL: stop and unlock. */
+  get revoked(): AbortSignal {
+    return this.#hold.revoked.signal;
+  }
+
+  /** Aborts when somebody asks for the lock. You decide. */
+  get asked(): AbortSignal {
+    return this.#hold.asked.signal;
+  }
+
+  /**
+   * Releases the lock, and waits up to 5 s for the cluster to confirm it; after that the release
+   * continues in the background. Rejects with LOST if the lock was lost before. It can be repeated.
+   */
+  unlock(): Promise<void>;
+  async unlock(...rest: unknown[]): Promise<void> {
+    const [session, hold] = [this.#session, this.#hold];
+    session.warnings.ignored('unlock', rest);
+    const span = this.#unlocked ? undefined : new Span('release', { lock: hold.name }, this.#trace);
+    this.#unlocked = true;
+    if (this.valid()) {
+      hold.unlockTrace = span?.context;
+      session.release(hold, 'RELEASED', 'it was unlocked');
+    }
+    if (hold.error && hold.error.reason !== 'RELEASED') {
+      span?.end(() => ({ session: session.id, outcome: 'refused' }), hold.error);
+      rethrow(hold.error);
+    }
+    const confirmed = await within(PATIENCE_MS, hold.gone);
+    const late = confirmed ? undefined : new Error(`the release of lock "${hold.name}" is not confirmed yet`);
+    span?.end(() => ({ session: session.id, outcome: late ? 'unknown' : 'released' }), late);
+    if (late) session.warnings.emit('release', late.message);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.unlock();
+  }
+
+  toString(): string {
+    const state = this.valid() ? 'held' : this.#hold.error?.reason === 'RELEASED' ? 'unlocked' : 'lost';
+    return `Lock(${JSON.stringify(this.name)}, token ${this.#hold.token}, ${state})`;
+  }
+
+  /** For loggers. */
+  toJSON(): { name: string; token: number; valid: boolean } {
+    return { name: this.name, token: this.#hold.token, valid: this.valid() };
+  }
+
+  /** @internal */
+  [inspect.custom](): string {
+    return this.toString();
+  }
+}

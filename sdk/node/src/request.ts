@@ -1,0 +1,69 @@
+import { CallSite, RaftLockError } from './error.js';
+import type { TraceContext } from './trace.js';
+
+/** One call for a lock, and then its hold. One without a name only waits for the session, and ends with OK. */
+export class Request {
+  id = 0;
+  /** 0 until the application has the lock (duty 7). */
+  token = 0;
+  permit = 0;
+  /** A deadline that no renewal moves: that of holdAtMostMs, or of a revocation (duty 5). */
+  limit = Infinity;
+  whyLimited = '';
+  unlockSent = false;
+  unlockTrace?: TraceContext;
+  /** Why the wait or the hold is over. It is set once. */
+  error?: RaftLockError;
+  markDecided = () => {};
+  /** Resolves when the lock is granted or the request is over. */
+  readonly decided = new Promise<void>((resolve) => {
+    this.markDecided = resolve;
+  });
+  readonly over = new AbortController();
+  readonly revoked = new AbortController();
+  readonly asked = new AbortController();
+  markGone = () => {};
+  readonly gone = new Promise<void>((resolve) => {
+    this.markGone = resolve;
+  });
+  readonly #site = new CallSite(Request);
+
+  constructor(
+    readonly name: string,
+    readonly fields: object,
+    readonly holdAtMostMs = Infinity,
+  ) {}
+
+  limitTo(deadline: number, why: string): void {
+    if (deadline >= this.limit) return;
+    this.limit = deadline;
+    this.whyLimited = why;
+  }
+
+  describe(what: string): string {
+    const token = this.token ? ` with token ${this.token}` : '';
+    return this.name ? `lock "${this.name}"${token}: ${what}` : what;
+  }
+
+  end(reason: string, what: string): void {
+    if (this.error) return;
+    this.error = this.#failure(reason, what);
+    this.markDecided();
+    abortSoon(this.over, this.error);
+  }
+
+  notify(controller: AbortController, reason: string, what: string): void {
+    abortSoon(controller, this.#failure(reason, what));
+  }
+
+  #failure(reason: string, what: string): RaftLockError {
+    const message = this.describe(what);
+    // To format a stack takes longer than all else in an unlock.
+    return reason === 'RELEASED' ? new RaftLockError(reason, message) : this.#site.error(reason, message);
+  }
+}
+
+// Listeners run later, because they may call the session while it changes its state.
+function abortSoon(controller: AbortController, reason: Error): void {
+  void Promise.resolve().then(() => controller.abort(reason));
+}

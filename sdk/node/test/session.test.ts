@@ -1,0 +1,93 @@
+// What the client does with its connection, and what it warns of.
+import assert from 'node:assert/strict';
+import net from 'node:net';
+import { type TestContext, test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Client } from 'raftlock';
+import { aborted, block, HOUR, PATIENT, raftlock, until, warningsOf } from './support.js';
+
+function socketsOf(t: TestContext): () => net.Socket[] {
+  const { mock } = t.mock.method(net, 'connect');
+  return () => mock.calls.map((call) => call.result as net.Socket).filter((socket) => !socket.destroyed);
+}
+
+for (const connection of ['open', 'broken']) {
+  test(`close leaves no minimum time for a grant that was on its way: the connection is ${connection}`, async (t) => {
+    const sockets = socketsOf(t);
+    const [client, name] = [new Client({ ttlMs: HOUR }), `on its way ${connection}`];
+    await client.lock(`used ${connection}`, { holdAtLeastMs: HOUR });
+    const call = assert.rejects(client.tryLock(name, { holdAtLeastMs: HOUR, metadata: { a: 'granted' } }), {
+      reason: 'CLOSED',
+    });
+    while (!raftlock('ls', '--json').includes(name)); // the event loop does not read the grant
+    if (connection === 'broken') sockets()[0]?.destroy();
+    await Promise.all([client.close(), call]);
+    await using other = new Client({ ttlMs: HOUR });
+    await other.lock(name, PATIENT);
+    await until(async () => (await other.get(`used ${connection}`, PATIENT))?.keptMs);
+  });
+}
+
+test('it pings between chunks of work that no timer separates, and does not spin for that', async (t) => {
+  await using client = new Client({ ttlMs: 9000 });
+  await client.lock('chunks');
+  const { mock } = t.mock.method(net.Socket.prototype, 'write');
+  block(1000);
+  await nextTurn();
+  assert.ok(mock.calls.some((call) => `${call.arguments[0]}`.includes('"ping"')));
+
+  let turns = 0;
+  const count = () => ++turns < 1000 && setImmediate(count).unref();
+  count();
+  await assert.rejects(client.lock('chunks', { timeoutMs: 300 }), /not granted in 300 ms: this process holds it/);
+  assert.ok(turns < 100, `the event loop turned ${turns} times`);
+});
+
+test('idle clients let go, and connect again when they are used', async (t) => {
+  const sockets = socketsOf(t);
+  await using busy = new Client({ ttlMs: HOUR });
+  const lock = await busy.lock('busy');
+  const clients = Array.from({ length: 30 }, () => new Client({ ttlMs: HOUR }));
+  for (const client of clients) {
+    await client.withLock('idle', () => {});
+    assert.ok(sockets().length <= 1 + 16);
+  }
+  await until(() => sockets().length === 1);
+  for (const client of [clients[0], clients[29]]) assert.equal(await client?.withLock('idle', () => 'ran'), 'ran');
+  assert.ok(lock.valid());
+});
+
+test('a wait for an own hold warns once, and tasks that take turns do not', async (t) => {
+  const warnings = warningsOf(t);
+  const [client, second] = [new Client({ ttlMs: HOUR }), new Client({ ttlMs: HOUR })];
+  let done = false;
+  const takeTurns = async () => {
+    while (!done) await client.withLock('turns', () => client.get('turns', PATIENT));
+  };
+  const tasks = Array.from({ length: 20 }, takeTurns);
+  const { token } = await client.lock('own');
+  const waits = Array.from({ length: 20 }, () => second.lock('own').catch(() => {}));
+  await until(() => warnings.length);
+  done = true;
+  await Promise.all([...tasks, second.close(), ...waits]);
+  await client.close();
+  assert.equal(warnings.length, 1);
+  assert.match(
+    `${warnings}`,
+    new RegExp(`^still waiting for "own", which this process holds itself with token ${token}`),
+  );
+});
+
+test('a loss is told when it happens, with one warning for many', async (t) => {
+  const warnings = warningsOf(t);
+  const sockets = socketsOf(t);
+  await using client = new Client({ ttlMs: 3000 });
+  const locks = await Promise.all(Array.from({ length: 20 }, (_, i) => client.lock(`cut off/${i}`)));
+  const [socket] = sockets();
+  t.mock.method(net, 'connect', () => new net.Socket().connect('/nonexistent'));
+  socket?.destroy();
+  for (const lock of locks) assert.match(await aborted(lock.signal), /not renewed .*cannot reach the agent/);
+  assert.deepEqual(warnings, [locks[0]?.signal.reason.message]);
+  t.mock.restoreAll();
+  await client.lock('cut off/0', PATIENT);
+});

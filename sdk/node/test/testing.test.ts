@@ -1,0 +1,66 @@
+// The helper itself. example.test.mjs has its ordinary use.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
+import { test } from 'node:test';
+import { startAgent } from 'raftlock/testing';
+import { aborted, HOUR, PATIENT, until, warningsOf } from './support.js';
+
+test('a leader leads again after each fault', async (t) => {
+  warningsOf(t);
+  await using agent = await startAgent();
+  const stop = new AbortController();
+  const causes: string[] = [];
+  const leading = agent.client({ ttlMs: 2000 }).lead('leader', { signal: stop.signal }, async (lock) => {
+    const term = causes.length + 1;
+    if (term === 1) await agent.lose(lock);
+    if (term === 2) await agent.expire();
+    if (term === 3) await agent.disconnect();
+    if (term === 4) stop.abort(new Error('enough'));
+    causes.push(await aborted(lock.signal));
+    await agent.reconnect();
+  });
+  await assert.rejects(leading, /enough/);
+  assert.match(causes.join('\n'), /^.*revoked it\n.*the session ended.*\n.*not renewed.*NO_QUORUM\nenough$/);
+});
+
+test('a minimum time can last a year', async () => {
+  await using agent = await startAgent();
+  const [client, year] = [agent.client(), 366 * 24 * HOUR];
+  await client.withLock('yearly', { holdAtLeastMs: year }, () => {});
+  assert.ok(Number((await client.get('yearly', PATIENT))?.keptMs) > year - HOUR);
+  await assert.rejects(client.lock('longer', { holdAtLeastMs: year + 1 }), { reason: 'INVALID' });
+});
+
+test('close closes the clients, leaves nothing behind, and can be repeated', async () => {
+  const agent = await startAgent();
+  const lock = await agent.client().lock('a');
+  await agent.disconnect();
+  await Promise.all([agent.close(), agent.close()]);
+  await agent.close();
+  assert.deepEqual(
+    [lock.valid(), fs.existsSync(agent.socket), fs.existsSync(agent.adminSocket)],
+    [false, false, false],
+  );
+  await assert.rejects(agent.reset(), /has exited/);
+  await assert.rejects(agent.lose(lock), /cannot lose Lock\("a".*not held/);
+  await assert.rejects(agent.lose('a' as never), /lose takes a lock/);
+});
+
+test('an agent that nobody closes ends with its process', async () => {
+  const script = `require('raftlock/testing').startAgent().then((agent) => console.log(agent.socket))`;
+  const socket = execFileSync(process.execPath, ['-e', script], { encoding: 'utf8' }).trim();
+  assert.match(socket, /\.sock$/);
+  await until(() => !fs.existsSync(socket));
+});
+
+test('a program that does not start is explained', async (t) => {
+  const env = process.env;
+  t.after(() => {
+    process.env = env;
+  });
+  process.env = { ...env, RAFTLOCK_SIDECAR: '/nonexistent' };
+  await assert.rejects(startAgent(), /ENOENT. Install the package raftlock-bin, or set RAFTLOCK_SIDECAR/);
+  process.env.RAFTLOCK_SIDECAR = 'false';
+  await assert.rejects(startAgent(), /false --test has exited \(1\)/);
+});

@@ -1,0 +1,118 @@
+// withLock, tryWithLock and lead.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as work } from 'node:timers/promises';
+import { Client, type Lock } from 'raftlock';
+import { aborted, HOUR, PATIENT, raftlock, until, warningsOf } from './support.js';
+
+const declined = new Error('card declined');
+const isDeclined = (error: unknown) => error === declined;
+
+test('withLock holds the lock until the work has ended', async () => {
+  await using client = new Client({ ttlMs: HOUR });
+  const result = await client.withLock('with', { metadata: { a: 'b' } }, async (lock) => {
+    assert.equal((await client.get('with', PATIENT))?.token, lock.token);
+    assert.equal(await client.tryWithLock('with', PATIENT, () => assert.fail('it ran twice')), null);
+    return 7;
+  });
+  assert.equal(result, 7);
+  await assert.rejects(
+    client.withLock('with', () => Promise.reject(declined)),
+    isDeclined,
+  );
+  await assert.rejects(
+    client.tryWithLock('with', PATIENT, () => assert.fail(declined)),
+    isDeclined,
+  );
+  assert.equal(await client.get('with', PATIENT), null);
+});
+
+test('after a loss, withLock rejects with the error of the work, and else with LOST', async (t) => {
+  const warnings = warningsOf(t);
+  await using client = new Client({ ttlMs: HOUR });
+  const run = (rest: (lock: Lock) => unknown) => client.withLock('loses', { holdAtMostMs: 1000 }, rest);
+  await assert.rejects(
+    run((lock) => aborted(lock.signal).then(() => Promise.reject(declined))),
+    isDeclined,
+  );
+  assert.match(`${warnings}`, /^lock "loses" with token \d+: lost: it was held for/);
+  await assert.rejects(
+    run((lock) => aborted(lock.signal)),
+    { reason: 'LOST' },
+  );
+  await assert.rejects(
+    run(({ signal }) => work(HOUR, null, { signal })),
+    { reason: 'LOST' },
+  );
+});
+
+test('lead campaigns again after each term, and only when the work has returned', async (t) => {
+  const warnings = warningsOf(t);
+  await using client = new Client({ ttlMs: HOUR });
+  const stop = new AbortController();
+  const tokens: number[] = [];
+  const stillHeld = async (lock: Lock) => (await client.get('leader', PATIENT))?.token === lock.token;
+  const terms = [
+    () => {},
+    async (lock: Lock) => {
+      raftlock('ask', 'leader');
+      await aborted(lock.asked);
+      assert.equal(lock.signal.aborted, false);
+      raftlock('admin', 'force-release', 'leader', '--yes');
+      assert.match(await aborted(lock.signal), /revoked/);
+      assert.ok(await stillHeld(lock));
+      throw declined;
+    },
+    async (lock: Lock) => {
+      raftlock('admin', 'force-release', 'leader', '--yes', '--now');
+      await work(HOUR, null, { signal: lock.signal });
+    },
+    async (lock: Lock) => {
+      stop.abort(new Error('shutting down'));
+      assert.equal(await aborted(lock.signal), 'shutting down');
+      assert.ok(await stillHeld(lock));
+    },
+  ];
+  const began = performance.now();
+  const leading = client.lead('leader', { signal: stop.signal }, (lock) => terms[tokens.push(lock.token) - 1]?.(lock));
+  await assert.rejects(leading, (error) => error === stop.signal.reason);
+  assert.equal(new Set(tokens).size, 4);
+  assert.ok(performance.now() - began > 2900, 'campaigns start a second apart');
+  assert.equal(await client.get('leader', PATIENT), null);
+  assert.match(`${warnings[0]}`, /failed after its term had ended: Error: card declined/);
+});
+
+test('lead ends with an error of the work, a permanent refusal, its signal or close', async () => {
+  const client = new Client({ ttlMs: HOUR });
+  await assert.rejects(
+    client.lead('ends', () => Promise.reject(declined)),
+    isDeclined,
+  );
+  assert.equal(await client.get('ends', PATIENT), null);
+  await assert.rejects(
+    client.lead('ends', { permits: 0 }, () => {}),
+    { reason: 'INVALID' },
+  );
+
+  const stop = new AbortController();
+  const leader = assert.rejects(
+    client.lead('ends', (lock) => aborted(lock.signal)),
+    { reason: 'CLOSED' },
+  );
+  const candidate = client.lead('ends', { signal: stop.signal }, () => assert.fail('two leaders'));
+  await until(async () => (await client.get('ends', PATIENT))?.waiters);
+  stop.abort(declined);
+  await assert.rejects(candidate, isDeclined);
+  await Promise.all([client.close(), leader]);
+});
+
+test('lead repeats a campaign that failed for a passing reason', async (t) => {
+  const warnings = warningsOf(t);
+  await using client = new Client({ ttlMs: HOUR });
+  const stop = new AbortController();
+  for (let i = 0; i < 4096; i++) client.lock('fills the client', { signal: stop.signal }).catch(() => {});
+  const leading = client.lead('passing', () => Promise.reject(declined));
+  stop.abort();
+  await assert.rejects(leading, isDeclined);
+  assert.match(`${warnings[0]}`, /^campaigning again after LIMIT/);
+});
