@@ -98,8 +98,6 @@ func needsBuilt(t *testing.T, client, missing string) {
 	}
 }
 
-func needsNode(t *testing.T) { needsBuilt(t, "node", "Node.js (make node-driver)") }
-
 func needsMaven(t *testing.T) {
 	needs.Long(t)
 	needsBuilt(t, "java", "Java (make java-driver)")
@@ -108,28 +106,6 @@ func needsMaven(t *testing.T) {
 // maven returns a command that uses the Makefile's repository, in which our jar is installed.
 func maven(goal string) []string {
 	return []string{"mvn", "--batch-mode", "-Dmaven.repo.local=" + filepath.Join(root, ".bin", "maven"), goal}
-}
-
-func TestNode(t *testing.T) {
-	needsNode(t)
-	p := newProject(t, filepath.Join(root, "sdk", "node"))
-	p.expect(`pass [1-9]`, "node", "--test", "build/client.test.js")
-}
-
-func TestNodePackage(t *testing.T) {
-	needsNode(t)
-	p := newProject(t, t.TempDir())
-	sdk := filepath.Join(root, "sdk", "node")
-	p.write("package.json", `{"type": "module"}`)
-	p.run("npm", "install", "--offline", "--no-audit", filepath.Join(root, fromReadme(t, "node", `npm install CLONE/(\S+)`)))
-	p.write("report.ts", fromReadme(t, "node", block("js")))
-	p.run(filepath.Join(sdk, "node_modules", ".bin", "tsc"), "--strict", "--target", "es2022", "--module", "nodenext",
-		"--typeRoots", filepath.Join(sdk, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "report.ts")
-	p.expect(report, "node", "report.js")
-
-	p.write("forgets.js", `import { Client } from 'raftlock'; await new Client({ ttlMs: 3_600_000 }).lock('forgotten');`)
-	p.run("node", "forgets.js")
-	p.expectFree("forgotten")
 }
 
 func TestJava(t *testing.T) {

@@ -1,0 +1,121 @@
+package clients
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+var nodeSDK = filepath.Join(root, "sdk", "node")
+
+func needsNode(t *testing.T) { needsBuilt(t, "node", "Node.js (make node-driver)") }
+
+// newNodeProject returns an application that has installed the client's archive, as the README says.
+func newNodeProject(t *testing.T) project {
+	t.Helper()
+	needsNode(t)
+	p := newProject(t, t.TempDir())
+	p.write("package.json", "{}")
+	p.run("npm", "install", "--offline", "--no-audit", filepath.Join(root, fromReadme(t, "node", `npm install CLONE/(\S+)`)))
+	return p
+}
+
+// nodeExample returns the example under a heading of the README, after the start of the first one.
+func nodeExample(t *testing.T, heading string) string {
+	t.Helper()
+	return fromReadme(t, "node", "(?s)```js\n(.*?new Client[^\n]*\n)") + fromReadme(t, "node", "(?s)## "+heading+".*?"+block("js"))
+}
+
+func TestNode(t *testing.T) {
+	needsNode(t)
+	t.Parallel()
+	sources, _ := filepath.Glob(filepath.Join(nodeSDK, "test", "*.test.ts"))
+	files := []string{"test/example.test.mjs"}
+	for _, source := range sources {
+		files = append(files, "build/"+strings.TrimSuffix(filepath.Base(source), ".ts")+".js")
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			newProject(t, nodeSDK).expect(`pass [1-9]`, "node", "--test", file)
+		})
+	}
+}
+
+func TestNodeReadme(t *testing.T) {
+	p := newNodeProject(t)
+	p.write("report.mts", fromReadme(t, "node", block("js")))
+	p.write("cron.mts", nodeExample(t, "A cron job")+"await nightly();")
+	p.write("leader.mts", strings.Replace(nodeExample(t, "One leader"), "for (;;)", "process.kill(process.pid); for (;;)", 1))
+	p.run(filepath.Join(nodeSDK, "node_modules", ".bin", "tsc"), "--strict", "--target", "es2022", "--module", "nodenext",
+		"--typeRoots", filepath.Join(nodeSDK, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "report.mts", "cron.mts", "leader.mts")
+	p.expect(report, "node", "report.mjs")
+	p.expect(`^running the job with token \d+\n$`, "node", "cron.mjs")
+	p.expect(`^$`, "node", "cron.mjs")
+	p.expect(`^leading with token \d+\n$`, "node", "leader.mjs")
+}
+
+func TestNodePackage(t *testing.T) {
+	p := newNodeProject(t)
+	p.write("both.cjs", `const required = require('raftlock');
+		import('raftlock').then((imported) => console.log(['Client', 'RaftLockError'].every((x) => imported[x] && imported[x] === required[x])));`)
+	p.expect(`^true\n$`, "node", "both.cjs")
+
+	p.write("forgets.mjs", `import { Client } from 'raftlock'; await new Client({ ttlMs: 3_600_000 }).lock('forgotten');`)
+	p.run("node", "forgets.mjs")
+	p.expectFree("forgotten")
+
+	// A Mac has no /proc and no /run.
+	p.write("mac.mjs", `import fs from 'node:fs';
+		import { Client } from 'raftlock';
+		Object.defineProperty(process, 'platform', { value: 'darwin' });
+		const open = fs.openSync;
+		fs.openSync = (path, ...rest) => open(String(path).replace(/^\/proc/, '/no-proc'), ...rest);
+		const client = new Client();
+		console.log(await client.withLock('mac', { timeoutMs: 60_000 }, async (lock) => lock.token === (await client.get('mac')).token));`)
+	p.expect(`^true\n$`, "env", "-u", "RAFTLOCK_SOCKET", "-u", "XDG_STATE_HOME", "HOME="+p.agent.Home, "node", "mac.mjs")
+}
+
+// This downloads the tools that applications use.
+func TestNodeWithOtherTools(t *testing.T) {
+	needs.Long(t)
+	needsNode(t)
+	p := newProject(t, t.TempDir())
+	const use = `startAgent().then(async (agent) => {
+		const name = await new Client({ socket: agent.socket }).withLock('tools', (lock) => lock.name);
+		await agent.close();
+		console.log(name.toUpperCase());
+	})`
+
+	// A fresh clone has neither the compiler nor its output.
+	clone := filepath.Join(t.TempDir(), "node")
+	for _, file := range strings.Fields(p.run("sh", "-c", `cd "$0" && ls *.json src/*`, nodeSDK)) {
+		text, err := os.ReadFile(filepath.Join(nodeSDK, file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		project{t: t, dir: clone}.write(file, string(text))
+	}
+	p.write("package.json", "{}")
+	p.run("npm", "install", "--no-audit", fromReadme(t, "node", `npm install (\S+) CLONE/sdk/node\n`), clone,
+		"jest@29.7.0", "typescript@5.9.3", "@types/node@18.19.130", "esbuild@0.25.10")
+
+	p.write("app.test.js", `const { Client } = require('raftlock'), { startAgent } = require('raftlock/testing');
+		test('with fake timers', () => { jest.useFakeTimers(); return `+use+`; }, 60_000);`)
+	p.expect(`1 passed`, "node_modules/.bin/jest")
+
+	p.write("app.ts", `import { Client } from 'raftlock'; import { startAgent } from 'raftlock/testing'; void `+use)
+	for _, module := range []string{"commonjs", "node16", "nodenext", "esnext --moduleResolution bundler"} {
+		p.run(strings.Fields("node_modules/.bin/tsc --strict --skipLibCheck --target es2020 --lib es2020 --types node app.ts --module " + module)...)
+		if regexp.MustCompile(`^(commonjs|node)`).MatchString(module) {
+			p.expect(`^TOOLS\n$`, "node", "app.js")
+		}
+	}
+
+	p.write("report.mjs", fromReadme(t, "node", block("js")))
+	p.run("node_modules/.bin/esbuild", "report.mjs", "--bundle", "--platform=node", "--format=esm", "--outfile=bundle.mjs")
+	p.expect(report, "node", "bundle.mjs")
+}
