@@ -11,6 +11,8 @@ import (
 // because it keeps running during a suspend, unlike Go's monotonic clock (design section 5). An
 // error is permanent: the kernel has no CLOCK_BOOTTIME.
 //
+// On macOS it reads CLOCK_MONOTONIC_RAW, which has that property there.
+//
 // Two processes read the same time only if they are in the same time namespace.
 func Clock() (func() time.Duration, error) {
 	if _, err := bootTime(); err != nil {
@@ -29,7 +31,7 @@ func Clock() (func() time.Duration, error) {
 
 func bootTime() (time.Duration, error) {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	if err := unix.ClockGettime(clockID, &ts); err != nil {
 		return 0, err
 	}
 	return time.Duration(ts.Nano()), nil

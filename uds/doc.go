@@ -2,6 +2,9 @@
 // processes, and serves gRPC, HTTP/1.1 and JSON lines on one socket. It handles processes and
 // connections, and knows nothing of sessions or locks. It needs Linux.
 //
+// For development it also runs on macOS, where it polls for exits, and trusts the socket's directory
+// to be private. The build tag portable selects that code on Linux.
+//
 // # What it promises
 //
 //   - Two agents never serve one path. A file that is not a socket is never

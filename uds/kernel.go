@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,6 +32,9 @@ type Kernel struct {
 	cgroup    func(pid int32) ([]byte, error)
 	exists    func(pid int32) error // ESRCH: no such process
 	pidfs     bool                  // a pidfd's inode is unique to its process (Linux 6.9)
+	// mirrors is true if the kernel answers SO_PEERCRED with the credentials of the process that
+	// asks, as older versions of gVisor do.
+	mirrors bool
 
 	bootID           string
 	pidNamespace     uint64
@@ -47,7 +49,7 @@ type Kernel struct {
 func NewKernel() *Kernel {
 	k := &Kernel{
 		peerPidfd: peerPidfd,
-		pidfdOpen: func(pid int) (int, error) { return unix.PidfdOpen(pid, 0) },
+		pidfdOpen: pidfdOpen,
 		stat:      func(pid int32) ([]byte, error) { return os.ReadFile(procPath(pid, "stat")) },
 		cgroup:    func(pid int32) ([]byte, error) { return os.ReadFile(procPath(pid, "cgroup")) },
 		exists:    func(pid int32) error { return unix.Kill(int(pid), 0) },
@@ -58,6 +60,7 @@ func NewKernel() *Kernel {
 }
 
 func (k *Kernel) probe() {
+	k.mirrors = mirrorsCredentials()
 	if !hasPeerPidfd() {
 		k.peerPidfd = nil
 	}
@@ -69,7 +72,7 @@ func (k *Kernel) probe() {
 	}
 	// Ignore /proc if it belongs to another PID namespace: our PIDs would refer to other processes
 	// there.
-	if self, err := os.Readlink("/proc/self"); err != nil || self != strconv.Itoa(os.Getpid()) {
+	if self, err := os.Readlink("/proc/self"); portable || err != nil || self != strconv.Itoa(os.Getpid()) {
 		k.stat = func(int32) ([]byte, error) { return nil, os.ErrNotExist }
 		k.cgroup = k.stat
 		return
@@ -91,6 +94,12 @@ func (k *Kernel) LogValue() slog.Value {
 
 // Limits says what does not work with this kernel, as human-readable sentences.
 func (k *Kernel) Limits() (limits []string) {
+	if portable {
+		return []string{"macOS is for development only: a power cut can lose locks and tokens, and policy rules know only users and primary groups"}
+	}
+	if k.mirrors {
+		limits = append(limits, "callers cannot be identified: they share one user's limits, and policy rules for users and groups allow nothing (needs SO_PEERCRED, which older versions of gVisor lack)")
+	}
 	if k.pidfdOpen == nil && k.peerPidfd == nil {
 		limits = append(limits, "a dead process keeps its locks until their TTL has passed (needs Linux 5.3: pidfd_open)")
 	}
@@ -101,16 +110,6 @@ func (k *Kernel) Limits() (limits []string) {
 		limits = append(limits, "clients older than 0.3.0 that this agent cannot see in /proc lose their locks when it restarts (needs Linux 6.9: pidfs)")
 	}
 	return limits
-}
-
-// BootID returns the id of this boot of the host. All containers on the host see the
-// same id. It is empty if the kernel does not provide it.
-func BootID() string {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(string(b))
 }
 
 // Recorded identifies a process in a form that can be stored, so that a restarted agent can pass it
@@ -185,33 +184,6 @@ func (k *Kernel) isOtherOrExited(r Recorded) bool {
 		return true
 	}
 	return k.pidfs && r.PidfdInode != 0 && inodeOf(fd) != 0 && inodeOf(fd) != r.PidfdInode
-}
-
-// peerPidfd opens a pidfd of the process that connected. Unlike pidfd_open, SO_PEERPIDFD is safe
-// against PID reuse.
-func peerPidfd(socket int) (int, error) {
-	return unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_PEERPIDFD)
-}
-
-func hasPeerPidfd() bool {
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return false
-	}
-	defer func() { _, _ = unix.Close(pair[0]), unix.Close(pair[1]) }()
-	fd, err := peerPidfd(pair[0])
-	if err != nil {
-		return false
-	}
-	_ = unix.Close(fd)
-	return true
-}
-
-// onPidfs reports whether pidfds are on pidfs, where each process has an inode that is unique until
-// the next boot. Before Linux 6.9, all pidfds shared one inode.
-func onPidfs(pidfd int) bool {
-	var fs unix.Statfs_t
-	return unix.Fstatfs(pidfd, &fs) == nil && fs.Type == unix.PID_FS_MAGIC
 }
 
 // exited reports whether the process of a pidfd has exited. That is when all of its

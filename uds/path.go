@@ -8,15 +8,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-// pathBytesMax is the length of the longest socket path that the kernel accepts.
-const pathBytesMax = 107
 
 // Errors of Listen. After any of them, at most the lock file is left behind, and Listen
 // may be called again once the cause is removed.
@@ -25,7 +21,7 @@ var (
 	ErrInUse = errors.New("in use by another process")
 	// ErrPathTooLong means that no client could connect, because the kernel does not
 	// accept such a long path.
-	ErrPathTooLong = errors.New("path too long: a Unix socket path can have at most 107 bytes")
+	ErrPathTooLong = fmt.Errorf("path too long: a Unix socket path can have at most %d bytes", pathBytesMax)
 	// ErrNotSocket means that there is something other than a socket at the path. That includes a
 	// symbolic link: replacing it would break it, and following it would let the link's owner
 	// choose which file is replaced. Symbolic links among the parent directories are followed.
@@ -36,8 +32,8 @@ var (
 type claim struct {
 	path string
 	lock *os.File
-	// device and inode identify our socket file, to detect that it was replaced.
-	device, inode uint64
+	// file identifies our socket file, to detect that it was replaced.
+	file unix.Stat_t
 }
 
 // listenAt takes the lock of the configured path, and returns a listener on that path.
@@ -104,11 +100,9 @@ func (k *claim) listen(mode os.FileMode, gid int) (_ *net.UnixListener, err erro
 	if err := os.Chmod(fresh, mode); err != nil {
 		return nil, err
 	}
-	var st unix.Stat_t
-	if err := unix.Lstat(fresh, &st); err != nil {
+	if err := unix.Lstat(fresh, &k.file); err != nil {
 		return nil, err
 	}
-	k.device, k.inode = st.Dev, st.Ino
 	return listener, os.Rename(fresh, k.path)
 }
 
@@ -117,7 +111,7 @@ func bind(path string) (*net.UnixListener, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var err error
 		// bind takes the new file's mode from the socket, so restrict the mode first.
-		outer := c.Control(func(fd uintptr) { err = unix.Fchmod(int(fd), 0o600) })
+		outer := c.Control(func(fd uintptr) { err = restrict(int(fd)) })
 		return errors.Join(outer, err)
 	}}
 	name, done, err := bindable(path)
@@ -132,21 +126,6 @@ func bind(path string) (*net.UnixListener, error) {
 	listener := l.(*net.UnixListener)
 	listener.SetUnlinkOnClose(false)
 	return listener, nil
-}
-
-// bindable returns an alias of path that fits in sockaddr_un. The temporary name can exceed that
-// limit even if the final path does not. The alias then uses the directory's descriptor in
-// /proc/self/fd, which done closes.
-func bindable(path string) (name string, done func(), err error) {
-	if len(path) <= pathBytesMax {
-		return path, func() {}, nil
-	}
-	dir, err := os.OpenFile(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY, 0)
-	if err != nil {
-		return "", nil, err
-	}
-	name = "/proc/self/fd/" + strconv.Itoa(int(dir.Fd())) + "/" + filepath.Base(path)
-	return name, func() { _ = dir.Close() }, nil
 }
 
 // isSocket reports whether there is a socket at path. It returns an error if there is
@@ -227,7 +206,7 @@ func (k *claim) remove() {
 	if unix.Lstat(k.path, &st) != nil {
 		return
 	}
-	if st.Dev == k.device && st.Ino == k.inode {
+	if st.Dev == k.file.Dev && st.Ino == k.file.Ino {
 		_ = os.Remove(k.path)
 	}
 }

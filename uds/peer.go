@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
+	"os"
 	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
 )
+
+// noID is the id that no user and no group can have.
+const noID = math.MaxUint32
 
 var errNotUnix = errors.New("not a connection of a Unix socket")
 
@@ -21,6 +26,8 @@ type Peer struct {
 	// connect. An id that does not exist in this agent's user namespace is reported as
 	// 65534.
 	UID, GID uint32
+	// Unidentified is true if the kernel cannot tell who connected. UID and GID are then no valid ids.
+	Unidentified bool
 	// PID is the process id as this agent sees it. It is 0 if the process is not
 	// visible from here.
 	PID int32
@@ -46,7 +53,12 @@ type Peer struct {
 }
 
 // Identity names the peer's user, for limits and policy. An example is "uid:1000".
-func (p *Peer) Identity() string { return "uid:" + strconv.FormatUint(uint64(p.UID), 10) }
+func (p *Peer) Identity() string {
+	if p.Unidentified {
+		return "unknown"
+	}
+	return "uid:" + strconv.FormatUint(uint64(p.UID), 10)
+}
 
 // Recorded returns what an agent has to store about the peer, so that
 // [Kernel.Gone] can later tell whether the process has ended.
@@ -134,17 +146,17 @@ func (k *Kernel) peerOf(c *net.UnixConn, e *exits) (*Peer, error) {
 }
 
 func (k *Kernel) peerOfSocket(socket int, e *exits) (*Peer, error) {
-	cred, err := unix.GetsockoptUcred(socket, unix.SOL_SOCKET, unix.SO_PEERCRED)
+	p := &Peer{PIDNamespace: k.pidNamespace, InitialNamespace: k.initialNamespace, bootID: k.bootID}
+	err := p.readCredentials(socket)
 	if err != nil {
 		return nil, err
 	}
-	p := &Peer{
-		UID: cred.Uid, GID: cred.Gid, PID: cred.Pid,
-		PIDNamespace: k.pidNamespace, InitialNamespace: k.initialNamespace,
-		bootID: k.bootID,
+	if k.mirrors && int(p.PID) == os.Getpid() {
+		p.Unidentified, p.UID, p.GID, p.PID = true, noID, noID, 0
+		return p, nil
 	}
 	if k.Places {
-		if p.Groups, err = groupsOf(socket, cred.Gid); err != nil {
+		if p.Groups, err = groupsOf(socket, p.GID); err != nil {
 			return nil, err
 		}
 	}
@@ -154,8 +166,7 @@ func (k *Kernel) peerOfSocket(socket int, e *exits) (*Peer, error) {
 		p.exit = e.gone()
 		return p, nil
 	case errors.Is(err, errUnwatched):
-		p.Command, p.StartTicks, err = k.readStat(p.PID)
-		return p, err
+		return p, k.withoutPidfd(p, e)
 	case err != nil:
 		return nil, err
 	}

@@ -1,14 +1,8 @@
 package uds
 
 import (
-	"encoding/binary"
-	"errors"
-	"os"
 	"regexp"
 	"strings"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
 )
 
 // Place is the systemd unit and the Kubernetes pod of a process, derived from its cgroup.
@@ -112,26 +106,4 @@ func isUnit(name string) bool {
 		}
 	}
 	return false
-}
-
-// groupsOf returns all groups that the process had when it connected.
-func groupsOf(socket int, primary uint32) ([]uint32, error) {
-	raw := make([]byte, 4*64)
-	for {
-		size := uint32(len(raw))
-		_, _, err := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(socket), unix.SOL_SOCKET, unix.SO_PEERGROUPS,
-			uintptr(unsafe.Pointer(&raw[0])), uintptr(unsafe.Pointer(&size)), 0)
-		switch {
-		case errors.Is(err, unix.ERANGE) && int(size) > len(raw):
-			raw = make([]byte, size) // the kernel says how much it needs
-			continue
-		case err != 0:
-			return nil, os.NewSyscallError("getsockopt SO_PEERGROUPS", err)
-		}
-		groups := []uint32{primary}
-		for one := range size / 4 {
-			groups = append(groups, binary.NativeEndian.Uint32(raw[4*one:]))
-		}
-		return groups, nil
-	}
 }

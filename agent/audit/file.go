@@ -79,8 +79,8 @@ func (x *file) state() (deleted bool, err error) {
 }
 
 func spareOf(disk *unix.Statfs_t) int64 {
-	size := int64(disk.Blocks) * disk.Bsize
-	return int64(disk.Bavail)*disk.Bsize - min(size/sparePart, spareBytes)
+	size := int64(disk.Blocks) * int64(disk.Bsize)
+	return int64(disk.Bavail)*int64(disk.Bsize) - min(size/sparePart, spareBytes)
 }
 
 // write writes lines. On failure, it returns the lines that are not completely written. The next

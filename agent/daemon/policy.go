@@ -109,5 +109,5 @@ func callerIn(ctx context.Context) policy.Caller {
 }
 
 func callerOf(p *uds.Peer) policy.Caller {
-	return policy.Caller{UID: p.UID, Groups: p.Groups, Unit: p.Place.Unit, Pod: p.Place.Pod, Unplaced: !p.Place.Known}
+	return policy.Caller{UID: p.UID, Groups: p.Groups, Unidentified: p.Unidentified, Unit: p.Place.Unit, Pod: p.Place.Pod, Unplaced: !p.Place.Known}
 }

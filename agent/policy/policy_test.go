@@ -93,6 +93,8 @@ func TestDoubt(t *testing.T) {
 		{"a unit, allowed", allows, "unit:a.service", Caller{Unplaced: true},
 			"may not take x: f:4 refuses it. Line 2 might, but the agent does not know in which unit"},
 		{"a unit, refused", refuses, "unit:a.service", Caller{Unplaced: true}, "f:2 refuses it, because the agent does not know in which unit"},
+		{"an unidentified user, allowed", allows, "[user:0, group:0]", Caller{Unidentified: true, Groups: []uint32{0}}, "does not tell who connects"},
+		{"an unidentified user, refused", refuses, "user:5", Caller{Unidentified: true}, "f:2 refuses it, because this host's kernel does not tell who connects"},
 		{"a pod", refuses, "pod:1", Caller{Unplaced: true}, "f:2 refuses it, because the agent does not know in which pod"},
 		{"a name, allowed", allows, "user:ann", Caller{}, "f:4 refuses it. Line 2 might, but the lookup of user:ann failed on this host"},
 		{"a name, refused", refuses, "group:ann", Caller{}, "f:2 refuses it, because the lookup of group:ann failed on this host"},

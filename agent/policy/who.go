@@ -16,6 +16,8 @@ type Caller struct {
 	// UID is the process's user, and Groups are all its groups.
 	UID    uint32
 	Groups []uint32
+	// Unidentified is true if the kernel cannot tell the user and the groups.
+	Unidentified bool
 	// Unit is the process's systemd unit, such as "bank.service". Pod is the uid of its
 	// Kubernetes pod. They are empty if it has none.
 	Unit, Pod string
@@ -28,6 +30,8 @@ func (c Caller) String() string {
 	switch {
 	case c.TCP:
 		return "a caller over TCP (http)"
+	case c.Unidentified:
+		return "an unidentified caller"
 	case c.Pod != "":
 		return fmt.Sprintf("user %d in pod %s", c.UID, c.Pod)
 	case c.Unit != "":
@@ -114,7 +118,7 @@ func fitsAny(who []selector, c *Caller) (fits answer, why string) {
 			return yes, ""
 		case maybe:
 			if fits == no {
-				fits, why = maybe, who[i].doubt()
+				fits, why = maybe, who[i].doubt(c)
 			}
 		}
 	}
@@ -127,7 +131,7 @@ func (s *selector) fits(c *Caller) answer {
 		return yes
 	case s.kind == http || c.TCP:
 		return answerOf(s.kind == http && c.TCP)
-	case (s.kind == unit || s.kind == pod) && c.Unplaced, (s.kind == user || s.kind == group) && !s.answered:
+	case (s.kind == unit || s.kind == pod) && c.Unplaced, (s.kind == user || s.kind == group) && (!s.answered || c.Unidentified):
 		return maybe
 	}
 	switch s.kind {
@@ -142,9 +146,12 @@ func (s *selector) fits(c *Caller) answer {
 }
 
 // doubt explains why the agent cannot tell whether s matches a caller.
-func (s *selector) doubt() string {
+func (s *selector) doubt(c *Caller) string {
 	if s.kind == unit || s.kind == pod {
 		return fmt.Sprintf("the agent does not know in which %s the process runs", s.kind)
+	}
+	if c.Unidentified {
+		return "this host's kernel does not tell who connects"
 	}
 	return fmt.Sprintf("the lookup of %s failed on this host", s)
 }

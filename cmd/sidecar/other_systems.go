@@ -8,8 +8,6 @@ import (
 )
 
 func main() {
-	fmt.Fprintln(os.Stderr, `raftlock-sidecar needs Linux. To try it in a container, type in a clone of RaftLock:
-  docker build -f deploy/docker/Dockerfile -t raftlock .
-  docker run --detach --name raftlock --env RAFTLOCK_EXPECT=1 raftlock`)
+	fmt.Fprintln(os.Stderr, "raftlock-sidecar needs Linux, or macOS for development. On Windows, run it and your programs in WSL 2.")
 	os.Exit(1)
 }

@@ -37,7 +37,7 @@ func (d journalDir) Create(content []byte) (JournalFile, error) {
 // Open opens the file with O_DSYNC, so that each write is durable on return. Where the file system
 // allows, it adds O_DIRECT, which saves CPU time and, on many disks, a separate flush.
 func (d journalDir) Open(content []byte) (JournalFile, error) {
-	f, err := d.open(content, unix.O_DSYNC|unix.O_DIRECT)
+	f, err := d.open(content, unix.O_DSYNC|direct)
 	if errors.Is(err, unix.EINVAL) {
 		f, err = d.open(content, unix.O_DSYNC)
 	}
@@ -62,7 +62,7 @@ func (f directFile) WriteAt(data []byte, at int64) (int, error) {
 	}
 	flags, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
 	if err == nil {
-		_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, flags&^unix.O_DIRECT)
+		_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, flags&^direct)
 	}
 	if err != nil {
 		return n, fmt.Errorf("switch off O_DIRECT for %s: %w", f.Name(), err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,15 +23,18 @@ func (w *Writer) Reopen() (path string, err error) {
 	if err := unix.Fstat(w.file, &old); err != nil {
 		return w.path, err
 	}
-	f, err := unix.Open(w.path, unix.O_WRONLY|unix.O_APPEND|unix.O_CREAT|unix.O_CLOEXEC, old.Mode&0o777)
+	f, err := unix.Open(w.path, unix.O_WRONLY|unix.O_APPEND|unix.O_CREAT|unix.O_CLOEXEC, uint32(old.Mode)&0o777)
 	if err != nil {
 		return w.path, fmt.Errorf("open %s: %w", w.path, err)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err = unix.Dup3(f, w.file, unix.O_CLOEXEC)
+	syscall.ForkLock.RLock() // dup2 clears close-on-exec, and macOS has no dup3
+	err = unix.Dup2(f, w.file)
+	unix.CloseOnExec(w.file)
+	syscall.ForkLock.RUnlock()
 	if err == nil && !w.blocked {
-		err = unix.Dup3(f, w.std, 0)
+		err = unix.Dup2(f, w.std)
 	}
 	return w.path, errors.Join(err, unix.Close(f))
 }

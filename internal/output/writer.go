@@ -186,5 +186,5 @@ func (w *Writer) setBlocked(blocked bool) {
 	if blocked {
 		to = w.null
 	}
-	_ = unix.Dup3(to, w.std, 0) // cannot fail: both descriptors are open
+	_ = unix.Dup2(to, w.std) // cannot fail: both descriptors are open
 }
