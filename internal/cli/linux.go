@@ -1,11 +1,19 @@
-//go:build linux
+//go:build linux && !portable
 
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-// linuxOnly returns the commands that work only on Linux. other_systems.go has their stubs for
-// other systems.
+	"github.com/raftlock/raftlock/internal/runner"
+)
+
+const runPromise = `If the lock is lost or this program is killed, COMMAND is stopped before anyone else gets
+the lock.`
+
+// linuxOnly returns the commands that need Linux for all that they promise. portable.go and
+// other_systems.go have what other systems get.
 func linuxOnly(g *global) []*cobra.Command {
-	return []*cobra.Command{newRun(g), newWarden(), newWitness(), newExec(), newHold(g), newBackgroundHolder(), newDemo(), newWorker(), newTop(g)}
+	run := newRun(g, []string{"/proc/self/exe", runner.WardenCommand}, []string{"/proc/self/exe", witnessCommand})
+	return []*cobra.Command{run, newWarden(), newWitness(), newExec(), newHold(g), newBackgroundHolder(), newDemo(), newWorker(), newTop(g)}
 }

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package cli
 
@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,15 +14,15 @@ import (
 	"github.com/raftlock/raftlock/internal/runner"
 )
 
-const runLong = `If the lock is lost or this program is killed, COMMAND is stopped before anyone else gets
-the lock. RAFTLOCK_TOKEN has the fencing token: send it with every write, and let the
+const runLong = runPromise + ` RAFTLOCK_TOKEN has the fencing token: send it with every write, and let the
 store refuse lower ones.
 
 Exit status: the command's; 75 if the lock is held (see -E); 76 if it was lost.
 See docs/shell.md for the others, and for signals, cron and sudo.`
 
-func newRun(g *global) *cobra.Command {
-	cfg := runner.Config{}
+// newRun returns the command run. warden and witness are those of [runner.Config].
+func newRun(g *global, warden, witness []string) *cobra.Command {
+	cfg := runner.Config{Warden: warden, Witness: witness}
 	var wait, timeout time.Duration
 	var anonymous bool
 	var metadata map[string]string
@@ -67,7 +66,6 @@ func newRun(g *global) *cobra.Command {
 				cfg.Metadata = runner.ProcessMetadata(cfg.Command[0])
 			}
 			maps.Copy(cfg.Metadata, metadata)
-			cfg.Warden, cfg.Witness = []string{"/proc/self/exe", runner.WardenCommand}, []string{"/proc/self/exe", witnessCommand}
 			outcome := runner.Run(cmd.Context(), cfg)
 			return &exitError{code: outcome.Code, err: outcome.Err, signal: outcome.Signal}
 		},
@@ -147,55 +145,4 @@ func explainRunFlag(cmd *cobra.Command, err error) error {
 		return errRunArguments
 	}
 	return err
-}
-
-// newWarden returns the hidden command that holds the lock and is the parent of the user's command
-// (see internal/runner).
-func newWarden() *cobra.Command {
-	return &cobra.Command{
-		Use:    runner.WardenCommand + " LINE ALARM",
-		Hidden: true,
-		Args:   cobra.ExactArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			line, err1 := strconv.Atoi(args[0])
-			alarm, err2 := strconv.Atoi(args[1])
-			if err := errors.Join(err1, err2); err != nil {
-				return internalOnly(err)
-			}
-			return internalOnly(runner.Warden(cmd.Context(), line, alarm))
-		},
-	}
-}
-
-// newExec returns the hidden command that becomes the user's command, if that has to find its own
-// PID in systemd's variables (see internal/runner).
-func newExec() *cobra.Command {
-	return &cobra.Command{
-		Use:                runner.ExecCommand + " RUNNER PROGRAM ARGV...",
-		Hidden:             true,
-		DisableFlagParsing: true,
-		Args:               cobra.MinimumNArgs(3),
-		RunE:               func(_ *cobra.Command, args []string) error { return exit(runner.Exec(args)) },
-	}
-}
-
-// witnessCommand is the hidden command that tells raftlock run which signals were sent to its whole
-// process group (see internal/runner).
-const witnessCommand = "__witness"
-
-func newWitness() *cobra.Command {
-	return &cobra.Command{
-		Use:    witnessCommand,
-		Hidden: true,
-		Args:   cobra.NoArgs,
-		RunE:   func(*cobra.Command, []string) error { return internalOnly(runner.Witness()) },
-	}
-}
-
-// internalOnly explains the error of a hidden command that was not started by raftlock run.
-func internalOnly(err error) error {
-	if err == nil {
-		return nil
-	}
-	return exit(runner.ExitUsage, fmt.Errorf("%w; only raftlock run may start this command", err))
 }

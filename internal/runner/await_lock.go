@@ -1,23 +1,16 @@
-//go:build linux
+//go:build linux && !portable
 
 package runner
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
-	"net"
 	"os"
-	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
-
-var errNoAgent = errors.New("no agent on the socket")
 
 // awaitLock waits for the lock. If a signal or the death of the runner (the parent process)
 // interrupts the wait, it returns no lock and the exit status 128 + signal.
@@ -83,150 +76,4 @@ func wasSuspended(continued <-chan os.Signal) bool {
 	case <-time.After(checkInterval): // SIGCONT may not have been delivered yet
 		return false
 	}
-}
-
-func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, *raftlock.Lock, error) {
-	if r.cfg.Wait >= 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, began.Add(max(r.cfg.Wait, r.cfg.Answer)))
-		defer cancel()
-	}
-	noticed, answered := context.WithCancel(ctx)
-	var notices sync.WaitGroup
-	if !r.cfg.Try && r.cfg.Quiet == 0 { // --try is quick, so it prints no progress
-		notices.Go(func() { r.waiting().Report(noticed) })
-	}
-	defer notices.Wait()
-	defer answered()
-
-	if err := r.reach(ctx); err != nil {
-		return nil, nil, err
-	}
-	take := r.cfg.take
-	if r.cfg.Try {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.cfg.Answer)
-		defer cancel()
-	} else {
-		var err error
-		if take, err = r.checkNested(ctx); err != nil {
-			return nil, nil, err
-		}
-		if r.cfg.Wait >= 0 && r.cfg.Wait < r.cfg.Answer {
-			take = r.tryFirst(take, began.Add(r.cfg.Wait))
-		}
-	}
-	session, err := r.client.Session(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	options := append(r.cfg.Terms.options(), raftlock.WithPriority(r.cfg.Priority), raftlock.WithMetadata(r.cfg.Metadata))
-	lock, err := take(session)(ctx, r.cfg.Lock, options...)
-	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
-		defer cancel()
-		_ = session.Close(ctx)
-		return nil, nil, err
-	}
-	return session, lock, nil
-}
-
-// tryFirst handles a --wait that may be shorter than one round trip to the leader. The returned
-// function first tries the lock, so that a free lock is always granted, and then queues until the
-// given time.
-func (r *run) tryFirst(wait func(*raftlock.Session) taker, until time.Time) func(*raftlock.Session) taker {
-	try := r.cfg
-	try.Try = true
-	return func(s *raftlock.Session) taker {
-		return func(ctx context.Context, name string, options ...raftlock.LockOption) (*raftlock.Lock, error) {
-			lock, err := try.take(s)(ctx, name, options...)
-			if !errors.Is(err, raftlock.ErrHeld) {
-				return lock, err
-			}
-			ctx, cancel := context.WithDeadline(ctx, until)
-			defer cancel()
-			lock, again := wait(s)(ctx, name, options...)
-			if errors.Is(again, context.DeadlineExceeded) {
-				again = errors.Join(err, again)
-			}
-			return lock, again
-		}
-	}
-}
-
-// reach retries until an agent listens on the socket, because the agent may be starting. It does
-// not wait for the agent to be ready. A permission error is returned at once, since retrying cannot
-// help.
-func (r *run) reach(ctx context.Context) error {
-	timeout := r.cfg.Reach
-	if r.cfg.Wait >= 0 {
-		timeout = min(timeout, r.cfg.Wait)
-	}
-	giveUp := time.After(timeout)
-	var obstacle error
-	for {
-		conn, err := new(net.Dialer).DialContext(ctx, "unix", r.cfg.Socket)
-		switch {
-		case err == nil:
-			return conn.Close()
-		case errors.Is(err, syscall.EAGAIN):
-			return nil // an agent listens, but its accept queue is full
-		case errors.Is(err, fs.ErrPermission):
-			return err
-		}
-		// Keep the last dial error other than a timeout, which names no cause. The dialer can time
-		// out just before ctx does.
-		if n, ok := errors.AsType[net.Error](err); ctx.Err() == nil && (!ok || !n.Timeout()) {
-			obstacle = err
-		}
-		if r.cfg.Reach > 0 && ctx.Err() == nil {
-			select {
-			case <-time.After(50 * time.Millisecond):
-				continue
-			case <-giveUp:
-			case <-ctx.Done():
-			}
-		}
-		if obstacle == nil {
-			return ctx.Err() // no dial has shown that the agent is missing
-		}
-		return fmt.Errorf("%w: %w", errNoAgent, obstacle)
-	}
-}
-
-// explainRefusal maps a failed acquire to an exit status and an error with advice. The error
-// matches ErrHeld if somebody else holds the lock.
-func (r *run) explainRefusal(err error) (int, error) {
-	code, next := ExitNotAcquired, "try again later"
-	switch {
-	case errors.Is(err, errNested):
-		err = fmt.Errorf("%q: %w; use another lock, or leave out the inner raftlock run", r.cfg.Lock, err)
-		if r.cfg.Wait >= 0 { // with --wait, report the deadlock as an ordinary conflict
-			return r.cfg.ConflictExit, heldError(err.Error())
-		}
-		return ExitUsage, err
-	case errors.Is(err, errNoAgent):
-		code, next = ExitNoAgent, NoAgentHint(r.cfg.Socket)
-	case errors.Is(err, fs.ErrPermission):
-		code, next = ExitDenied, SocketDeniedHint
-	case errors.Is(err, raftlock.ErrInvalid):
-		code, next = ExitUsage, "fix the request; retrying will not help"
-	case errors.Is(err, context.DeadlineExceeded):
-		if err = r.overdue(err); errors.Is(err, raftlock.ErrHeld) {
-			return r.cfg.ConflictExit, err
-		}
-		return r.cfg.failureStatus(code), err
-	case errors.Is(err, raftlock.ErrNoQuorum), errors.Is(err, raftlock.ErrNoLeader):
-		next = "look at raftlock status; the command was not started"
-	case errors.Is(err, raftlock.ErrHeld):
-		return r.cfg.ConflictExit, r.held(err)
-	case errors.Is(err, raftlock.ErrUnsupported):
-		next = UpgradeHint
-	case errors.Is(err, raftlock.ErrDenied):
-		code, next = ExitDenied, "ask this host's administrator for access"
-	}
-	if told := (*raftlock.Error)(nil); errors.As(err, &told) && strings.Contains(told.Detail, "; ") {
-		return r.cfg.failureStatus(code), err // the agent's text says what to do
-	}
-	return r.cfg.failureStatus(code), fmt.Errorf("%w; %s", err, next)
 }

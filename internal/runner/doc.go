@@ -42,6 +42,12 @@
 //   - A process of the job belongs to another user, and cannot be killed. The lock is kept for as
 //     long as it can be renewed.
 //
+// # macOS
+//
+// macOS has no subreapers and no PDEATHSIG. There, and on Linux with the build tag portable, Run is
+// one process, and the job is the command's own process group (run_portable.go). It is stopped before
+// the holder deadline, but survives if that process is killed or paused.
+//
 // # The background holder
 //
 // "raftlock hold" has no command to run. It takes a lock without a session, and starts a
@@ -62,6 +68,8 @@
 //   - during the wait for the lock, one acquires it and two report what it waits for
 //   - one finds out why the lock is not renewed
 //   - the Log writes to standard error, which may block
+//
+// On macOS, one goroutine waits for signals while the lock is acquired.
 //
 // The witness has one goroutine, which ends with its process. Process.While starts one goroutine,
 // which waits for the watched process to exit.

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && !portable
 
 package runner
 
@@ -11,24 +11,15 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// checkInterval is the longest sleep between two checks of the clock. Timers stop while the host is
-// suspended, but the holder deadline does not.
-const checkInterval = 100 * time.Millisecond
-
 // silenceMax is how long a lock may go without renewal before the user is warned. Most restarts and
 // elections take less time.
 const silenceMax = 5 * time.Second
-
-// exitPoll is how often to check for processes that are expected to end.
-const exitPoll = 20 * time.Millisecond
 
 // daemonsAfter is how long the lock is kept after the command exits, if only daemons are left. The
 // delay lets the runner report a signal that may have ended the command; after a signal, the daemons
@@ -39,10 +30,6 @@ const daemonsAfter = 100 * time.Millisecond
 const never = time.Duration(math.MaxInt64)
 
 var (
-	errNotRenewed = errors.New("the lock was not renewed in time")
-	errRevoked    = errors.New("the lock was revoked")
-	errGone       = errors.New("the lock was lost")
-	errTooLong    = errors.New("--hold-at-most has expired")
 	errWardenLate = errors.New("the lock was not renewed in time, because raftlock run was paused or the host too busy")
 	errNoRunner   = errors.New("raftlock run was killed")
 	errUnkillable = errors.New("some of the command's processes still run, because they hang in the kernel or belong to another user")
@@ -120,25 +107,8 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 		return ExitSignal + int((<-h.early).(syscall.Signal)), nil
 	}
 	h.moveAlarm()
-	h.job, code, err = startJob(&h.cfg, h.environ(token), h.runner)
+	h.job, code, err = startJob(&h.cfg, h.cfg.environ(h.lock, token), h.runner)
 	return code, err
-}
-
-func (h *heldRun) environ(token uint64) []string {
-	var env []string
-	for _, v := range os.Environ() {
-		name, _, _ := strings.Cut(v, "=")
-		switch name {
-		case "RAFTLOCK_TOKEN", "RAFTLOCK_LOCK", "RAFTLOCK_SOCKET", permitVariable, runsVariable:
-		default:
-			env = append(env, v)
-		}
-	}
-	if permit := h.lock.Permit(); permit >= 0 {
-		env = append(env, permitVariable+"="+strconv.Itoa(permit))
-	}
-	return append(env, "RAFTLOCK_TOKEN="+strconv.FormatUint(token, 10), "RAFTLOCK_LOCK="+h.cfg.Lock, "RAFTLOCK_SOCKET="+absolute(h.cfg.Socket),
-		runsVariable+"="+withRun(variable(os.Environ(), runsVariable), token))
 }
 
 // supervise monitors the lock and the job until the job is gone. exits receives SIGCHLD.
@@ -189,14 +159,6 @@ func (h *heldRun) obey(o order) {
 	if o.Forward != 0 {
 		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild)
 	}
-}
-
-// whyText formats the reason given by the user who wants the lock, if there is one.
-func whyText(w raftlock.Wanted) string {
-	if w.Why == "" {
-		return ""
-	}
-	return fmt.Sprintf(" (%q)", w.Why)
 }
 
 // checkTimes warns, stops or kills the job if that is due, and returns the time until the next check.
@@ -369,17 +331,11 @@ func (h *heldRun) letGo(left []descendant) bool {
 // status is returned, even if the lock was lost while processes that it left behind were still
 // running.
 func (h *heldRun) outcome(unkillable error) (int, error) {
-	how := "stopped"
-	if h.killed {
-		how = "killed"
-	}
 	switch {
 	case unkillable != nil:
 		return ExitLost, unkillable
-	case h.cause == errTooLong:
-		return ExitLost, fmt.Errorf("the command was %s after %v (--hold-at-most); check for unfinished work", how, h.cfg.Terms.AtMost)
 	case h.cause != nil:
-		return ExitLost, fmt.Errorf("%w; the command was %s, check for unfinished work", h.cause, how)
+		return ExitLost, h.cfg.stoppedError(h.cause, h.killed)
 	}
-	return h.job.exitCode(), nil
+	return exitCode(h.job.status), nil
 }

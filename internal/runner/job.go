@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && !portable
 
 package runner
 
@@ -83,12 +83,4 @@ func (j *job) forward(s syscall.Signal, sentToGroup, single bool) {
 	} else if ends(s) {
 		j.signal(j.inGroup, wake...)
 	}
-}
-
-// exitCode returns the exit status as a shell would.
-func (j *job) exitCode() int {
-	if j.status.Signaled() {
-		return ExitSignal + int(j.status.Signal())
-	}
-	return j.status.ExitStatus()
 }

@@ -1,15 +1,13 @@
-//go:build linux
+//go:build linux && !portable
 
 package runner
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
@@ -130,10 +128,4 @@ func incarnation(id int) (uint64, error) {
 		}
 	}
 	return 0, fmt.Errorf("cannot read /proc/%d/stat", id)
-}
-
-// absolute returns a path that other processes can use, whatever their working directory.
-func absolute(path string) string {
-	whole, _ := filepath.Abs(path)
-	return cmp.Or(whole, path)
 }

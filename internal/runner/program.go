@@ -1,15 +1,20 @@
-//go:build linux
+//go:build linux || darwin
 
 package runner
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // execute runs a program with start. Like execvp(3), it gives a script without "#!" to the shell.
@@ -54,4 +59,36 @@ func statusOf(err error) int {
 		return ExitNotFound
 	}
 	return ExitNotRunnable
+}
+
+// exitCode returns the exit status as a shell would.
+func exitCode(status syscall.WaitStatus) int {
+	if status.Signaled() {
+		return ExitSignal + int(status.Signal())
+	}
+	return status.ExitStatus()
+}
+
+// environ returns the command's environment.
+func (c *Config) environ(lock *raftlock.Lock, token uint64) []string {
+	var env []string
+	for _, v := range os.Environ() {
+		name, _, _ := strings.Cut(v, "=")
+		switch name {
+		case "RAFTLOCK_TOKEN", "RAFTLOCK_LOCK", "RAFTLOCK_SOCKET", permitVariable, runsVariable:
+		default:
+			env = append(env, v)
+		}
+	}
+	if permit := lock.Permit(); permit >= 0 {
+		env = append(env, permitVariable+"="+strconv.Itoa(permit))
+	}
+	return append(env, "RAFTLOCK_TOKEN="+strconv.FormatUint(token, 10), "RAFTLOCK_LOCK="+c.Lock, "RAFTLOCK_SOCKET="+absolute(c.Socket),
+		runsVariable+"="+withRun(variable(os.Environ(), runsVariable), token))
+}
+
+// absolute returns a path that other processes can use, whatever their working directory.
+func absolute(path string) string {
+	whole, _ := filepath.Abs(path)
+	return cmp.Or(whole, path)
 }

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && !portable
 
 package runner
 
@@ -18,17 +18,6 @@ import (
 )
 
 var errNoWarden = errors.New("the warden, the process that holds the lock for raftlock run, has died")
-
-// Outcome is how a run has ended.
-type Outcome struct {
-	Code int
-	// Err is the message for the user, including advice. It is nil if there is nothing to print.
-	Err error
-	// Signal, if not 0, ended the run and was sent to the caller's whole process group or service. The
-	// process should die of this signal: only then does a shell abort its script, and systemd treat the
-	// stop as clean.
-	Signal syscall.Signal
-}
 
 // Run is the main process of raftlock run (the runner). It starts a child, the warden, which waits
 // for the lock, runs the command and releases the lock. Run forwards signals, and kills the job if

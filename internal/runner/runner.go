@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -86,7 +87,7 @@ type Config struct {
 	// what a run is waiting for. 2: all messages.
 	Quiet int
 	// Warden and Witness are the command lines that start the two helper processes, which call the
-	// functions of the same names.
+	// functions of the same names. Only Linux uses them.
 	Warden, Witness []string
 }
 
@@ -165,11 +166,24 @@ func (c *Config) failureStatus(code int) int {
 	return c.FailureExit
 }
 
+// Outcome is how a run has ended.
+type Outcome struct {
+	Code int
+	// Err is the message for the user, including advice. It is nil if there is nothing to print.
+	Err error
+	// Signal, if not 0, ended the run and was sent to the caller's whole process group or service. The
+	// process should die of this signal: only then does a shell abort its script, and systemd treat the
+	// stop as clean.
+	Signal syscall.Signal
+}
+
 // run holds the settings, agent client and log of one raftlock run.
 type run struct {
 	cfg    Config
 	client *raftlock.Client
 	log    *Log
+	// executed is true once the command was executed, so its work may have begun.
+	executed bool
 }
 
 func (r *run) printMessage(format string, args ...any) { printMessage(r.log, format, args...) }

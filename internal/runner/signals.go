@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && !portable
 
 package runner
 
@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
 	"syscall"
 	"unsafe"
 
@@ -14,22 +13,11 @@ import (
 )
 
 var (
-	// ending lists the signals that are meant to end a job.
-	ending = []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
-	// messages lists the termination signals, plus SIGUSR1 and SIGUSR2.
-	messages = append([]syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2}, ending...)
 	// forwarded lists the signals that the runner passes on.
 	forwarded = append([]syscall.Signal{syscall.SIGWINCH, syscall.SIGTSTP, syscall.SIGCONT}, messages...)
 	// suspending lists the signals with which a terminal suspends a process group.
 	suspending = []syscall.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
 )
-
-// ends reports whether a signal is meant to end a job, or the wait for the lock.
-func ends(s syscall.Signal) bool { return slices.Contains(ending, s) }
-
-// signalsMax is how many signals can wait to be handled. If there are more, some are
-// lost. The kernel also merges equal signals.
-const signalsMax = 32
 
 // catch returns a channel that receives the given signals. Signals ignored at startup, as under
 // nohup, stay ignored here and in the command. Caught signals revert to their default action in

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && !portable
 
 package runner
 
@@ -25,11 +25,10 @@ const WardenCommand = "__warden"
 // warden is the state of the child process that holds the lock and runs the command.
 type warden struct {
 	*run
-	runner   int // its PID
-	line     *line
-	orders   chan order // closed when the runner is gone
-	alarm    int        // see wardenProcess.alarm
-	executed bool       // the command was executed, so its work may have begun
+	runner int // its PID
+	line   *line
+	orders chan order // closed when the runner is gone
+	alarm  int        // see wardenProcess.alarm
 	// early receives termination signals that arrive before the job starts. If one has arrived, the
 	// job is not started, because it would never see that signal.
 	early      chan os.Signal
@@ -87,17 +86,10 @@ func (w *warden) readOrders() {
 // work acquires the lock, runs the command and releases the lock. It returns the exit status, and
 // an error to print.
 func (w *warden) work(ctx context.Context) (code int, err error) {
-	w.client, err = raftlock.NewClient(raftlock.WithSocket(w.cfg.Socket), raftlock.WithTTL(w.cfg.TTL))
-	if err != nil {
+	if err := w.open(); err != nil {
 		return ExitUsage, err
 	}
-	defer w.client.Close()
-	var out io.Writer = os.Stderr
-	if w.cfg.Quiet > 1 {
-		out = io.Discard
-	}
-	w.log = OpenLog(out)
-	defer w.log.Close()
+	defer w.close()
 	defer w.background.Wait()
 
 	session, lock, code, err := w.awaitLock(ctx)
@@ -118,31 +110,6 @@ func (w *warden) work(ctx context.Context) (code int, err error) {
 func (w *warden) setAlarm(at time.Duration) {
 	// timerfd_settime fails only for a descriptor that is not a timer.
 	_ = unix.TimerfdSettime(w.alarm, unix.TFD_TIMER_ABSTIME, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(at))}, nil)
-}
-
-// releaseLock releases the lock and ends the session. It waits for releaseTimeout at most, and not
-// past the lock's deadline. If the request is lost, the agent frees the lock when the runner and
-// the warden have exited.
-func (w *warden) releaseLock(ctx context.Context, session *raftlock.Session, lock *raftlock.Lock) error {
-	left := lock.Left()
-	if left == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(left, releaseTimeout))
-	defer cancel()
-	if w.cfg.Terms.AtLeast > 0 && !w.executed {
-		// The command never ran, so do not keep the lock for its minimum time. Discard does not
-		// wait for the cluster's response; Unlock below does.
-		lock.Discard()
-	}
-	err := lock.Unlock(ctx)
-	if ctx.Err() == nil {
-		err = cmp.Or(err, session.Close(ctx))
-	}
-	if err == nil || errors.Is(err, raftlock.ErrLost) || errors.Is(err, raftlock.ErrSessionEnded) {
-		return nil
-	}
-	return fmt.Errorf("%w; the lock will be free when its TTL has passed", err)
 }
 
 // clock reads CLOCK_BOOTTIME, the clock of all deadlines.

@@ -1,0 +1,154 @@
+//go:build darwin || (linux && portable)
+
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// single is a run that consists of one process.
+type single struct {
+	*run
+	interrupted bool // a signal has ended the wait, or SIGINT was forwarded
+}
+
+// Run waits for the lock, runs the command in a process group of its own, and releases the lock when
+// that group is empty. If the lock is lost, it stops the group.
+func Run(ctx context.Context, cfg Config) Outcome {
+	r := &single{run: &run{cfg: cfg}}
+	err := cfg.Validate()
+	if err == nil {
+		err = r.open()
+	}
+	if err != nil {
+		return Outcome{Code: ExitUsage, Err: err}
+	}
+	defer r.close()
+	SurviveLostOutput()
+	signals := make(chan os.Signal, signalsMax)
+	for _, s := range messages {
+		if !signal.Ignored(s) {
+			signal.Notify(signals, s)
+		}
+	}
+	var o Outcome
+	o.Code, o.Err = r.work(ctx, signals)
+	if cfg.Quiet > 1 || cfg.Quiet > 0 && errors.Is(o.Err, raftlock.ErrHeld) {
+		o.Err = nil
+	}
+	if r.interrupted && o.Code == ExitSignal+int(syscall.SIGINT) {
+		o.Signal = syscall.SIGINT // so that Ctrl-C ends the calling script
+	}
+	return o
+}
+
+// work acquires the lock, runs the command and releases the lock. It returns the exit status, and
+// an error to print.
+func (r *single) work(ctx context.Context, signals <-chan os.Signal) (code int, err error) {
+	waiting, acquired := context.WithCancel(ctx)
+	ended := make(chan syscall.Signal)
+	go func() {
+		s := awaitEnding(waiting, signals)
+		acquired()
+		ended <- s
+	}()
+	session, lock, err := r.acquire(waiting, time.Now())
+	acquired()
+	switch s := <-ended; {
+	case s != 0:
+		code, err, r.interrupted = ExitSignal+int(s), nil, true
+	case err != nil:
+		code, err = r.explainRefusal(err)
+	default:
+		code, err = r.hold(lock, signals)
+	}
+	if lock != nil {
+		err = cmp.Or(err, r.releaseLock(ctx, session, lock))
+	}
+	return code, err
+}
+
+// awaitEnding returns the first signal that is meant to end the run, or 0 when ctx ends.
+func awaitEnding(ctx context.Context, signals <-chan os.Signal) syscall.Signal {
+	for {
+		select {
+		case s := <-signals:
+			if ends(s.(syscall.Signal)) {
+				return s.(syscall.Signal)
+			}
+		case <-ctx.Done():
+			return 0
+		}
+	}
+}
+
+// hold runs the command while the lock is held, and returns when its process group is empty.
+func (r *single) hold(lock *raftlock.Lock, signals <-chan os.Signal) (int, error) {
+	token, err := lock.Token()
+	if err != nil || lock.Left() <= r.cfg.stopReserve() {
+		return r.cfg.failureStatus(ExitLost), fmt.Errorf("%w; the command was not started", cmp.Or(err, errNotRenewed))
+	}
+	g, code, err := startGroup(r.cfg.Command, r.cfg.environ(lock, token))
+	if err != nil {
+		return code, err
+	}
+	defer g.returnTerminal()
+	r.executed = true
+	cause := r.supervise(g, lock, signals)
+	if cause == nil {
+		return exitCode(g.status), nil
+	}
+	byItself := g.ended
+	r.printMessage("%q: %v; stopping process group %d", r.cfg.Lock, cause, g.id)
+	grace := min(r.cfg.StopTimeout, lock.Left()-r.cfg.killMargin())
+	killed := !g.stop(syscall.SIGTERM, grace)
+	switch {
+	case killed && !g.stop(syscall.SIGKILL, killTimeout):
+		return r.cfg.failureStatus(ExitLost), fmt.Errorf("%w; process group %d still runs, without the lock", cause, g.id)
+	case byItself:
+		return exitCode(g.status), nil
+	}
+	return r.cfg.failureStatus(ExitLost), r.cfg.stoppedError(cause, killed)
+}
+
+// supervise forwards signals until the group is empty, or returns why it must be stopped.
+func (r *single) supervise(g *group, lock *raftlock.Lock, signals <-chan os.Signal) error {
+	began, lastSeen := time.Now(), time.Now()
+	for g.runs() {
+		pause := min(checkInterval, r.cfg.killMargin()/2)
+		if g.ended {
+			pause = exitPoll
+		} else {
+			lastSeen = time.Now()
+		}
+		switch {
+		case lock.Left() <= r.cfg.stopReserve():
+			return errNotRenewed
+		case r.cfg.Terms.AtMost > 0 && time.Since(began) >= r.cfg.Terms.AtMost:
+			return errTooLong
+		case g.ended && time.Since(lastSeen) >= r.cfg.Linger:
+			return fmt.Errorf("the command ended %v ago", r.cfg.Linger)
+		}
+		select {
+		case <-time.After(pause):
+		case <-g.changes:
+		case s := <-signals:
+			r.interrupted = r.interrupted || s == syscall.SIGINT
+			g.forward(s.(syscall.Signal), r.cfg.SingleChild)
+		case <-lock.Revoked():
+			return fmt.Errorf("%w%s", errRevoked, whyText(lock.Wanted()))
+		case <-lock.Lost():
+			return errGone
+		}
+	}
+	return nil
+}
