@@ -125,6 +125,11 @@ adapters-test: ## test the lock for client-go, and tokens in SQLite and PostgreS
 	for module in $(ADAPTERS); do \
 		$(GO) -C $$module mod tidy -diff; $(GO) -C $$module vet ./...; $(GO) -C $$module test -timeout $(TEST_TIMEOUT) ./...; done
 
+.PHONY: portable-test
+portable-test: ## run the code for macOS on Linux, and vet what only a Mac can run
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
+	GO='$(GO)' tools/vet_macos.sh
+
 .PHONY: race
 race: export CGO_ENABLED := 1
 race: host-race $(PYTHON_DEV)/$(MADE) ## run the tests of packages with goroutines under the race detector, with -short

@@ -3,11 +3,13 @@
 # which go build itself prints nothing. It links no programs: "go build -o" does that.
 #
 #   tools/compile.sh PACKAGE...
+#
+# "make run" uses it on macOS too, so it must work with bash 3.2.
 set -euo pipefail
 
 GO=${GO:-go}
 
-total=$("$GO" list -deps "$@" | wc -l)
+total=$("$GO" list -deps "$@" | grep -c .) # the wc of macOS pads its number
 compiled=0 next=0
 # -v prints the path of each package that is compiled; a line with a space in it is
 # something else, such as an error. "go build -v" would also link every program.

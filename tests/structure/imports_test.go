@@ -95,7 +95,7 @@ var table = []row{
 		"they start programs for tests, which are left out if the host lacks those"},
 	{[]string{"tests/kubernetes/..."}, []string{"tests/kubernetes", "tests/devagent", "sdk/go"},
 		"it sees agents only through kubectl, and its worker is a client like any application"},
-	{[]string{"tests/conformance"}, []string{"tests/devagent", "sdk/go"},
+	{[]string{"tests/conformance", "tests/portable"}, []string{"tests/devagent", "sdk/go"},
 		"it sees agents and clients only from the outside"},
 	{[]string{"tests/mutant/cmd/mutants"}, []string{"tests/mutant"},
 		"it starts tests, it does not link them"},

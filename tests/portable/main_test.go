@@ -1,0 +1,127 @@
+//go:build linux
+
+package portable
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"flag"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+const root = "../.."
+
+// patience limits every wait. It is shorter than the TTL of a killed holder, so no test passes by an expiry.
+const patience = 25 * time.Second
+
+var bin string
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); testing.Short() { // every test leaves itself out: the programs take too long to compile
+		os.Exit(m.Run())
+	}
+	if os.Getenv(reapedVariable) == "" {
+		panic(startUnderReaper())
+	}
+	_ = os.Unsetenv("RAFTLOCK_PROGRAMS") // those are built without the tag
+	_ = os.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -tags=portable")
+	os.Exit(devagent.Main(m, root, &bin))
+}
+
+const reapedVariable = "RAFTLOCK_TEST_REAPED"
+
+// startUnderReaper replaces this process by a shell that runs the tests, and reaps their orphans as
+// launchd would. A container's PID 1 may not, and a zombie counts as a member of its process group.
+func startUnderReaper() error {
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+		return err
+	}
+	return syscall.Exec("/bin/sh", append([]string{"sh", "-c", `"$0" "$@"; exit`}, os.Args...), append(os.Environ(), reapedVariable+"=1"))
+}
+
+func startAgent(t *testing.T) *devagent.Agent {
+	t.Helper()
+	needs.Long(t)
+	t.Parallel()
+	return devagent.Start(t, bin)
+}
+
+// script is a running shell.
+type script struct {
+	t      *testing.T
+	cmd    *exec.Cmd
+	in     io.WriteCloser
+	out    *bufio.Reader
+	stderr bytes.Buffer
+}
+
+// shell prepares bash in a directory whose bin/ has the programs, as in a clone.
+func shell(t *testing.T, a *devagent.Agent, text string) *exec.Cmd {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, "bash", "-c", text)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = t.TempDir(), append(a.Env(), "HOME="+a.Home, "XDG_STATE_HOME="), time.Second
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := os.Symlink(bin, cmd.Dir+"/bin"); err != nil {
+		t.Fatal(err)
+	}
+	return cmd
+}
+
+func start(t *testing.T, a *devagent.Agent, text string) *script {
+	t.Helper()
+	s := &script{t: t, cmd: shell(t, a, text)}
+	out, write, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer write.Close()
+	_ = out.SetReadDeadline(time.Now().Add(patience))
+	s.out, s.cmd.Stdout, s.cmd.Stderr = bufio.NewReader(out), write, &s.stderr
+	if s.in, err = s.cmd.StdinPipe(); err == nil {
+		err = s.cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = s.cmd.Wait(), out.Close() }) // the context has ended, and killed the shell
+	return s
+}
+
+func (s *script) line() string {
+	s.t.Helper()
+	line, err := s.out.ReadString('\n')
+	if err != nil {
+		_ = s.cmd.Wait()
+		s.t.Fatalf("after %q: %v; stderr: %s", line, err, &s.stderr)
+	}
+	return strings.TrimSpace(line)
+}
+
+// ends waits until no process has the output open, checks the exit status and standard error, and
+// returns the rest of the output.
+func (s *script) ends(status int, says string) string {
+	s.t.Helper()
+	rest, err := io.ReadAll(s.out)
+	if err != nil {
+		s.t.Errorf("the output stays open: %v", err)
+	}
+	_ = s.cmd.Wait()
+	if got := s.cmd.ProcessState.ExitCode(); got != status || !strings.Contains(s.stderr.String(), says) {
+		s.t.Errorf("exit status %d, want %d and %q; output: %s%s", got, status, says, rest, &s.stderr)
+	}
+	return string(rest)
+}

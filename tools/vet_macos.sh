@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# Vets, for macOS, the packages of the two programs that have other files there than on Linux.
+# It names their files, because go vet would otherwise include the tests, which need Linux.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+GO=${GO:-go}
+
+files() {
+	GOOS=$1 GOARCH=arm64 "$GO" list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}} {{join .GoFiles " "}}{{end}}' ./cmd/... | sort
+}
+
+linux=$(files linux) darwin=$(files darwin)
+comm -13 <(echo "$linux") <(echo "$darwin") | while read -r package names; do
+	echo "vet for macOS: $package"
+	# shellcheck disable=SC2086 # the names are to be split
+	GOOS=darwin GOARCH=arm64 "$GO" -C "${package#github.com/raftlock/raftlock/}" vet $names
+done
