@@ -45,7 +45,8 @@ func (in Injector) disconnect(ctx context.Context) error {
 	if err := in.awaitVersion(ctx); err != nil {
 		return err
 	}
-	in.Network.disconnect()
+	in.Network.up.shut()
+	in.Network.down.shut()
 	in.Agent.Sessions().SetCutOff(true)
 	return nil
 }
@@ -54,7 +55,8 @@ func (in Injector) disconnect(ctx context.Context) error {
 func (in Injector) reconnect(ctx context.Context) error {
 	sessions := in.Agent.Sessions()
 	sessions.SetCutOff(false)
-	in.Network.reconnect()
+	in.Network.down.open()
+	in.Network.up.open()
 	sessions.BeatSoon()
 	for changed := sessions.ReachChanged(); sessions.Reach() != api.Reason_REASON_OK; changed = sessions.ReachChanged() {
 		select {
@@ -71,11 +73,16 @@ func (in Injector) reconnect(ctx context.Context) error {
 // expire ends all sessions as if their leases had run out. Those that wait go first, so that they
 // are not granted a lock at the last moment.
 func (in Injector) expire(ctx context.Context) error {
+	defer in.tellHolders()
 	if err := in.expireIf(ctx, waits); err != nil {
 		return err
 	}
 	return in.expireIf(ctx, func(fsm.SessionInfo) bool { return true })
 }
+
+// tellHolders lets the leader's notices arrive, even during an outage. So a test can take a lock away
+// then, without waiting for its lease.
+func (in Injector) tellHolders() { in.Network.down.open() }
 
 func waits(s fsm.SessionInfo) bool { return s.Waits > 0 }
 
@@ -139,6 +146,7 @@ func (in Injector) lose(ctx context.Context, lock string) error {
 	if err == nil && r.Code != command.Code_CODE_OK {
 		return fmt.Errorf("cannot lose %q: %s", lock, r.Detail)
 	}
+	in.tellHolders()
 	return err
 }
 

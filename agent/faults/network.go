@@ -9,30 +9,49 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Network is a link.Network that can hold back what the agent sends to its leader, as TCP does
-// during a partition. The leader's notices still arrive, so a test can take a lock away during an
-// outage without waiting for its lease.
+// Network is a link.Network that can hold back the frames between the agent and its leader, as TCP
+// does during a partition.
 type Network struct {
 	link.Network
-
-	mu   sync.Mutex
-	back chan struct{} // closed by reconnect; nil while connected
+	up, down gate
 }
 
-func (n *Network) disconnect() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.back == nil {
-		n.back = make(chan struct{})
+// gate lets frames pass in one direction. Its zero value is open.
+type gate struct {
+	mu     sync.Mutex
+	opened chan struct{} // closed by open; nil while the gate is open
+}
+
+func (g *gate) shut() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.opened == nil {
+		g.opened = make(chan struct{})
 	}
 }
 
-func (n *Network) reconnect() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.back != nil {
-		close(n.back)
-		n.back = nil
+func (g *gate) open() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.opened != nil {
+		close(g.opened)
+		g.opened = nil
+	}
+}
+
+// pass waits until the gate is open. It fails if the link is closed first.
+func (g *gate) pass(closed <-chan struct{}) error {
+	g.mu.Lock()
+	opened := g.opened
+	g.mu.Unlock()
+	if opened == nil {
+		return nil
+	}
+	select {
+	case <-opened:
+		return nil
+	case <-closed:
+		return net.ErrClosed
 	}
 }
 
@@ -54,17 +73,21 @@ type conn struct {
 }
 
 func (c *conn) Send(frames []*link.Up) error {
-	c.network.mu.Lock()
-	back := c.network.back
-	c.network.mu.Unlock()
-	if back != nil {
-		select {
-		case <-back:
-		case <-c.closed:
-			return net.ErrClosed
-		}
+	if err := c.network.up.pass(c.closed); err != nil {
+		return err
 	}
 	return c.UpConn.Send(frames)
+}
+
+func (c *conn) Recv() ([]*link.Down, error) {
+	frames, err := c.UpConn.Recv()
+	if err == nil {
+		err = c.network.down.pass(c.closed)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return frames, nil
 }
 
 func (c *conn) Close() {

@@ -57,6 +57,27 @@ func TestRequestThatWasHeldBackLeavesNothing(t *testing.T) {
 	expect(t, report(t.Context(), client, noWork), nil)
 }
 
+// The holder's lease ends at the leader long before the waiter gives up.
+func TestNobodyIsGrantedALockDuringAnOutage(t *testing.T) {
+	agent := raftlocktest.Start(t)
+	holder, waiter := agent.Client(raftlock.WithTTL(time.Second)), agent.Client()
+	_, err := holder.Lock(t.Context(), "a")
+	expect(t, err, nil)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	granted := make(chan error, 1)
+	go func() { _, err := waiter.Lock(ctx, "a"); granted <- err }()
+	for info := (raftlock.LockInfo{}); info.Waiters == 0 && len(granted) == 0; expect(t, err, nil) {
+		info, err = holder.Get(ctx, "a")
+	}
+	agent.Disconnect()
+	for info := (raftlock.LockInfo{Waiters: 1}); info.Waiters > 0; expect(t, err, nil) {
+		info, err = waiter.Get(ctx, "a", raftlock.Stale())
+	}
+	cancel()
+	expect(t, <-granted, raftlock.ErrNoQuorum)
+}
+
 func TestExpireEndsEverySession(t *testing.T) {
 	agent := raftlocktest.Start(t)
 	client := agent.Client()
@@ -72,6 +93,16 @@ func TestExpireEndsEverySession(t *testing.T) {
 	<-lock.Lost()
 	_, err = session.TryLock(t.Context(), "b")
 	expect(t, err, raftlock.ErrExpired)
+}
+
+func TestClientCanLockRightAfterExpire(t *testing.T) {
+	agent := raftlocktest.Start(t)
+	client := agent.Client()
+	for range 20 {
+		_, err := client.TryLock(t.Context(), "a")
+		expect(t, err, nil)
+		agent.Expire()
+	}
 }
 
 func TestResetFreesEverythingAndKeepsSessions(t *testing.T) {

@@ -29,6 +29,14 @@ def test_a_client_of_the_application_finds_the_agent_and_heals(raftlock_agent):
             assert held.lost.wait(30)
 
 
+def test_a_client_can_lock_right_after_expire(raftlock_agent):
+    client = raftlock_agent.client()
+    for _ in range(20):
+        held = client.try_lock("a")
+        raftlock_agent.expire()
+        assert not held.valid()
+
+
 def test_a_stale_handle_does_not_take_the_lock_from_the_next_holder(raftlock_agent):
     client = raftlock_agent.client()
     (released := client.lock("a")).release()

@@ -79,8 +79,14 @@ class Agent:
                 handle.lost.wait(0.1)
 
     def expire(self) -> None:
-        """End all sessions, as a pause longer than their TTL does. The clients know a moment later."""
+        """End all sessions, as a pause longer than their TTL does.
+
+        The clients that this object has made know when the call returns, and others a moment later.
+        """
+        opened = [s.core for c in self._clients for s in c._sessions.sessions if s.core.opened.is_set()]
         self._do("expire")
+        for session in opened:
+            session.ended.wait()
 
     def disconnect(self) -> None:
         """Make the cluster unreachable. Calls wait, and raise NoQuorumError at their timeout."""
