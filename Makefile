@@ -148,13 +148,13 @@ lint-format:
 
 .PHONY: lint-vet
 lint-vet:
-	$(GO) vet -tags kubernetes ./...
+	$(GO) vet -tags kubernetes,release ./...
 	$(GO) -C deploy/schematest vet ./...
 	$(GO) -C bench/others vet ./...
 
 .PHONY: lint-static
 lint-static:
-	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags kubernetes ./... # in 0.8 GB, and a fifth faster
+	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags kubernetes,release ./... # in 0.8 GB, and a fifth faster
 
 # The Python SDK has three virtual environments: one with today's dependencies, to
 # work with; one with the oldest that the package supports; and one to generate
@@ -304,7 +304,7 @@ $(PYTHON_RELEASE)/$(MADE): sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MAD
 RELEASE := HATCHLING='$(CURDIR)/$(PYTHON_RELEASE)/bin/hatchling' GO='$(GO)' deploy/release/build.sh
 
 .PHONY: release
-release: $(PYTHON_RELEASE)/$(MADE) ## build packages, archives, images and the Python client into dist/
+release: $(PYTHON_RELEASE)/$(MADE) node-tools ## build packages, archives, images, wheels and npm packages into dist/
 	@$(HOST) go
 	rm -rf dist
 	$(RELEASE) $(VERSION) dist
@@ -317,9 +317,11 @@ release-test: release ## install, upgrade and remove the packages in fresh roots
 	$(GO) -C tools/release mod tidy -diff
 	rm -rf $(BIN)/release
 	git clone --quiet . $(BIN)/release/clone
+	ln -s '$(CURDIR)/sdk/node/node_modules' $(BIN)/release/clone/sdk/node/
 	cd $(BIN)/release/clone; umask 077; GOCACHE=$$($(GO) env GOCACHE) GOMODCACHE=$$($(GO) env GOMODCACHE) \
 		HOME='$(CURDIR)/$(BIN)/release' TZ=Asia/Tokyo $(RELEASE) $(VERSION) '$(CURDIR)/$(BIN)/release/again'
 	diff dist/SHA256SUMS $(BIN)/release/again/SHA256SUMS
+	$(GO) test -count=1 -tags release -run '^TestTestingPageWorksWithoutGo$$' ./tests/docs
 	ARCHITECTURES=$$($(GO) env GOARCH) $(RELEASE) 0.0.1 $(BIN)/release/old packages
 	deploy/release/lifecycle.sh $(BIN)/release/old dist
 

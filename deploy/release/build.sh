@@ -3,8 +3,9 @@
 #
 #   deploy/release/build.sh VERSION FOLDER [PART...]
 #
-# The parts are packages (.deb and .rpm), archives, images, sboms and python; without any, all
-# of them are built. ARCHITECTURES says for which CPUs ("amd64 arm64").
+# The parts are packages (.deb and .rpm), archives, images, sboms, python, node, wheels and npm;
+# without any, all of them are built. ARCHITECTURES says for which CPUs ("amd64 arm64"), and SYSTEMS
+# for which systems the wheels and the npm package are ("linux darwin").
 #
 # The same commit gives the same bytes, on any host with the same Go. So all files get the
 # time SOURCE_DATE_EPOCH (in seconds since 1970; default: that of the commit).
@@ -16,8 +17,9 @@ mkdir -p "$2"
 dist=$(realpath "$2")
 shift 2
 parts=("$@")
-((${#parts[@]} > 0)) || parts=(packages archives images sboms python)
+((${#parts[@]} > 0)) || parts=(packages archives images sboms python node wheels npm)
 read -ra architectures <<<"${ARCHITECTURES:-amd64 arm64}"
+read -ra systems <<<"${SYSTEMS:-linux darwin}"
 
 go=${GO:-go}
 host=$("$go" env GOHOSTARCH)
@@ -40,16 +42,16 @@ program() {
 	GOOS=$1 GOARCH=$2 "$go" build -trimpath -ldflags="-s -w -X $stamp.release=$version -X $stamp.commit=$commit" -o "$4" "$3"
 }
 
-# programs ARCHITECTURE: both programs for Linux, once.
+# programs SYSTEM ARCHITECTURE: both programs, once.
 programs() {
-	[[ ! -d $work/linux_$1 ]] || return 0
-	program linux "$1" ./cmd/sidecar "$work/linux_$1/raftlock-sidecar"
-	program linux "$1" ./cmd/raftlock "$work/linux_$1/raftlock"
+	[[ ! -d $work/$1_$2 ]] || return 0
+	program "$1" "$2" ./cmd/sidecar "$work/$1_$2/raftlock-sidecar"
+	program "$1" "$2" ./cmd/raftlock "$work/$1_$2/raftlock"
 }
 
 # What is installed on a host, with this host's programs: they write the completions.
 tree=$work/tree
-programs "$host"
+programs linux "$host"
 BIN=$work/linux_$host DESTDIR=$tree deploy/install.sh
 install -m 0644 LICENSE "$tree/usr/share/doc/raftlock/copyright"
 sed 's,](docs/,](,g' CHANGELOG.md >"$tree/usr/share/doc/raftlock/CHANGELOG.md" # the pages are beside it there
@@ -77,7 +79,7 @@ pack() {
 packages() {
 	local architecture kind
 	for architecture in "${architectures[@]}"; do
-		programs "$architecture"
+		programs linux "$architecture"
 		cp "$work/linux_$architecture"/* "$tree/usr/bin/"
 		same "$tree"
 		for kind in deb rpm; do
@@ -102,13 +104,9 @@ archive() {
 	cp "$tree/usr/share/bash-completion/completions/raftlock" "$work/$name/completions/raftlock.bash"
 	cp "$tree/usr/share/zsh/site-functions/_raftlock" "$tree/usr/share/fish/vendor_completions.d/raftlock.fish" "$work/$name/completions/"
 	cp "$tree/usr/share/man/man1/raftlock.1.gz" "$work/$name/man/man1/"
-	if [[ $1 == linux ]]; then
-		programs "$2"
-		cp "$work/linux_$2"/* "$work/$name/"
-		cp -r "$tree/usr/share/man/man8" "$work/$name/man/"
-	else
-		program "$1" "$2" ./cmd/raftlock "$work/$name/raftlock"
-	fi
+	cp -r "$tree/usr/share/man/man8" "$work/$name/man/"
+	programs "$1" "$2"
+	cp "$work/$1_$2"/* "$work/$name/"
 	pack "$dist/$name.tar.gz" "$name"
 }
 
@@ -124,7 +122,7 @@ archives() {
 # image ARCHITECTURE: what deploy/docker/Dockerfile makes, as a file for "docker load".
 image() {
 	local root=$work/image_$1 layer config
-	programs "$1"
+	programs linux "$1"
 	mkdir -p "$root"/{usr/bin,run/raftlock,var/lib/raftlock} "$root.files"
 	cp "$work/linux_$1"/* "$root/usr/bin/"
 	same "$root"
@@ -160,6 +158,38 @@ sboms() {
 # The client for Python has its version in its pyproject.toml.
 python() {
 	(cd sdk/python && "${HATCHLING:-hatchling}" build --directory "$dist")
+}
+
+# The client for Node.js has its version in its package.json.
+node() {
+	(cd sdk/node && command npm pack --loglevel=warn --pack-destination "$dist")
+}
+
+# The programs for pip: one wheel for each platform.
+wheels() {
+	local system architecture
+	for system in "${systems[@]}"; do
+		for architecture in "${architectures[@]}"; do
+			programs "$system" "$architecture"
+			python3 deploy/release/pack_wheel.py "$version" "$system" "$architecture" "$work/${system}_$architecture" "$dist"
+		done
+	done
+}
+
+# The programs for npm: one package for all platforms.
+npm() {
+	local system architecture
+	cp -r deploy/release/npm "$work/package"
+	cp LICENSE "$work/package/"
+	cp "$work/package"/{raftlock,raftlock-sidecar}
+	sed -i "s/VERSION/$version/" "$work/package/package.json"
+	for system in "${systems[@]}"; do
+		for architecture in "${architectures[@]}"; do
+			programs "$system" "$architecture"
+			cp -r "$work/${system}_$architecture" "$work/package/"
+		done
+	done
+	pack "$dist/raftlock-bin-$version.tgz" package
 }
 
 for part in "${parts[@]}"; do

@@ -1,5 +1,5 @@
-// Package release builds what users install: packages, archives, images and the Python
-// client (build.sh, which "make release" calls), and has the scripts that a package runs on
+// Package release builds what users install: packages, archives, images, wheels and npm
+// packages (build.sh, which "make release" calls), and has the scripts that a package runs on
 // a host. lifecycle.sh installs, upgrades and removes the packages in fresh roots.
 //
 // That takes minutes, so "make release-test" does it. The Go tests of this directory take no
