@@ -97,7 +97,7 @@ func (a *Agent) LoseName(name string) { a.t.Helper(); a.check(a.send(command{"lo
 // Expire ends all sessions, as a pause longer than their TTL does. The clients know a moment later.
 func (a *Agent) Expire() { a.t.Helper(); a.check(a.send(command{Do: "expire"})) }
 
-// Disconnect makes the cluster unreachable. Calls wait, and fail with ErrNoQuorum when their context
+// Disconnect makes the cluster unreachable. New calls wait, and fail with ErrNoQuorum when their context
 // ends. Locks stay valid until their leases end.
 func (a *Agent) Disconnect() { a.t.Helper(); a.check(a.send(command{Do: "disconnect"})) }
 

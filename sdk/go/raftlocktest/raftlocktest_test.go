@@ -75,7 +75,7 @@ func TestNobodyIsGrantedALockDuringAnOutage(t *testing.T) {
 		info, err = waiter.Get(ctx, "a", raftlock.Stale())
 	}
 	cancel()
-	expect(t, <-granted, raftlock.ErrNoQuorum)
+	expect(t, <-granted, context.Canceled)
 }
 
 func TestExpireEndsEverySession(t *testing.T) {

@@ -89,7 +89,7 @@ class Agent:
             session.ended.wait()
 
     def disconnect(self) -> None:
-        """Make the cluster unreachable. Calls wait, and raise NoQuorumError at their timeout."""
+        """Make the cluster unreachable. New calls wait, and raise NoQuorumError at their timeout."""
         self._do("disconnect")
 
     def reconnect(self) -> None:
