@@ -5,12 +5,14 @@
 // To add a version, list a work tree of its commit:
 //
 //	git worktree add /tmp/released COMMIT
+//	make -C /tmp/released java-driver
 //	go run ./tests/released /tmp/released > tests/released/testdata/COMMIT.txt
 //
 // This needs a Python interpreter that has the dependencies of that commit's SDK. The
 // variable RAFTLOCK_PYTHON names it. Beside the listing, the directory testdata/COMMIT has
 // programs that were written for the release, and data that the release stored. The
-// tests run the programs unchanged against today's agent, and open the data with it.
+// tests run the programs unchanged against today's agent, and open the data with it. The
+// Node.js client has no listing: a program in TypeScript uses all that it exports.
 //
 // The directory also has the source of the released agent, so that package sim/processes
 // can run old and new agents in one cluster. A clone may lack old commits, so the source
@@ -45,22 +47,23 @@ func main() {
 	}
 	python := cmp.Or(os.Getenv("RAFTLOCK_PYTHON"), "python3")
 	all, err := list(root, python)
-	if err != nil {
+	java, javaErr := javaAPI(root)
+	if err := errors.Join(err, javaErr); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	fmt.Print(format(all))
+	fmt.Print(format(append(all, java...)))
 }
 
 // An offer is something that programs may rely on: a part, such as "--ttl
 // duration, 30s", of a thing, such as "flags of raftlock run".
 type offer struct{ thing, part string }
 
-// list returns what the tree at root offers.
+// list returns what the tree at root offers, except for javaAPI, which needs a build.
 func list(root, python string) ([]offer, error) {
 	var all []offer
 	var errs []error
-	for _, of := range []func(string) ([]offer, error){commands, variables, json, failures, metrics, messages, goAPI} {
+	for _, of := range []func(string) ([]offer, error){commands, variables, json, jsonLines, failures, metrics, messages, goAPI, chartValues} {
 		found, err := of(root)
 		all, errs = append(all, found...), append(errs, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 const root = "../.."
@@ -19,6 +20,30 @@ func TestReleasedOffersStay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	offersStay(t, now, func(o offer) bool { return !isJava(o) })
+}
+
+func TestReleasedJavaAPIStays(t *testing.T) {
+	needsClient(t, "java", "Java (make java-driver)")
+	now, err := javaAPI(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	offersStay(t, now, isJava)
+}
+
+func isJava(o offer) bool { return strings.HasPrefix(o.thing, javaThing) }
+
+// needsClient leaves the test out unless the Makefile has built the client.
+func needsClient(t *testing.T, client, missing string) {
+	t.Helper()
+	if _, err := os.Stat(filepath.Join(root, ".bin", "drivers", client)); err != nil {
+		needs.LeaveOut(t, missing)
+	}
+}
+
+// offersStay looks in now for each released offer for which covered returns true.
+func offersStay(t *testing.T, now []offer, covered func(offer) bool) {
 	listings, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(listings) == 0 {
 		t.Fatalf("no listings of released versions: %v", err)
@@ -34,6 +59,7 @@ func TestReleasedOffersStay(t *testing.T) {
 			if len(released) < 1000 {
 				t.Errorf("%s has only %d lines", path, len(released))
 			}
+			released = slices.DeleteFunc(released, func(o offer) bool { return !covered(o) })
 			for _, o := range missing(released, now) {
 				t.Errorf("%s had in %q:\n\t%s\nToday there is:\n\t%s\nPrograms rely on it: put it back", version, o.thing, o.part, closest(o, now))
 			}

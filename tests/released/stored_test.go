@@ -49,9 +49,23 @@ var backedUp = []raftlock.LockInfo{
 	},
 }
 
+// backedUpWithTicks has the locks of the backup that 44f275b2 saved.
+var backedUpWithTicks = append(slices.Clone(backedUp[:4]),
+	raftlock.LockInfo{
+		Name: "nightly", Owner: "uid:0@vm", Token: 6, Kept: 22 * time.Hour,
+		Metadata: map[string]string{"command": "sh", "pid": "13574", "started": "2026-12-26T13:10:45Z", "user": "root"},
+	},
+	raftlock.LockInfo{Name: "tenants/shop:a", Owner: "keeper", Token: 7},
+)
+
 // A backup that a released version saved can be restored, with all its locks.
 func TestBackupIsRestored(t *testing.T) {
 	t.Parallel()
+	t.Run("1f140e07", func(t *testing.T) { checkRestored(t, "testdata/1f140e07/backup.snap", backedUp) })
+	t.Run("44f275b2", func(t *testing.T) { checkRestored(t, "testdata/44f275b2/backup.snap", backedUpWithTicks) })
+}
+
+func checkRestored(t *testing.T, backup string, locks []raftlock.LockInfo) {
 	dir, err := os.MkdirTemp("", "rl") // short: a socket's path has a bound
 	if err != nil {
 		t.Fatal(err)
@@ -62,12 +76,12 @@ func TestBackupIsRestored(t *testing.T) {
 	devagent.Run(t, exec.Command("sh", "-c", agent, filepath.Join(bin, "raftlock-sidecar"), dir))
 	socket := filepath.Join(dir, "raftlock.sock")
 	checkStored(t, socket, nil, "forgotten")
-	restore := exec.Command(filepath.Join(bin, "raftlock"), "snapshot", "restore", "testdata/1f140e07/backup.snap",
+	restore := exec.Command(filepath.Join(bin, "raftlock"), "snapshot", "restore", backup,
 		"--yes", "--now", "--admin-socket", filepath.Join(dir, "admin.sock"))
 	if out, err := restore.CombinedOutput(); err != nil {
 		t.Fatalf("restore: %v\n%s", err, out)
 	}
-	checkStored(t, socket, backedUp, "new")
+	checkStored(t, socket, locks, "new")
 }
 
 // Data that a released version stored can be opened, with all its locks, and tokens go
@@ -98,6 +112,10 @@ func TestStoredDataOpens(t *testing.T) {
 		},
 		{
 			"1f140e07/one-agent-killed", append(slices.Clone(backedUp), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 7}),
+			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
+		},
+		{
+			"44f275b2/one-agent-killed", append(slices.Clone(backedUpWithTicks), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 8}),
 			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
 		},
 	} {
