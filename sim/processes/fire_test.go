@@ -39,7 +39,7 @@ func TestUnderFire(t *testing.T) {
 		t.Cleanup(func() { must(t, unix.Unmount(data, unix.MNT_DETACH)) })
 	}
 	if seed%2 == 1 {
-		f.release = []string{release1, release2}[seed/4%2]
+		f.release = []string{release1, release2, release3}[seed/4%3]
 		fmt.Println("agents of", f.release, "and of this tree run together: each start of an agent changes its program")
 	}
 	if seed%4 >= 2 {

@@ -239,7 +239,7 @@ func build(dir string) error {
 	if testing.Short() {
 		return nil
 	}
-	for _, release := range []string{release1, release2} {
+	for _, release := range []string{release1, release2, release3} {
 		released, err := devagent.Released(root, release)
 		if err == nil {
 			err = os.Symlink(released, filepath.Join(dir, release))
@@ -257,6 +257,7 @@ const (
 	toolProgram  = "raftlock"
 	release1     = "46062b7"  // 0.1.0
 	release2     = "1f140e07" // 0.2.0
+	release3     = "44f275b2" // 0.3.0
 )
 
 // shipped says where the source of each program is.
