@@ -98,7 +98,7 @@ func blocks(page, text string) []block {
 	return all
 }
 
-var languages = []string{"sh", "console", "go", "python", "json", "yaml", "ini", "text"}
+var languages = []string{"sh", "console", "go", "python", "js", "java", "json", "yaml", "ini", "text"}
 
 // commands matches lines that begin with a command. A block that is not run must not
 // have any.
@@ -110,6 +110,9 @@ func TestEveryBlockIsOfAKnownKind(t *testing.T) {
 		for _, b := range blocks(page, read(t, page)) {
 			if !slices.Contains(languages, b.language) {
 				t.Errorf("%s: a block of %q: give it one of %v", b, b.language, languages)
+			}
+			if (b.language == "js" || b.language == "java") && !b.elsewhere() {
+				t.Errorf("%s: name the test that runs this block", b)
 			}
 			if found := commands.FindString(b.text); b.language == "text" && found != "" {
 				t.Errorf("%s: nobody runs %q: make it a block of sh or console", b, strings.TrimSpace(found))

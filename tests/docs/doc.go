@@ -11,6 +11,7 @@
 //	go         compiled. A whole program is run too. A part of a program is put
 //	           into a function with ctx, where a line of dots returns the error
 //	python     run
+//	js, java   another test must run them
 //	json       parsed
 //	yaml, ini  not run
 //	text       not run, and must not contain anything that looks like a command
