@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -115,13 +117,44 @@ func TestAskPastDeadConnection(t *testing.T) {
 		if err := ask(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(replaceEvery)
 		n.cut()
 		if err := ask(); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("asked nobody: %v", err)
 		}
 		if err := ask(); err != nil {
 			t.Errorf("asked anew: %v", err)
+		}
+		n.cut()
+		began := time.Now()
+		for ask() != nil {
+		}
+		if took := time.Since(began); took < replaceEvery || took > replaceEvery+time.Second {
+			t.Errorf("the second connection was replaced after %v", took)
+		}
+	})
+}
+
+// A ping travels on the link's own connection, so it stays unanswered if only that one is dead.
+func TestPing(t *testing.T) {
+	bubble(t, func(t *testing.T, n *testNet, c *Client) {
+		defer n.serving(t, "a", &handler{})()
+		conn, _, err := c.Dial(t.Context(), "a", hello())
+		if err != nil {
+			t.Fatal(err)
+		}
+		answered := func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			conn.Ping(ctx)
+			return time.Since(began) == 0
+		}
+		if !answered() {
+			t.Error("no answer on a sound connection")
+		}
+		n.cut()
+		if answered() {
+			t.Error("an answer on a dead connection")
 		}
 	})
 }
@@ -170,6 +203,23 @@ func TestAskIdle(t *testing.T) {
 		defer n.mu.Unlock()
 		if n.dials != 3 {
 			t.Errorf("dialled %d times", n.dials)
+		}
+	})
+}
+
+// Agents come and go, and each is asked once. Nothing is kept for them, whether they answered or not.
+func TestAskKeepsNothingForPastAddresses(t *testing.T) {
+	bubble(t, func(t *testing.T, n *testNet, c *Client) {
+		for i := range 20 {
+			stop := n.serving(t, fmt.Sprint(i), &handler{})
+			_, _ = c.Ask(t.Context(), fmt.Sprint(i), question())
+			_, _ = c.Ask(t.Context(), fmt.Sprint("nobody", i), question())
+			stop()
+		}
+		time.Sleep(idleTimeout + time.Second)
+		stacks := make([]byte, 1<<20)
+		if left := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "created by google.golang.org/grpc"); left > 0 {
+			t.Errorf("%d goroutines of gRPC are left", left)
 		}
 	})
 }

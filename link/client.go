@@ -60,7 +60,6 @@ func (c *Client) connect(addr string) (*grpc.ClientConn, error) {
 		grpc.WithKeepaliveParams(clientKeepalive),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
-		grpc.WithIdleTimeout(idleTimeout),
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithNoProxy(),
@@ -153,7 +152,7 @@ func (c *Client) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (Up
 	}
 	// The stream must outlive ctx.
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	u := &upConn{client: c, addr: addr, conn: cc, cancel: cancel, closed: make(chan struct{})}
+	u := &upConn{client: c, from: hello.Agent, addr: addr, conn: cc, cancel: cancel, closed: make(chan struct{})}
 	if !c.addLink(u) {
 		u.end(ErrClosed)
 		return nil, nil, fmt.Errorf("link to %s: %w", addr, ErrClosed)
@@ -207,6 +206,7 @@ func (c *Client) Close() {
 // upConn is the agent's end of a link.
 type upConn struct {
 	client *Client
+	from   string // the name of this agent
 	addr   string
 	conn   *grpc.ClientConn
 	cancel context.CancelFunc
@@ -270,6 +270,11 @@ func (u *upConn) Recv() ([]*Down, error) {
 			return b.Frames, nil
 		}
 	}
+}
+
+// Ping asks for the term, which agents of every version answer at once.
+func (u *upConn) Ping(ctx context.Context) {
+	_, _ = linkpb.NewPeerClient(u.conn).Ask(ctx, &linkpb.Question{From: u.from, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}})
 }
 
 func (u *upConn) Close() { u.end(ErrClosed) }

@@ -35,7 +35,7 @@ const (
 	asksMax = 1024
 	// peersMax is the maximum number of addresses to which Ask keeps a connection.
 	peersMax = 64
-	// idleTimeout is how long a connection may be unused before gRPC closes it.
+	// idleTimeout is how long a connection may be unused before Ask's pool closes it.
 	idleTimeout = 30 * time.Second
 	// replaceEvery is how often Ask may replace a silent connection to one address. The peer may only
 	// be busy, and each new connection costs it a TLS handshake.

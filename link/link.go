@@ -42,6 +42,9 @@ type Network interface {
 type UpConn interface {
 	Send([]*Up) error
 	Recv() ([]*Down, error)
+	// Ping returns when the other agent has answered on the link's connection, or when ctx or the link
+	// has ended. The answer needs neither a disk nor a quorum. Any goroutine may call Ping.
+	Ping(ctx context.Context)
 	// Close ends the link: Recv returns an error at both ends. Close is safe to repeat,
 	// and safe to call from any goroutine.
 	Close()

@@ -2,6 +2,7 @@ package link
 
 import (
 	"errors"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +16,7 @@ import (
 var ErrBusy = errors.New("too many peers have requests in flight: the connection pool is full")
 
 // peers is the connection pool for Ask, with one gRPC client for each address and LRU eviction.
-// gRPC closes idle TCP connections and reconnects on demand.
+// A client has three goroutines even without a connection, so it is closed after idleTimeout.
 type peers struct {
 	connect func(addr string) (*grpc.ClientConn, error)
 
@@ -26,7 +27,9 @@ type peers struct {
 	// retired has the connections that were removed from the pool with calls still in flight. The
 	// last call to finish closes the connection.
 	retired map[*peer]bool
-	uses    uint64 // counts the calls of acquire
+	// replaced says when the connection to an address was last replaced, within replaceEvery.
+	replaced map[string]time.Time
+	uses     uint64 // counts the calls of acquire
 }
 
 type peer struct {
@@ -35,12 +38,13 @@ type peer struct {
 	created time.Time
 	// answers counts the questions that were answered on this connection.
 	answers   atomic.Uint64
-	questions int    // calls in flight
-	lastUse   uint64 // the value of peers.uses at the last acquire, for LRU
+	idle      *time.Timer // closes the peer; it runs while no call is in flight
+	questions int         // calls in flight
+	lastUse   uint64      // the value of peers.uses at the last acquire, for LRU
 }
 
 func newPeers(connect func(string) (*grpc.ClientConn, error)) *peers {
-	return &peers{connect: connect, known: map[string]*peer{}, retired: map[*peer]bool{}}
+	return &peers{connect: connect, known: map[string]*peer{}, retired: map[*peer]bool{}, replaced: map[string]time.Time{}}
 }
 
 // acquire returns the peer for an address. The caller must give it back with release.
@@ -69,11 +73,13 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 			return nil, err
 		}
 		p = &peer{addr: addr, conn: conn, created: time.Now()}
+		p.idle = time.AfterFunc(idleTimeout, func() { ps.closeIdle(p) })
 		ps.known[addr] = p
 	}
 	ps.uses++
 	p.lastUse = ps.uses
 	p.questions++
+	p.idle.Stop()
 	return p, nil
 }
 
@@ -95,18 +101,42 @@ func (ps *peers) leastRecentlyUsed() (oldest *peer) {
 func (ps *peers) release(p *peer, silent bool) {
 	ps.mu.Lock()
 	p.questions--
-	if silent && ps.known[p.addr] == p && p.conn.GetState() == connectivity.Ready && time.Since(p.created) >= replaceEvery {
+	if silent && ps.known[p.addr] == p && p.conn.GetState() == connectivity.Ready && ps.mayReplace(p) {
+		ps.replaced[p.addr] = time.Now()
 		ps.retired[p] = true
 		delete(ps.known, p.addr)
 	}
 	unused := p.questions == 0 && ps.retired[p]
 	if unused {
 		delete(ps.retired, p)
+	} else if p.questions == 0 {
+		p.idle.Reset(idleTimeout)
 	}
 	ps.mu.Unlock()
 	if unused {
 		_ = p.conn.Close()
 	}
+}
+
+// closeIdle closes a peer, unless it is in use again or has left the pool.
+func (ps *peers) closeIdle(p *peer) {
+	ps.mu.Lock()
+	idle := p.questions == 0 && ps.known[p.addr] == p
+	if idle {
+		delete(ps.known, p.addr)
+	}
+	ps.mu.Unlock()
+	if idle {
+		_ = p.conn.Close()
+	}
+}
+
+// mayReplace applies replaceEvery. The first connection to an address need not be that old, if it has
+// worked before. The caller holds mu.
+func (ps *peers) mayReplace(p *peer) bool {
+	maps.DeleteFunc(ps.replaced, func(_ string, at time.Time) bool { return time.Since(at) >= replaceEvery })
+	_, repeat := ps.replaced[p.addr]
+	return time.Since(p.created) >= replaceEvery || p.answers.Load() > 0 && !repeat
 }
 
 func (ps *peers) close() {

@@ -1,7 +1,10 @@
 package sim
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 )
@@ -31,8 +34,8 @@ func (h *Host) CPUDelay() time.Duration {
 	return h.cpuDelay
 }
 
-// replacedAfter is how long packages link and hraft take to replace a silent connection in their pools.
-const replacedAfter = 500 * time.Millisecond
+// raftReplacesAfter is how long package hraft takes to replace a silent connection.
+const raftReplacesAfter = 450 * time.Millisecond
 
 // pool stands for the connections that one host keeps to another, for Raft or for questions.
 type pool struct {
@@ -43,8 +46,8 @@ type pool struct {
 // Forget does what a NAT or a firewall does when it forgets the connections of a host: they fall
 // silent in both directions, and nobody is notified. New connections work at once.
 //
-// A link breaks after BreakAfter. Raft's messages and questions wait until their connection is
-// replaced, replacedAfter from the first of them.
+// As with the real transports, a link breaks after BreakAfter, Raft's messages wait for
+// raftReplacesAfter, and questions are lost until one has timed out or BreakAfter has passed.
 func (n *Net) Forget(h *Host) {
 	n.change("forget the connections of "+h.Name, func() {
 		for _, s := range n.w.streams {
@@ -59,21 +62,45 @@ func (n *Net) Forget(h *Host) {
 				}
 			}
 		}
+		n.forgottenAt = n.w.Now()
 	})
 }
 
-// untilReplaced returns how long an exchange has to wait because its connection was forgotten.
+// untilReplaced returns how long one of Raft's messages has to wait because its connection was forgotten.
 func (n *Net) untilReplaced(x *exchange, to *Host) time.Duration {
-	p := pool{x.from.host, to, strings.HasPrefix(x.kind, "raft/")}
-	if !p.raft && !strings.HasPrefix(x.kind, "ask/") {
-		return 0 // it makes a connection of its own
+	if !strings.HasPrefix(x.kind, "raft/") {
+		return 0
 	}
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
+	p := pool{x.from.host, to, true}
 	at, forgotten := n.forgotten[p]
-	if forgotten && at == 0 {
-		at = n.w.Now() + replacedAfter
+	if forgotten && at == 0 && n.w.Now() < n.forgottenAt+n.BreakAfter {
+		at = n.w.Now() + raftReplacesAfter
 		n.forgotten[p] = at
 	}
 	return max(at-n.w.Now(), 0)
+}
+
+// losesQuestion reports whether an exchange is a question on a forgotten connection.
+func (n *Net) losesQuestion(x *exchange, to *Host) bool {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	_, forgotten := n.forgotten[pool{x.from.host, to, false}]
+	return forgotten && n.w.Now() < n.forgottenAt+n.BreakAfter && strings.HasPrefix(x.kind, "ask/")
+}
+
+// questionLost replaces the connection of a lost question, unless its caller has cancelled it.
+func (n *Net) questionLost(x *exchange, to *Host) {
+	if errors.Is(x.ctx.Err(), context.Canceled) {
+		return
+	}
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	delete(n.forgotten, pool{x.from.host, to, false})
+}
+
+// closePools ends the forgotten connections that a crashed host had made. The caller holds mu.
+func (n *Net) closePools(h *Host) {
+	maps.DeleteFunc(n.forgotten, func(p pool, _ time.Duration) bool { return p.from == h })
 }

@@ -251,6 +251,7 @@ func (h *Host) crash(plan crashPlan) {
 	}
 	inc.breakEnds(plan)
 	inc.resetCalls(plan)
+	w.Net.closePools(h)
 	w.kick()
 	w.mu.Unlock()
 	inc.cancel()

@@ -247,5 +247,20 @@ func (c *conn[S, R]) Recv() ([]R, error) {
 	return batch.([]R), nil
 }
 
+// Ping implements link.UpConn. If the link breaks, it waits until ctx ends.
+func (c *conn[S, R]) Ping(ctx context.Context) {
+	answered := make(chan struct{})
+	c.e.s.w.mu.Lock()
+	if c.e.err == nil {
+		c.e.enqueue(item{ping: answered})
+		c.e.pump()
+	}
+	c.e.s.w.mu.Unlock()
+	select {
+	case <-answered:
+	case <-ctx.Done():
+	}
+}
+
 // Close implements link.UpConn and link.DownConn.
 func (c *conn[S, R]) Close() { c.e.close() }

@@ -29,7 +29,8 @@ type Net struct {
 	rng                [][]*rand.Rand // one for each directed link, by the indexes of its hosts
 	cuts               []*cut
 	walls              []*wall
-	forgotten          map[pool]time.Duration // when each is replaced; 0 until it is used
+	forgotten          map[pool]time.Duration // when Raft replaces each; 0 until it is used
+	forgottenAt        time.Duration          // the time of the last Forget
 	minDelay, maxDelay time.Duration
 	loss               float64
 	straggling         float64

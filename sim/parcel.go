@@ -137,6 +137,8 @@ func (w *World) exchange(x *exchange) (any, error) {
 	case to == nil || wall != nil && wall.Reject:
 		time.AfterFunc(noRoute, func() { c.fail(ErrConnectionRefused) })
 	case wall != nil: // dropped
+	case w.Net.losesQuestion(x, to):
+		defer w.Net.questionLost(x, to)
 	default:
 		w.post(&parcel{from: here.host, to: to, heartbeat: x.heartbeat, wait: w.Net.untilReplaced(x, to), deliver: func() { w.serve(x, c, to) }})
 		if !x.once {

@@ -50,6 +50,8 @@ type item struct {
 	due     time.Duration
 	payload any
 	fin     bool
+	// ping, if not nil, makes the item a ping, and pong its answer. The answer closes the channel.
+	ping, pong chan struct{}
 }
 
 // newStream connects two ends. The caller holds mu, and must then call look once.
@@ -216,6 +218,11 @@ func (e *end) take(it item) {
 	switch {
 	case it.fin:
 		e.fail(ErrBroken)
+	case it.pong != nil:
+		close(it.pong)
+	case e.err == nil && it.ping != nil:
+		e.enqueue(item{pong: it.ping})
+		e.pump()
 	case e.err == nil:
 		e.unread = append(e.unread, it.payload)
 		e.arrived.Signal()

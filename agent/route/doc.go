@@ -1,13 +1,13 @@
 // Package route finds the leader and keeps one link to it. The sessions of this host use that link.
 //
 // A [Router] asks the agents that may run Raft who leads, makes a link to that leader, and passes
-// the frames that arrive to the sessions. When the link breaks, or when the leader no longer
-// answers heartbeats, it looks again. Meanwhile it reports why no leader is reached: because there
+// the frames that arrive to the sessions. When the link breaks or falls silent, it looks
+// again. Meanwhile it reports why no leader is reached: because there
 // is none, or because too few voters answer.
 //
 // Hints about the leader are not trusted. A server accepts links only while it leads, and confirms
 // its leadership with a majority before it answers a heartbeat.
 //
-// Goroutines: Run uses one, plus three for each link. A poll for the leader starts one for each
+// Goroutines: Run uses one, plus four for each link and one for a ping. A poll for the leader starts one for each
 // agent that it asks, and waits for them.
 package route

@@ -59,6 +59,8 @@ type search struct {
 	// term was replaced because the leader answered no heartbeats.
 	term    uint64
 	relinks int
+	// forgottenAt is when awaitForgotten last replaced a link.
+	forgottenAt time.Time
 	// voters is the number of voters, as last reported; 0 means that no agent has
 	// reported it yet. silent counts the polls in a row in which no majority of the
 	// voters answered.

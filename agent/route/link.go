@@ -17,7 +17,7 @@ const (
 	dialTimeout    = time.Second
 	dialTimeoutMax = 4 * time.Second
 	// relinksMax caps the backoff of reconnects to a leader that answers no heartbeats. The
-	// connection may be hung, so the first reconnect comes after two thirds of a TTL. The leader
+	// link may be hung, so the first reconnect comes after two thirds of a TTL. The leader
 	// may also just be slow, and a reconnect discards answers in flight, so each further one waits
 	// a third of a TTL longer.
 	relinksMax = 10
@@ -51,7 +51,14 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 			up.Close()
 		}
 	})
-	s.setLeader(Leader{ServerID: welcome.ServerId, Address: to.address, Term: welcome.Term})
+	leader, forgotten := Leader{ServerID: welcome.ServerId, Address: to.address, Term: welcome.Term}, false
+	both.Go(func() {
+		if forgotten = s.awaitForgotten(live, conn, out, leader); forgotten {
+			s.cfg.Log.Info("the link is silent, but the leader answers on another connection; reconnecting", "term", leader.Term)
+			up.Close()
+		}
+	})
+	s.setLeader(leader)
 	defer s.setLeader(Leader{})
 	hops := 1
 	if welcome.ServerId == s.cfg.ServerID {
@@ -66,7 +73,7 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 		beat := out.received(frames)
 		s.cfg.Parts.Receive(frames)
 		if beat {
-			out.signalBeat()
+			signal(out.beats)
 		}
 	}
 	s.cfg.Parts.LinkDown()
@@ -76,6 +83,9 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 	end()
 	up.Close()
 	both.Wait()
+	if forgotten && later.address == "" {
+		later = target{leader.Address, leader.Term}
+	}
 	if later.term > s.next.term {
 		s.next = later
 	}

@@ -17,6 +17,8 @@ type sender struct {
 	silent *time.Timer
 	// beats signals that a heartbeat was sent or answered. Its capacity is 1.
 	beats chan struct{}
+	// suspected signals that the leader has been silent for suspectAfter. Its capacity is 1.
+	suspected chan struct{}
 
 	mu       sync.Mutex // guards the rest
 	requests map[uint64]struct{}
@@ -27,7 +29,10 @@ type sender struct {
 }
 
 func newSender(up uplink.Sender) *sender {
-	s := &sender{outbox: up, silent: time.NewTimer(suspectAfter), beats: make(chan struct{}, 1), requests: make(map[uint64]struct{})}
+	s := &sender{
+		outbox: up, silent: time.NewTimer(suspectAfter), requests: make(map[uint64]struct{}),
+		beats: make(chan struct{}, 1), suspected: make(chan struct{}, 1),
+	}
 	s.silent.Stop()
 	return s
 }
@@ -50,13 +55,13 @@ func (s *sender) Send(f *link.Up) {
 	s.mu.Unlock()
 	s.outbox.Send(f)
 	if f.GetBeat() != nil {
-		s.signalBeat()
+		signal(s.beats)
 	}
 }
 
-func (s *sender) signalBeat() {
+func signal(c chan<- struct{}) {
 	select {
-	case s.beats <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }

@@ -32,6 +32,7 @@ func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) 
 			due = out.silent.C
 			continue
 		}
+		signal(out.suspected)
 		wait := s.retryDelay(slowAfter)
 		asking, cancel := context.WithTimeout(ctx, suspectAfter)
 		next = s.findLeader(asking, s.SomeVoters(), 1, s.term).leader
