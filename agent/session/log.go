@@ -27,7 +27,9 @@ func (s *session) logAttached(opened bool) {
 	if opened {
 		message = "session opened"
 	}
-	s.host.log(slog.LevelInfo, message, key.Session, s.name(), key.Attachment, s.attachment)
+	peer := s.opener.peer
+	s.host.log(slog.LevelInfo, message, key.Session, s.name(), key.Attachment, s.attachment,
+		"user", peer.Identity(), "pid", peer.Process().GetPid(), "command", peer.Command())
 }
 
 func (s *session) logEnded(why api.Reason) {

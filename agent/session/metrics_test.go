@@ -274,7 +274,7 @@ func TestSessionsAreTold(t *testing.T) {
 	})
 	for _, want := range []string{
 		"level=DEBUG msg=granted session=", " lock=x token=5 trace=0af7651916cd43dd8448eb211c80319c\n",
-		`level=INFO msg="session opened" session=`, " attachment=", `level=WARN msg="holds lost: not renewed in time"`, "holds=1",
+		`level=INFO msg="session opened" session=`, " attachment=", " user=uid:1 pid=", " command=app", `level=WARN msg="holds lost: not renewed in time"`, "holds=1",
 		`level=INFO msg="session ended"`, "reason=EXPIRED",
 	} {
 		if !strings.Contains(out.String(), want) {
