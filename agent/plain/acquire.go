@@ -63,8 +63,7 @@ type wait struct {
 
 // Acquire acquires a lock for a caller without a session (design section 6). With a request id, it
 // queues until the lock is granted or ctx ends. If ctx ends, it cancels the queue entry and returns
-// a *WaitOver. It resends the cancel after each reconnect, until it is applied or the entry has
-// certainly expired.
+// a *WaitOver. It resends the cancel until it is applied or the entry has certainly expired.
 //
 // The queue entry has a short lease (waitTTL), which Acquire renews. Once the lock is
 // granted, the Client requests the caller's full TTL, and answers only after that is committed.

@@ -663,3 +663,20 @@ func TestPlainWaitAsksByANewLink(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelIsRepeatedAfterAFullQueue(t *testing.T) {
+	withCluster(t, func(t *testing.T, s *cluster) {
+		a := s.plainly("r")
+		s.applied(s.proposal(), plainWaits)
+		a.leave()
+		a.over(t)
+		for range 3 {
+			p := s.proposal()
+			if p.Command.GetPlainCancel() == nil {
+				t.Fatalf("proposed %v, want the cancel", p)
+			}
+			s.full(p)
+			s.c.Retry()
+		}
+	})
+}

@@ -256,8 +256,8 @@ func (c *Client) send(x *call) {
 func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 	switch f.Outcome {
 	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
-		if x.sent > 1 {
-			x.retry = true // an earlier attempt may have been applied
+		if x.sent > 1 || x.cmd.GetPlainCancel() != nil {
+			x.retry = true // an earlier attempt may have been applied, and a cancel has no caller to repeat it
 			return
 		}
 		x.err = ErrQueueFull

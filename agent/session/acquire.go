@@ -24,6 +24,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 		return
 	}
 	if _, cancelled := s.repeated[repeatedKey{kind: repeatCancel, seq: q.Seq}]; cancelled {
+		delete(s.abandoned, q.Seq)
 		return // being cancelled: the cancel's answer also answers this acquire
 	}
 	if s.entries[q.Seq] == nil { // a retry is exempt from the drain and the rate limit
@@ -164,6 +165,7 @@ func (s *session) cancel(target uint64) {
 		return
 	}
 	s.noteSequence(target)
+	delete(s.abandoned, target)
 	s.undo(target)
 }
 

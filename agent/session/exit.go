@@ -46,6 +46,9 @@ func (s *session) processExited(p *process) {
 	// leader's quorum check for it would compete with committing the session's end, and delay the
 	// next holder.
 	p.exited = true
+	if p == s.opener {
+		s.abandonUnused()
+	}
 	// A pending open or resume may still change the id of the process that opened the session, so
 	// attachAnswered removes that process once the id is known.
 	if p != s.opener || s.attaching == nil {

@@ -169,6 +169,7 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 	s.sendReconciled(x.out)
 	s.reconcile = nil
 	s.endDeniedWaits() // waits from before a restart may violate the current policy
+	s.sendDeferredEnd()
 }
 
 // sendReconciled answers the application's list of holds and waits. A long answer is split into
@@ -258,7 +259,12 @@ func (s *session) takeList(q *api.Reconcile) bool {
 		s.noteSequence(b.Seq)
 	}
 	for seq, e := range s.entries {
-		if _, ok := named[seq]; !ok && seq < q.Next {
+		if _, ok := named[seq]; ok || seq >= q.Next {
+			continue
+		}
+		if e.unusedMayBeKept() && len(s.repeated) < s.entriesMax() {
+			s.abandon(seq)
+		} else {
 			s.meter.ended(e, measure.Released, measure.Cancelled)
 			s.forgetRequest(seq)
 		}

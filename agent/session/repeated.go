@@ -42,6 +42,10 @@ func (s *session) repeatUntilApplied(k repeatedKey, c *command.Command) {
 // are in flight; the remaining commands are then sent later.
 func (s *session) sendRepeated(keys []repeatedKey) bool {
 	for _, k := range keys {
+		if s.mayEnd(k) && s.cancelling() {
+			s.endDeferred = true
+			continue
+		}
 		if !s.linkHasRoom() {
 			return false
 		}
@@ -69,7 +73,8 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 		s.proposeRepeated(k) // one command frees only a limited number of locks
 		return
 	}
-	if r.Code == command.Code_CODE_LIMIT && k.kind != repeatJoin {
+	// A cancel is over the limit only if the cluster has never seen its acquire, so it need not delay the end.
+	if r.Code == command.Code_CODE_LIMIT && k.kind != repeatJoin && (k.kind != repeatCancel || !s.endDeferred) {
 		s.retry = true
 		return
 	}
@@ -84,7 +89,11 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 	case repeatJoin:
 		s.joinAnswered(k.seq, r)
 	case repeatCancel:
-		s.sendAnswer(s.cancelled(k.seq))
+		if _, unasked := s.abandoned[k.seq]; !unasked {
+			s.sendAnswer(s.cancelled(k.seq))
+		}
+		delete(s.abandoned, k.seq)
+		s.sendDeferredEnd()
 	case repeatRelease:
 		s.releaseApplied(k)
 	case repeatConvert:

@@ -162,6 +162,7 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 		}
 	case *api.SessionRequest_End:
 		s.closed = true
+		s.abandonUnused()
 		s.repeatUntilApplied(repeatedKey{kind: repeatEnd}, &command.Command{
 			Kind: &command.Command_End{End: &command.End{Reason: command.EndReason_END_REASON_CLOSED}},
 		})

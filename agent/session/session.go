@@ -77,7 +77,11 @@ type session struct {
 	releases map[repeatedKey]*entry
 	// denied has the reason for each wait that the policy cancelled, until the cancel is applied.
 	denied map[uint64]string
-	next   uint64 // the highest sequence number seen, plus 1
+	// abandoned has the acquires that this agent cancels unasked. endDeferred is true if a command
+	// that can end the session waits for cancels. See abandoned.go.
+	abandoned   map[uint64]struct{}
+	endDeferred bool
+	next        uint64 // the highest sequence number seen, plus 1
 	// ackMark and ackAbove are the answers that the application has acknowledged: all up to
 	// ackMark, plus those in ackAbove. ackTold and ackAboveTold are ackMark and len(ackAbove) as
 	// last sent to the cluster.
@@ -159,6 +163,7 @@ func newSession(h *Host, id ID, opener *process) *session {
 		revoked:    make(map[uint64]struct{}),
 		repeated:   make(map[repeatedKey]*command.Command),
 		denied:     make(map[uint64]string),
+		abandoned:  make(map[uint64]struct{}),
 		next:       1,
 		gone:       make(chan struct{}),
 	}

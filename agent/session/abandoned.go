@@ -1,0 +1,52 @@
+package session
+
+// A grant that nobody uses must be cancelled. If it ended in any other way, its lock would stay taken
+// for the minimum time (design section 4, I9). The leader's queue may refuse the cancel and accept a
+// later command, so the end of the session waits until the cancel is applied.
+
+import "slices"
+
+// unusedMayBeKept reports whether e is an acquire that may have a minimum time, and whose grant the
+// application has not been told of.
+func (e *entry) unusedMayBeKept() bool {
+	return e.acquire && !e.reported && !e.lost && (e.cmd == nil || e.cmd.GetTake().GetTerms().GetLeastNanos() > 0)
+}
+
+// abandon cancels an acquire whose answer nobody awaits.
+func (s *session) abandon(seq uint64) {
+	s.abandoned[seq] = struct{}{}
+	s.undo(seq)
+}
+
+// abandonUnused cancels the acquires that the end of the session would leave behind as kept locks.
+func (s *session) abandonUnused() {
+	for _, seq := range s.sequences() {
+		if s.entries[seq].unusedMayBeKept() {
+			s.abandon(seq)
+		}
+	}
+}
+
+// mayEnd reports whether a retried command can end the session.
+func (s *session) mayEnd(k repeatedKey) bool {
+	return k.kind == repeatEnd || k.kind == repeatLeave && s.opener.exited
+}
+
+// cancelling reports whether a cancel is not applied yet, or a list of the application that may omit
+// an acquire.
+func (s *session) cancelling() bool {
+	for k := range s.repeated {
+		if k.kind == repeatCancel {
+			return true
+		}
+	}
+	return s.reconcile != nil
+}
+
+// sendDeferredEnd sends the commands that have waited for cancels, once the last of these is applied.
+func (s *session) sendDeferredEnd() {
+	if s.endDeferred && !s.cancelling() {
+		s.endDeferred = false
+		s.sendRepeated(slices.DeleteFunc(s.repeatedKeys(), func(k repeatedKey) bool { return !s.mayEnd(k) }))
+	}
+}
