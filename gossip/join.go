@@ -20,6 +20,9 @@ const (
 	// headStart staggers the first attempts to join each target. One successful join usually
 	// reveals all other targets, which then need not be dialled.
 	headStart = 50 * time.Millisecond
+	// askAgainAfter is the pause before a new stranger is dialled a second time. An agent that is stopping
+	// hangs up during the handshake just like one without a key, but it does so only once.
+	askAgainAfter = 100 * time.Millisecond
 )
 
 // joiner keeps this agent connected to its join targets while the agent runs. Serf alone does not:
@@ -130,6 +133,9 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 			continue // cancelled, or an earlier join has revealed this member
 		}
 		failed := j.dial(at.String())
+		if j.pool.isStranger(failed) && !j.knowsStranger(at) && sleep(ctx, askAgainAfter) {
+			failed = j.dial(at.String())
+		}
 		isStranger := j.pool.isStranger(failed)
 		j.mu.Lock()
 		j.strangers.note(at, isStranger, failed)
@@ -143,6 +149,13 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 		}
 	}
 	return err
+}
+
+func (j *joiner) knowsStranger(at netip.AddrPort) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	_, known := j.strangers.known[at]
+	return known
 }
 
 // report publishes and logs the result of an attempt. It does so only after every target was

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -45,6 +46,24 @@ func TestStrangers(t *testing.T) {
 		s.is(t, "it is silent for a moment", strangerText)
 		time.Sleep(10 * time.Second)
 		s.is(t, "it is gone")
+	})
+}
+
+// A target that is stopping hangs up on one connection, and refuses the next.
+func TestStoppingTargetIsNoStranger(t *testing.T) {
+	joins(t, []string{"10.0.0.2"}, func(t *testing.T, s *story) {
+		synctest.Wait()
+		s.dials()
+		s.set(func() { s.strange["10.0.0.2:7946"] = true })
+		for len(s.dials()) == 0 {
+			time.Sleep(time.Millisecond)
+		}
+		s.set(func() { s.strange = nil })
+		time.Sleep(time.Second)
+		s.is(t, "it has stopped")
+		if s.log.count("does not belong") > 0 {
+			t.Error("it is called a stranger")
+		}
 	})
 }
 
