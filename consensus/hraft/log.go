@@ -39,6 +39,9 @@ func (l *logger) Log(level hclog.Level, msg string, args ...any) {
 	if msg == firstElection && !knownLeader(args) {
 		level = hclog.Info // every new cluster begins with an election
 	}
+	if ordinary(msg, args) {
+		level = min(level, hclog.Info)
+	}
 	peer, about := peerOf(args)
 	repeats := about && repeating[msg]
 	if repeats {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -140,5 +142,32 @@ func TestRemovedMemberTellsThatItForwards(t *testing.T) {
 	}
 	if got := log.String(); !strings.Contains(got, "msg=\"role changed\" role=voter") || !strings.Contains(got, "msg=\"role changed\" role=forwarder") {
 		t.Error("it does not tell what it is")
+	}
+}
+
+// The cause decides whether a line is an error.
+func TestEverydayLinesAreNoErrors(t *testing.T) {
+	damaged := errors.New("damaged")
+	for _, line := range []struct {
+		msg   string
+		err   error
+		level string
+	}{
+		{"failed to get log", raft.ErrLogNotFound, "INFO"},
+		{"failed to get log", damaged, "ERROR"},
+		{"failed to decode incoming command", raft.ErrTransportShutdown, "INFO"},
+		{"failed to decode incoming command", &net.OpError{Op: "read", Err: syscall.ECONNRESET}, "INFO"},
+		{"failed to decode incoming command", damaged, "ERROR"},
+		{"failed to flush response", &net.OpError{Op: "write", Err: net.ErrClosed}, "INFO"},
+		{"failed to accept connection", net.ErrClosed, "INFO"},
+		{"failed to take snapshot", raft.ErrRaftShutdown, "INFO"},
+		{"failed to take snapshot", syscall.ENOSPC, "ERROR"},
+		{"peer has newer term, stopping replication", nil, "INFO"},
+	} {
+		var out bytes.Buffer
+		newLogger(slog.New(slog.NewTextHandler(&out, nil))).Error(line.msg, "error", line.err)
+		if !strings.Contains(out.String(), "level="+line.level) {
+			t.Errorf("want %s: %s", line.level, out.String())
+		}
 	}
 }
