@@ -58,6 +58,7 @@ func TestStoryForgottenAgain(t *testing.T) {
 	story(t, func(c *Cluster) {
 		m := c.Forwarders[0]
 		c.open(m, "a", time.Hour)
+		time.Sleep(time.Second) // until all agents have their links
 		before := c.Checks.Count("links")
 		for range 30 {
 			time.Sleep(time.Second)
