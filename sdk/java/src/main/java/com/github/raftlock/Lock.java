@@ -115,6 +115,15 @@ public final class Lock implements AutoCloseable {
    */
   public void extend(Duration holdAtMost, Duration holdAtLeast) {
     LockOptions times = new LockOptions().holdAtMost(holdAtMost).holdAtLeast(holdAtLeast);
+    try {
+      replace(times);
+    } catch (RaftLockException e) {
+      awaitExpiry();
+      throw e;
+    }
+  }
+
+  private void replace(LockOptions times) {
     Change wanted;
     long oldLimit;
     synchronized (session) {
@@ -149,6 +158,20 @@ public final class Lock implements AutoCloseable {
       }
     }
     Session.LOG.log(Level.WARNING, refusal.getMessage());
+  }
+
+  // Whoever hears that holdAtMost has passed expects the lock to be free.
+  private void awaitExpiry() {
+    synchronized (session) {
+      if (!unlocked || session.clock.millis() < limit) {
+        return;
+      }
+    }
+    try {
+      gone.await(Session.PATIENCE_MS, MILLISECONDS);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
   }
 
   /**

@@ -122,7 +122,7 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   private Hold hold() {
     Hold hold = holdOrNull();
     if (hold == null) {
-      throw new IllegalMonitorStateException("this thread does not hold " + this);
+      throw new IllegalMonitorStateException("You do not own " + this + " in this thread");
     }
     return hold;
   }

@@ -39,6 +39,7 @@ final class Session {
   private static final long RECOVERY_PAUSE_MS = 100;
   private static final int RECOVERY_BYTES = 256 << 10;
   private static final String NO_ANSWER = "the agent has not answered";
+  private static final Set<String> EXPIRY = Set.of("EXPIRED", "SESSION_ENDED");
   private static final AtomicLong THREADS = new AtomicLong();
 
   final String socket; // empty: the default
@@ -419,7 +420,7 @@ final class Session {
       }
       case "reach" -> trouble = reason.equals("OK") ? "" : what;
       case "bye" -> {
-        if (hangUpAt != 0 || reason.equals("EXPIRED") || reason.equals("SESSION_ENDED")) {
+        if (hangUpAt != 0 || EXPIRY.contains(reason)) {
           forget("AGAIN", what);
         } else {
           end(reason, what);
@@ -446,7 +447,7 @@ final class Session {
       }
       case "gone" -> {
         boolean unseen = lock.unlocked || lock.offer != 0; // the caller may still want it
-        lock.end(unseen ? "AGAIN" : reason, what); // duty 8
+        lock.end(unseen || EXPIRY.contains(reason) ? "AGAIN" : reason, what); // duty 8
         lock.gone.countDown();
         locks.remove(lock.id);
       }

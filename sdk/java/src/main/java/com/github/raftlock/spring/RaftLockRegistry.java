@@ -6,13 +6,13 @@ import java.lang.ref.WeakReference;
 import java.util.Map;
 import java.util.Objects;
 import java.util.WeakHashMap;
-import org.springframework.integration.support.locks.LockRegistry;
+import org.springframework.integration.support.locks.ExpirableLockRegistry;
 
 /**
  * Keeps Spring Integration's locks in RaftLock. Unused locks take no memory, so nothing has to
  * expire them. Only this class needs Spring Integration on the class path.
  */
-public final class RaftLockRegistry implements LockRegistry {
+public final class RaftLockRegistry implements ExpirableLockRegistry {
   private final Client client;
   private final String prefix;
   // A key is the very string that its Mutex has as its name, so both are collected together.
@@ -47,5 +47,11 @@ public final class RaftLockRegistry implements LockRegistry {
       locks.put(name, new WeakReference<>(mutex));
     }
     return mutex;
+  }
+
+  /** Forgets the lock objects of any age. That affects no hold, and is never necessary. */
+  @Override
+  public synchronized void expireUnusedOlderThan(long age) {
+    locks.clear();
   }
 }

@@ -14,6 +14,7 @@ import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.HashSet;
 import java.util.Set;
+import java.util.concurrent.locks.LockSupport;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockAssert;
 import net.javacrumbs.shedlock.core.LockConfiguration;
@@ -128,6 +129,16 @@ class RaftLockProviderTest {
     SimpleLock brief = weekly.extend(Duration.ofSeconds(2), ZERO).orElseThrow();
     there.lock("weekly");
     assertTrue(brief.extend(HOUR, ZERO).isEmpty());
+  }
+
+  @Test
+  void lockThatIsTooOldToExtendIsFree() throws Exception {
+    SimpleLock lock = other.lock(task("too old", ZERO, ZERO)).orElseThrow();
+    while (lock != null) {
+      lock = lock.extend(ZERO, ZERO).orElse(null);
+      LockSupport.parkNanos(1_000_000);
+    }
+    assertTrue(there.get("too old").isEmpty());
   }
 
   @Test

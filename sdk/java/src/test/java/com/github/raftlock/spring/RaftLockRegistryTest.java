@@ -56,6 +56,7 @@ class RaftLockRegistryTest {
       System.gc();
     }
     assertEquals(client.get("app/a").orElseThrow().token(), registry.obtain("a").token());
+    registry.expireUnusedOlderThan(0);
     registry.obtain("a").unlock();
     assertTrue(client.get("app/a").isEmpty());
   }
