@@ -274,3 +274,18 @@ def test_whatever_a_refusal_says(seed):
         assert isinstance(call_error(refusal(spoilt(whole, rng)), "get", "path", ""), raftlock.RaftLockError)
     status.details[0].value = b"\xff"
     assert type(call_error(refusal(status.SerializeToString()), "get", "path", "")) is raftlock.UnnamedError
+
+
+@pytest.mark.parametrize("step", ["check_deadlines", "stream_closing"])
+def test_a_failed_thread_ends_only_its_session(client, monkeypatch, step):
+    def fail(*_):
+        raise MemoryError
+
+    held = client.lock(f"failed/{step}")
+    monkeypatch.setattr(held._session.core, step, fail)
+    if step == "stream_closing":
+        monkeypatch.setattr(held._session.core, "receive", fail)
+    assert held.lost.wait(30)
+    with pytest.raises(raftlock.LostError, match="MemoryError"):
+        held.release()
+    client.lock("failed/next", timeout=30).release()

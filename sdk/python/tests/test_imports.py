@@ -4,6 +4,8 @@ import ast
 import graphlib
 from pathlib import Path
 
+from conftest import outputs, script
+
 import raftlock
 
 SOURCES = Path(raftlock.__file__).parent
@@ -49,3 +51,10 @@ def test_the_state_machine_does_not_communicate():
         for imported, name in imports(path):
             assert imported in ALLOWED_IN_CORE or imported in core, f"{module} imports {imported}"
             assert name != "boottime", module
+
+
+def test_asyncio_and_sqlite_are_loaded_when_they_are_used():
+    show = "print(sorted({'asyncio', 'sqlite3'} & set(sys.modules)))"
+    without_traces = "import sys; sys.modules['opentelemetry'] = None"  # some versions import asyncio
+    process = script(f"{without_traces}; import raftlock; {show}; from raftlock import *; {show}")
+    assert outputs(process) == ("[]\n['asyncio', 'sqlite3']\n", "")

@@ -54,10 +54,10 @@ def test_permits():
         {"permits": 4097},
         {"permits": 2, "shared": True},
         {"hold_at_least": -1},
-        {"hold_at_least": 86401},
+        {"hold_at_least": 366 * 86400 + 1},
         {"hold_at_least": math.nan},
         {"hold_at_least": 1, "shared": True},
-        {"hold_at_least": timedelta(days=2)},
+        {"hold_at_least": timedelta(days=367)},
         {"hold_at_most": 0},
         {"hold_at_most": -1},
         {"hold_at_most": math.nan},
@@ -227,6 +227,16 @@ def test_a_grant_that_nobody_got_leaves_no_least_time():
         lock._undo()
         c.world.settle()
         assert c.agent.sent()[-2:] == ["take", "cancel"]
+
+
+def test_a_close_during_lock_all_leaves_no_least_time():
+    with story() as c:
+        c.agent.stranger_takes("b")
+        c.world.after(0.01, c.core.close)
+        with pytest.raises(raftlock.SessionEndedError):
+            c.lock_all(["a", "b"], hold_at_least=timedelta(days=366))
+        c.world.settle()
+        assert c.agent.sent()[-3:] == ["cancel", "cancel", "end"]
 
 
 def test_downgrade_and_upgrade():

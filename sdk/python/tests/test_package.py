@@ -97,5 +97,7 @@ def test_samples_of_the_readme(agent, tmp_path, monkeypatch):
 
 def test_all_lists_all():
     """Other tests import the adapters, which are modules of their own."""
-    there = {n for n, it in vars(raftlock).items() if not n.startswith("_") and not inspect.ismodule(it)}
+    there = {
+        n for n, it in inspect.getmembers(raftlock) if not n.startswith("_") and not inspect.ismodule(it)
+    }
     assert sorted(there) == sorted(raftlock.__all__)

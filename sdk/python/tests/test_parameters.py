@@ -27,6 +27,7 @@ BAD = {
     "socket": [5, "a\0b"],
     "client": [None, "/run/raftlock.sock"],
     "timeout": TIME,
+    "work": [None, "10.0.0.7:8080"],
     **dict.fromkeys(
         ["ttl", "wait", "expiring", "hold_at_least", "hold_at_most"], (*TIME, -1, math.inf, 10**400)
     ),
@@ -88,7 +89,7 @@ def test_bad_arguments(kind, method):
         call = (
             getattr(raftlock, kind) if method == "__init__" else getattr(objects[CLASSES.index(kind)], method)
         )
-        good = {**GOOD, "client": aio if kind.startswith("Async") else c}
+        good = {**GOOD, "work": print, "client": aio if kind.startswith("Async") else c}
         required = {name: good[name] for name, it in parameters(call).items() if it.default is it.empty}
         sent = c.agent.sent()
         for name in parameters(call).keys() - {"_clock"}:

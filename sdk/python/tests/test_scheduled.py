@@ -94,7 +94,7 @@ def test_errors_name_the_parameter():
         raftlock.scheduled("a", at_least=timedelta(minutes=1), timeout=timedelta(seconds=1))(None)
 
 
-@pytest.mark.parametrize(("name", "at_least"), [("", 1), ("a", -1), ("a", 86401)])
+@pytest.mark.parametrize(("name", "at_least"), [("", 1), ("a", -1), ("a", 366 * 86400 + 1)])
 def test_bad_values_are_refused_before_the_first_run(name, at_least):
     with pytest.raises(raftlock.InvalidError):
         raftlock.scheduled(name, at_least=at_least)

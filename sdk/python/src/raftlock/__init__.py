@@ -41,7 +41,8 @@ has two daemon threads. close() ends them.
 
 Fork: in a forked child the parent's handles do nothing. They are not valid, and
 releasing them, leaving their block or garbage-collecting them has no effect. The
-client itself works in the child, where it gets sessions and locks of its own.
+client itself works in the child, where it gets sessions and locks of its own. So does a
+pickled client. A handle cannot be pickled.
 
 Signals: a signal handler should raise an exception or set a flag. If it interrupts a
 call of this package and calls the package itself, it gets a RuntimeError (see
@@ -83,10 +84,10 @@ marked * are also builtin TimeoutErrors.
     +-- UnnamedError          this version has no class for the agent's reason
 """
 
-from raftlock._aio import AsyncClient
-from raftlock._aio_lock import AsyncLock, AsyncLocks
+import importlib
+import typing
+
 from raftlock._client import DEFAULT_TTL, Client
-from raftlock._election import AsyncElection, Election, Leader
 from raftlock._errors import (
     CancelledError,
     ClockError,
@@ -118,13 +119,41 @@ from raftlock._errors import (
     UsedUpError,
     WaitTimeout,
 )
-from raftlock._guard import Guard
 from raftlock._lock import Lock, Wanted
 from raftlock._plain import PlainLock
 from raftlock._reads import Holder, Key, LockInfo, Node, Status, Totals, Waiter
-from raftlock._scheduled import SKIPPED, scheduled
 from raftlock._several import Locks
 from raftlock._watch import Change
+
+if typing.TYPE_CHECKING:
+    from raftlock._aio import AsyncClient
+    from raftlock._aio_lock import AsyncLock, AsyncLocks
+    from raftlock._election import AsyncElection, Election, Leader
+    from raftlock._guard import Guard
+    from raftlock._scheduled import SKIPPED, scheduled
+else:
+    # These names are imported at their first use, because they need asyncio or sqlite3.
+    _LAZY = {
+        "AsyncClient": "_aio",
+        "AsyncElection": "_election",
+        "AsyncLock": "_aio_lock",
+        "AsyncLocks": "_aio_lock",
+        "Election": "_election",
+        "Guard": "_guard",
+        "Leader": "_election",
+        "SKIPPED": "_scheduled",
+        "scheduled": "_scheduled",
+    }
+
+    def __getattr__(name):
+        if name not in _LAZY:
+            raise AttributeError(f"module 'raftlock' has no attribute {name!r}")
+        globals()[name] = getattr(importlib.import_module(f"raftlock.{_LAZY[name]}"), name)
+        return globals()[name]
+
+    def __dir__():
+        return sorted({*globals(), *_LAZY})
+
 
 __all__ = [
     "DEFAULT_TTL",

@@ -1,18 +1,13 @@
-"""Blocking calls that run in a thread on behalf of a task, and end when the task is cancelled."""
+"""How a task that is cancelled ends a blocking call, which runs for it in a thread."""
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextvars import ContextVar, copy_context
-from typing import TypeVar
+from collections.abc import Iterator
+from contextvars import ContextVar
 
 from raftlock._errors import CancelledError
 from raftlock._wake import Wake
-
-R = TypeVar("R")
 
 
 class Abort:
@@ -46,20 +41,3 @@ class Abort:
             self.current.reset(before)
             with self.wake:
                 self.wake.close()
-
-
-async def in_own_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
-    """Run a blocking call in a new thread. In asyncio's small pool, waiters could starve a release.
-
-    If the task is cancelled, the call's Abort is set, and undo runs in the thread after the call.
-    """
-    thread, abort = ThreadPoolExecutor(1, "raftlock wait"), Abort()
-    try:
-        return await asyncio.wrap_future(thread.submit(copy_context().run, call, abort))
-    except asyncio.CancelledError:
-        abort.set()
-        if undo is not None:
-            thread.submit(undo)
-        raise
-    finally:
-        thread.shutdown(wait=False)

@@ -9,8 +9,8 @@ import os
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
 from datetime import timedelta
 
-from raftlock._abort import Abort, in_own_thread
-from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, take_steps
+from raftlock._abort import Abort
+from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, in_own_thread, take_steps
 from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._errors import WaitTimeout

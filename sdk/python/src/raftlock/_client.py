@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import threading
 import time
@@ -9,6 +10,7 @@ import weakref
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import timedelta
+from typing import Any, Self
 
 from google.protobuf.message import DecodeError
 
@@ -21,6 +23,7 @@ from raftlock._errors import (
     SessionEndedError,
     WaitTimeout,
 )
+from raftlock._event import Event
 from raftlock._lock import GRACE, Lock, take_steps
 from raftlock._mutex import new_mutex, non_reentrant
 from raftlock._process import this_process
@@ -77,7 +80,8 @@ class Client(Calls):
     """Takes locks through the agent on this host. See the package's documentation.
 
     socket: path of the agent's socket. By default it is the value of RAFTLOCK_SOCKET,
-    else /run/raftlock.sock or /run/raftlock/raftlock.sock, whichever exists.
+    else /run/raftlock.sock or /run/raftlock/raftlock.sock, whichever exists. On macOS it is the
+    socket of `make run`, ~/.local/state/raftlock-dev/raftlock.sock.
 
     ttl: how many seconds the cluster keeps the locks if the agent or the process stops
     answering; 0.2 to 86400. A TTL shorter than the failover time (see docs/guarantees.md)
@@ -90,7 +94,8 @@ class Client(Calls):
 
     Creating a client does not connect to the agent; the first call does. All methods can be
     called from any thread. A client that was made before a fork also works in the child,
-    where it gets sessions and locks of its own.
+    where it gets sessions and locks of its own. Likewise, pickle and copy.deepcopy make a new, open
+    client with the same settings and no locks. copy.copy returns the client itself.
     """
 
     def __init__(
@@ -167,7 +172,7 @@ class Client(Calls):
         lock can also hand out devices or ports. Tokens rise for each permit, so fence the
         device and not the lock.
 
-        hold_at_least: in seconds. Keep the lock taken for at least this time after
+        hold_at_least: in seconds, a year at most. Keep the lock taken for at least this time after
         it was granted, even if it is released earlier, or its holder dies. Suppose that the
         same job starts on many hosts in the same minute, and takes a second. With
         hold_at_least=300 and try_lock, only one host runs it.
@@ -276,6 +281,12 @@ class Client(Calls):
             ttl = session.core.ttls.current / SECOND
             session.close(max(0.0, min(end - time.monotonic(), ttl)))
 
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_by_process": {}}
+
+    def __copy__(self) -> Self:
+        return self
+
     def __enter__(self) -> Client:
         return self
 
@@ -292,7 +303,9 @@ class Client(Calls):
         metadata: dict[str, str] | None,
         terms: Terms,
         reentrant: bool,
+        give_up: Event | None = None,
     ) -> Lock:
+        """Take one lock. Setting give_up ends the wait, as the timeout does."""
         check_name(name)
         check_flags(reentrant=reentrant)
         options = make_options(ttl, timeout, priority, metadata, terms)
@@ -304,14 +317,15 @@ class Client(Calls):
         try:
             with request_span(ACQUIRE) as span:
                 self._request(lock, span, try_, options)
-                lock._take_steps(lock._granting(options.limit))
+                with give_up.telling(lock._hold.decided.set) if give_up else contextlib.nullcontext():
+                    lock._take_steps(lock._granting(options.limit))
                 lock._obtained(span)
             return lock
         except BaseException as err:
             # Undo the acquire on any exception, including Ctrl-C. The caller gets no handle, so the lock
             # would otherwise stay held for as long as the client lives.
             lock._undo()
-            if isinstance(err, WaitTimeout) and err.queued:
+            if isinstance(err, WaitTimeout) and err.queued and give_up is None:
                 self._name_holder(err, lock)
             raise
 

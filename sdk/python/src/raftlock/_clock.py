@@ -1,11 +1,12 @@
 """The clock that the agent and this process share: the host's CLOCK_BOOTTIME, in nanoseconds.
 
-Unlike time.monotonic, it continues to run while the host is suspended.
+On macOS it is CLOCK_MONOTONIC_RAW. Unlike time.monotonic, it continues to run while the host is suspended.
 """
 
 from __future__ import annotations
 
 import math
+import sys
 import time
 from collections.abc import Callable
 from datetime import timedelta
@@ -14,10 +15,16 @@ Clock = Callable[[], int]
 
 SECOND = 1_000_000_000
 
+MACOS = sys.platform == "darwin"
+try:
+    _CLOCK = time.CLOCK_MONOTONIC_RAW if MACOS else time.CLOCK_BOOTTIME
+except AttributeError:
+    raise ImportError(f"raftlock needs Linux or macOS, not {sys.platform}; on Windows, use WSL 2") from None
+
 
 def boottime() -> int:
-    """Read CLOCK_BOOTTIME."""
-    return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+    """Read the clock."""
+    return time.clock_gettime_ns(_CLOCK)
 
 
 def to_seconds(parameter: str, given: float | timedelta) -> float:

@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
-from collections.abc import AsyncGenerator, Callable, Generator
+import inspect
+import threading
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TypeVar
+from typing import Any, NoReturn, TypeVar
 
 from raftlock._aio import AsyncClient
-from raftlock._aio_lock import Acquiring, AsyncLock
+from raftlock._aio_lock import Acquiring, AsyncLock, _Block
 from raftlock._checks import check_name, check_text, ttl_nanos
 from raftlock._client import Client
 from raftlock._clock import boottime
+from raftlock._deferred import is_async, is_deferred
 from raftlock._errors import (
+    ClockError,
+    ClosedError,
+    DeniedError,
+    ForkedError,
+    InvalidError,
     LostError,
     NoLeaderError,
     NoQuorumError,
@@ -22,8 +31,11 @@ from raftlock._errors import (
     ReleasedError,
     SessionEndedError,
 )
+from raftlock._event import Event
 from raftlock._lock import GRACE, Lock
+from raftlock._log import log, warn_visibly
 from raftlock._reads import LockInfo
+from raftlock._terms import Terms
 from raftlock._timeouts import ONE_TRY, time_left
 from raftlock._watch import Change
 
@@ -33,6 +45,10 @@ T = TypeVar("T", Lock, AsyncLock)
 _VALUE = "value"
 # If a release raises one of these, the term had already ended.
 _ENDED = (LostError, ReleasedError, SessionEndedError)
+# If a campaign raises one of these, waiting does not help.
+_PERMANENT = (InvalidError, DeniedError, ClockError, ClosedError, ForkedError)
+# The shortest time, in seconds, between the starts of two campaigns of run.
+CAMPAIGN_EVERY = 1.0
 
 
 @dataclass(frozen=True)
@@ -48,10 +64,11 @@ class Leader:
 class Election:
     """A candidate or observer in a leader election. `name` is the lock that the leader holds.
 
-        election = raftlock.Election(client, "scheduler")
-        with election.campaign("10.0.0.7:8080") as term:  # waits until this process leads
-            while term.valid():
-                work(token=term.token)
+        def lead(term, ended):
+            while not ended.wait(1):
+                plan(token=term.token)
+
+        raftlock.Election(client, "scheduler").run(lead, "10.0.0.7:8080")
 
     A paused leader learns that it has lost the lock only when it runs again, so fence its writes with the
     token. All methods can be called from any thread, but only one campaign at a time.
@@ -65,11 +82,71 @@ class Election:
         self._name = name
         self._ttl = ttl
         self._term: Lock | None = None
+        self._stopped = Event()
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_term": None, "_stopped": None}  # a copy is another candidate
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state, _stopped=Event())
 
     @property
     def term(self) -> Lock | None:
         """The lock of the last term that this process won, or None. Its valid() says whether it leads."""
         return self._term
+
+    def run(self, work: Callable[[Lock, threading.Event], object], value: str = "") -> None:
+        """Take part in the election until stop() is called, and call work(term, ended) for each term.
+
+        term is the lock of that term. The event `ended` is set when the term is lost or revoked, and by
+        stop(): work must return then. Only after work has returned does run resign and campaign again.
+        Campaigns start at least a second apart. value is published to observers.
+
+        If work returns, run campaigns again. If it raises while this process still leads, run resigns and
+        raises that error. An Exception after the term has ended is probably a result of that, so run
+        logs it and campaigns again.
+
+        run outlasts outages and limits. It raises what waiting does not cure: InvalidError, DeniedError,
+        ClockError, ClosedError.
+        """
+        if not callable(work) or is_async(work):
+            raise TypeError(f"work must be a plain function (AsyncElection takes async ones), got {work!r}")
+        metadata, client = _metadata(value), self._client
+        while not self._stopped.is_set():
+            pause = time_left(CAMPAIGN_EVERY, boottime)
+            try:
+                term = self._term = client._acquire(
+                    self._name, False, self._ttl, None, 0, metadata, Terms(), False, self._stopped
+                )
+            except RaftLockError as err:
+                if not self._stopped.is_set():
+                    _campaign_failed(client, self._name, err)
+            else:
+                self._lead(term, work)
+            self._stopped.wait(pause())
+
+    def _lead(self, term: Lock, work: Callable[[Lock, threading.Event], object]) -> None:
+        try:
+            ended = _end_of(term)
+            with self._stopped.telling(ended.set):
+                result = None if ended.is_set() else work(term, ended)
+        except Exception as err:
+            if self._stopped.is_set() or not _excused(term, err):
+                raise
+        else:
+            if is_deferred(result):
+                getattr(result, "close", lambda: None)()
+                raise TypeError(f"work must finish before it returns, but it returned {result!r}")
+        finally:
+            with contextlib.suppress(RaftLockError):  # the lock is lost, or the release goes on
+                term.release()
+
+    def stop(self) -> None:
+        """Make run return, after its work has returned. Later calls of run return at once.
+
+        This does not wait. Another thread or a signal handler can call it.
+        """
+        self._stopped.set()
 
     def campaign(self, value: str = "", *, timeout: float | timedelta | None = None) -> Lock:
         """Wait until this process leads, and return the lock of its term. Releasing it ends the term.
@@ -128,9 +205,11 @@ class Election:
 class AsyncElection:
     """One process's part in an election, for asyncio. Its methods do the same as those of Election.
 
-        election = raftlock.AsyncElection(client, "scheduler")
-        async with election.campaign("10.0.0.7:8080") as term:
-            await work(token=term.token)
+        async def lead(term):
+            while True:
+                await plan(token=term.token)
+
+        await raftlock.AsyncElection(client, "scheduler").run(lead, "10.0.0.7:8080")
 
     Like all handles of AsyncClient, the term cancels what is awaited in its block when it is lost.
     """
@@ -144,10 +223,33 @@ class AsyncElection:
         self._ttl = ttl
         self._term: AsyncLock | None = None
 
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_term": None}  # a copy is another candidate
+
     @property
     def term(self) -> AsyncLock | None:
         """The lock of the last term that this process won, or None. See Election.term."""
         return self._term
+
+    async def run(self, work: Callable[[AsyncLock], Awaitable[object]], value: str = "") -> NoReturn:
+        """Take part in the election until this task is cancelled, and await work(term) for each term.
+
+        work is cancelled when the term is lost or revoked. The rest is as in Election.run.
+        """
+        if not callable(work):
+            raise TypeError(f"work must be an async function, got {work!r}")
+        metadata, task = _metadata(value), asyncio.current_task()
+        assert task is not None
+        cancelling = task.cancelling()
+        while True:
+            pause = time_left(CAMPAIGN_EVERY, boottime)
+            try:
+                term = self._term = await self._client.lock(self._name, ttl=self._ttl, metadata=metadata)
+            except RaftLockError as err:
+                _campaign_failed(self._client._client, self._name, err)
+            else:
+                await _lead(term, work, lambda: task.cancelling() > cancelling)
+            await asyncio.sleep(pause() or 0)
 
     def campaign(self, value: str = "", *, timeout: float | timedelta | None = None) -> Acquiring[AsyncLock]:
         """Wait until this process leads, as Election.campaign does. Await it or use `async with`."""
@@ -197,6 +299,55 @@ class AsyncElection:
             with contextlib.suppress(NoLeaderError, NoQuorumError):
                 return await self.leader(timeout=left())
         return None
+
+
+async def _lead(
+    term: AsyncLock, work: Callable[[AsyncLock], Awaitable[object]], stopped: Callable[[], bool]
+) -> None:
+    """Await work for one term, and resign. stopped says whether somebody else has cancelled this task."""
+    block = _Block(_end_of(term._lock))
+    try:
+        started = work(term)
+        if not inspect.isawaitable(started):
+            raise TypeError(f"work must be an async function, but it returned {started!r}")
+        await started
+    except BaseException as err:
+        ended = block.leave(type(err))
+        if not ended and (stopped() or not isinstance(err, Exception) or not _excused(term._lock, err)):
+            raise
+    else:
+        block.leave(None)
+        if stopped():
+            raise asyncio.CancelledError  # work has swallowed it
+    finally:
+        with contextlib.suppress(RaftLockError):  # the lock is lost, or the release goes on
+            await term.release()
+
+
+def _end_of(term: Lock) -> Event:
+    """Return an event that is set when the term is lost or revoked."""
+    ended = Event()
+    term.lost.tell(ended.set)
+    term.revoked.tell(ended.set)
+    return ended
+
+
+def _excused(term: Lock, err: Exception) -> bool:
+    """Whether the work raised err after its term was lost or revoked. If so, log it."""
+    if (term.valid() or not term.lost.is_set()) and not term.revoked.is_set():
+        return False
+    if not isinstance(err, LostError):
+        warn_visibly("the leader's work failed after its term of %r had ended", term.name, exc_info=err)
+    return True
+
+
+def _campaign_failed(client: Client, name: str, err: RaftLockError) -> None:
+    """Raise if another campaign would fail too, and otherwise log the error."""
+    if isinstance(err, _PERMANENT):
+        raise err
+    if client._closed:
+        raise ClosedError() from err
+    log.warning("campaign for %r failed, and will be repeated: %s", name, err)
 
 
 def _check(name: str, ttl: float | timedelta | None) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 
 class Event(threading.Event):
@@ -32,3 +33,12 @@ class Event(threading.Event):
     def forget(self, call: Callable[[], None]) -> None:
         """Remove a function that was registered by tell."""
         self._calls.remove(call)
+
+    @contextlib.contextmanager
+    def telling(self, call: Callable[[], None]) -> Iterator[None]:
+        """Register a function with tell, for the length of a with block."""
+        self.tell(call)
+        try:
+            yield
+        finally:
+            self.forget(call)

@@ -75,7 +75,8 @@ class Guard:
 
     - If you write to an SQLite database, use check_within, which checks in the transaction
       that writes.
-    - If the store can compare, let it do so: UPDATE ... WHERE token <= ?.
+    - If the store can compare, let it do so, and store the token in the same statement:
+      UPDATE reports SET text = :text, token = :token WHERE id = :id AND token <= :token
     - Otherwise use writing(), which keeps the other threads of this process from writing
       at the same time. It does not stop other processes.
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, NoReturn
+from typing import TYPE_CHECKING, NoReturn, Self
 
 from raftlock._checks import check_metadata, ttl_nanos
 from raftlock._clock import SECOND
@@ -24,6 +24,7 @@ from raftlock._errors import (
 )
 from raftlock._event import Event
 from raftlock._log import log
+from raftlock._own_hold import await_decision
 from raftlock._process import this_process
 from raftlock._proto import session_pb2 as pb
 from raftlock._session import Session
@@ -105,7 +106,9 @@ class BaseHandle:
 
     @property
     def deadline(self) -> float:
-        """The holder deadline: the time, in seconds of CLOCK_BOOTTIME, until which the lock is held.
+        """The holder deadline: the time, in seconds of the host's clock, until which the lock is held.
+
+        That clock is CLOCK_BOOTTIME, or CLOCK_MONOTONIC_RAW on macOS.
 
         Renewals move it forward, unless the lock was revoked, and never beyond the time that
         hold_at_most allows. After a release or a loss it keeps its last value, which can still
@@ -152,11 +155,21 @@ class BaseHandle:
     def __repr__(self) -> str:
         return f"<raftlock.{type(self).__name__} {self.name!r}>"
 
+    def __copy__(self) -> Self:
+        return self
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(
+            f"cannot pickle or deep-copy the handle of lock {self.name!r}: a lock belongs to the process"
+            " that took it; send its token, or let the other process take the lock"
+        )
+
     # Steps and helpers for Lock, AsyncLock and the clients.
 
     def _granting(self, limit: float | None) -> Steps:
         """Wait up to `limit` seconds for a grant or a failure. Call _obtained afterwards."""
-        if not (yield self._hold.decided, limit) and limit is not None and limit < ONE_TRY:
+        decided = yield from await_decision(self._session, self._hold, limit)
+        if not decided and limit is not None and limit < ONE_TRY:
             yield self._hold.tried, ONE_TRY - limit
 
     def _renewing(self, ttl: float | timedelta | None, timeout: float | timedelta | None) -> Steps:
@@ -203,10 +216,10 @@ class BaseHandle:
         if change.err is not None:
             raise with_lock_name(self.name, change.err)
 
-    def _obtained(self, span: Span) -> None:
+    def _obtained(self, span: Span, hand_over: bool = True) -> None:
         """Return if the lock is held. Otherwise undo the acquire and raise why it is not held."""
         with self._session.mutex:
-            self._session.core.locking.obtained(self._hold)
+            self._session.core.locking.obtained(self._hold, hand_over)
         span.set(outcome="held", token=self._hold.token)
 
     def _undo(self) -> None:

@@ -21,6 +21,9 @@ class Grant:
     token: int
     released: bool = False  # this process has called release for it
 
+    def __deepcopy__(self, _: object) -> Grant:
+        return self  # a copy of a PlainLock must see the release too
+
 
 # The latest grant for each socket, name and owner, for as long as the program has a PlainLock of it.
 _grants: WeakValueDictionary[tuple[str, str, str], Grant] = WeakValueDictionary()

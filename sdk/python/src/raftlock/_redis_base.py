@@ -190,6 +190,9 @@ class BaseLock(Generic[C]):
         self.local = threading.local() if thread_local else SimpleNamespace()
         self.local.token = None
 
+    def __repr__(self) -> str:
+        return f"<{type(self).__module__}.{type(self).__name__} {self.name!r}>"
+
     @property
     def fencing_token(self) -> int:
         """The fencing token. Send it with each write to whatever the lock protects.

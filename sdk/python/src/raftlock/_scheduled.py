@@ -74,7 +74,7 @@ def scheduled(
 
     name: the name of a lock. The job holds it while it runs.
 
-    at_least: in seconds, or a timedelta; a day at most. The lock stays taken for this long after the
+    at_least: in seconds, or a timedelta; a year at most. The lock stays taken for this long after the
     job has begun, even if the job takes only a second. Choose a time that is longer than the
     clock skew between the hosts, and shorter than the interval between two runs.
 

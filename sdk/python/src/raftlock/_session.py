@@ -25,11 +25,14 @@ from raftlock._errors import RaftLockError, SessionEndedError
 from raftlock._event import Event
 from raftlock._log import log
 from raftlock._mutex import new_mutex, non_reentrant
-from raftlock._process import process_key
+from raftlock._process import process_key, this_process
 from raftlock._proto import session_pb2 as pb
 from raftlock._rpc import Rpc, RpcError
 from raftlock._rpc_errors import socket_denied
 from raftlock._wake import Wake
+
+# The sessions whose threads run, each with its process and agent. A forked child inherits its parent's.
+_running: dict[Session, tuple[tuple[int, int], str]] = {}
 
 
 def _with_hint(why: str) -> str:
@@ -64,7 +67,7 @@ class Session:
         # because a finalizer must not take the mutex.
         self.abandoned = False
         self._threads = [
-            threading.Thread(target=work, name=f"raftlock-{name}", daemon=True)
+            threading.Thread(target=self._guarded, args=(work,), name=f"raftlock-{name}", daemon=True)
             for name, work in (("run", self._run), ("watch", self._watch))
         ]
 
@@ -87,8 +90,18 @@ class Session:
 
     def start(self) -> None:
         """Start the threads."""
-        for thread in self._threads:
-            thread.start()
+        _running[self] = this_process(), self._where
+        try:
+            for thread in self._threads:
+                thread.start()
+        except BaseException as err:
+            self._fail(err)
+            raise
+
+    def siblings(self) -> list[Session]:
+        """Return this process's sessions with the same agent, this one included."""
+        running = _running.copy()
+        return [self, *(s for s, place in running.items() if s is not self and place == running.get(self))]
 
     def start_close(self) -> None:
         """Give up all locks and requests, and tell the agent as soon as possible."""
@@ -112,6 +125,21 @@ class Session:
         for thread in self._threads:
             if thread is not threading.current_thread():
                 thread.join(5)
+
+    def _guarded(self, work: Callable[[], None]) -> None:
+        """Run one of the threads. If it fails, end the session, so that the client opens another."""
+        try:
+            work()
+        except Exception as err:  # MemoryError, for example, or an error in a log filter
+            self._fail(err)
+            log.warning("the session has ended, and its locks are lost: its thread failed", exc_info=True)
+        finally:
+            _running.pop(self, None)
+
+    def _fail(self, err: BaseException) -> None:
+        _running.pop(self, None)
+        with self.mutex:
+            self.core.finish(SessionEndedError(f"its thread failed with {err!r}"))
 
     def _run(self) -> None:
         pause = 0

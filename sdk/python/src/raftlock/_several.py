@@ -108,7 +108,7 @@ class MultiAcquire:
         self.last = lock
         yield from lock._granting(self._left())
         with finishing(span):
-            lock._obtained(span)
+            lock._obtained(span, hand_over=False)
         self._held[name] = lock
         del self._pending[name]
 
@@ -117,15 +117,18 @@ class MultiAcquire:
 
         hold_at_most (at_most, in nanoseconds) counts from now, so that the wait does not use it up.
         """
-        for name, lock in self._held.items():
-            try:
-                _ = lock.token
-            except RaftLockError as err:
-                raise LostError(f"lock {name!r} was lost while the others were taken") from err
-            if at_most:
-                with lock._session.mutex:
-                    core = lock._session.core
-                    core.holds.limit(lock._hold, at_most, core.clock())
+        for session in dict.fromkeys(lock._session for lock in self._held.values()):
+            holds = [lock._hold for lock in self._held.values() if lock._session is session]
+            with session.mutex:  # in one step, so that a close finds all handed over, or none
+                for hold in holds:
+                    try:
+                        session.core.locking.token(hold)
+                    except RaftLockError as err:
+                        raise LostError(f"lock {hold.name!r} was lost while the others were taken") from err
+                for hold in holds:
+                    hold.handed_over = True
+                    if at_most:
+                        session.core.holds.limit(hold, at_most, session.core.clock())
         return [self._held[name] for name in self._names]
 
     def give_back(self) -> None:

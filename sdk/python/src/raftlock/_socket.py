@@ -10,10 +10,11 @@ import contextlib
 import os
 import socket
 
+from raftlock._clock import MACOS
 from raftlock._errors import InvalidError
 
 # The longest path, in bytes, that fits into the kernel's sockaddr_un.
-SOCKET_PATH_MAX = 107
+SOCKET_PATH_MAX = 103 if MACOS else 107
 SOCKETS = ("/run/raftlock.sock", "/run/raftlock/raftlock.sock")
 _SYS_PIDFD_OPEN = 434
 
@@ -22,11 +23,14 @@ def socket_path(given: str | None) -> str:
     """Return the path of the socket to use now.
 
     It is the given path, else the value of RAFTLOCK_SOCKET, else the first of the usual
-    paths that exists.
+    paths that exists. macOS has no /run, so there it is the socket of `make run`.
     """
     path = given or os.environ.get("RAFTLOCK_SOCKET")
     if path:
         return plain_path(path)
+    if MACOS:
+        state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
+        return os.path.join(state, "raftlock-dev", "raftlock.sock")
     return next((p for p in SOCKETS if os.path.exists(p)), SOCKETS[0])
 
 
@@ -73,6 +77,8 @@ def send_with_pidfd(connection: socket.socket, first: bytes) -> int:
     Before Linux 6.5, that is how an agent in another container learns of this process's exit. If there is no
     pidfd, nothing is sent.
     """
+    if MACOS:
+        return 0  # it has no pidfds, and another system call has their number
     try:
         pidfd = _open_pidfd()
         try:

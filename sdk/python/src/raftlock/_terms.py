@@ -14,7 +14,7 @@ from raftlock._timeouts import time_limit
 
 # These are limits of the cluster.
 PERMITS_MAX = 4096
-HOLD_AT_LEAST_MAX = 24 * 3600  # seconds
+HOLD_AT_LEAST_MAX = 366 * 24 * 3600  # seconds
 
 
 @dataclass(frozen=True)

@@ -6,33 +6,44 @@ import contextlib
 import os
 import threading
 
+from raftlock._clock import MACOS
+
 
 class Wake(threading.Condition):
     """A condition that can also wake a thread that waits for a socket.
 
-    That thread also polls the eventfd `fd`, which notify_all makes readable.
+    That thread also polls `fd`, which notify_all makes readable. It is an eventfd, or on macOS a pipe.
 
     Call all methods with the condition's mutex held. Otherwise a write could race with close, and hit another
     file that reuses the descriptor's number.
     """
 
     fd = -1
+    _pipe = -1  # the end of the pipe that notify_all writes to
 
     def open(self) -> None:
         """Create fd if there is none. Raises OSError."""
-        if self.fd < 0:
+        if self.fd < 0 and MACOS:
+            self.fd, self._pipe = os.pipe()
+            os.set_blocking(self.fd, False)
+            os.set_blocking(self._pipe, False)
+        elif self.fd < 0:
             self.fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
 
     def close(self) -> None:
         """Close fd."""
-        if self.fd >= 0:
-            os.close(self.fd)
-            self.fd = -1
+        for fd in (self.fd, self._pipe):
+            if fd >= 0:
+                os.close(fd)
+        self.fd = self._pipe = -1
 
     def notify_all(self) -> None:
         """Wake all waiting threads, those that wait for the condition and those that wait for fd."""
         super().notify_all()
-        if self.fd >= 0:
+        if self._pipe >= 0:
+            with contextlib.suppress(BlockingIOError):  # a full pipe is readable already
+                os.writev(self._pipe, [b"!"])  # eventlet makes os.write and os.read wait
+        elif self.fd >= 0:
             os.eventfd_write(self.fd, 1)
 
     def clear(self) -> None:
@@ -42,4 +53,6 @@ class Wake(threading.Condition):
         work makes fd readable again.
         """
         with contextlib.suppress(BlockingIOError):
+            while self._pipe >= 0:
+                os.readv(self.fd, [bytearray(512)])  # until it is empty
             os.eventfd_read(self.fd)

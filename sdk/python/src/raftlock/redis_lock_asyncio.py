@@ -18,9 +18,9 @@ from collections.abc import Coroutine
 from functools import partial
 from typing import Any, Literal
 
-from raftlock._abort import in_own_thread
 from raftlock._adapting import Caller, current_caller
 from raftlock._aio import AsyncClient
+from raftlock._aio_lock import in_own_thread
 from raftlock._redis_base import Attempt, BaseLock, LockError, LockNotOwnedError, Time
 
 __all__ = ["Lock", "LockError", "LockNotOwnedError"]

@@ -70,6 +70,9 @@ class Lock(locking.Lock):
         self._coordinator = coordinator
         self._holds: Holds[Handle] = Holds()
 
+    def __repr__(self) -> str:
+        return f"<raftlock.tooz_driver.Lock {self._text!r}>"
+
     def __enter__(
         self, blocking: bool | Time = True, shared: bool = False, timeout: Time | None = None
     ) -> Self:

@@ -81,11 +81,14 @@ class Locking:
             hold.tried.set()
         self._requests.add(make_message, hold)
 
-    def obtained(self, hold: Hold) -> None:
-        """Return if the lock is held. Otherwise undo the acquire and raise why it is not held."""
+    def obtained(self, hold: Hold, hand_over: bool = True) -> None:
+        """Return if the lock is held. Otherwise undo the acquire and raise why it is not held.
+
+        hand_over: the caller gets the handle now, and not later together with others.
+        """
         self._holds.lose_expired(self._clock())
         if hold.state is State.HELD:
-            hold.handed_over = True
+            hold.handed_over = hand_over
             return
         if hold.state is State.OVER:
             if hold.err is not None and isinstance(hold.err.__cause__, OSError):

@@ -56,6 +56,7 @@ class Hold:
         self.permit: int | None = None  # the number of the permit, if the lock has permits
         self.has_minimum_time = False  # hold_at_least was given, so the lock may outlast its release
         self.handed_over = False  # the caller has got the handle, so it may have begun its work
+        self.blocking = False  # a call that waits for this hold was logged
         self.wanted: tuple[str, str] | None = None  # who asked for the lock or revoked it last, and why
 
         # One entry per unreleased handle: None for the first handle, and a unique object for each re-entry.

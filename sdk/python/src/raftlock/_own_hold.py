@@ -1,0 +1,70 @@
+"""The warning for a call that waits for a lock which its own process holds."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Generator
+
+from raftlock._core.records import Hold, State
+from raftlock._event import Event
+from raftlock._log import log, warn_visibly
+from raftlock._session import Session
+
+# After how many seconds of waiting the warning comes, if the caller itself holds the lock.
+SAME_OWNER_AFTER = 1.0
+# The same if another thread or task holds it. Shorter waits for those are normal.
+OTHER_OWNER_AFTER = 5.0
+
+
+def await_decision(
+    session: Session, waiter: Hold, limit: float | None
+) -> Generator[tuple[Event, float | None], bool, bool]:
+    """Wait up to `limit` seconds for an acquire, as Steps do. Return whether it is decided."""
+    waited = 0.0
+    seen: list[Hold] = []
+    for after in (SAME_OWNER_AFTER, OTHER_OWNER_AFTER):
+        if limit is not None and limit <= after:
+            break
+        if (yield waiter.decided, after - waited):
+            return True
+        before, seen, waited = seen, _holds_of(session, waiter.name), after
+        for hold in seen:
+            if waiter.state is State.WAITING and not hold.blocking:
+                _warn(hold, _owner(waiter), long=hold in before)
+    return (yield waiter.decided, None if limit is None else limit - waited)
+
+
+def _holds_of(session: Session, name: str) -> list[Hold]:
+    """Return the holds of this lock in all sessions of the process with the same agent."""
+    found: list[Hold] = []
+    for other in session.siblings():
+        with other.mutex:
+            found += (
+                h for h in other.core.requests.holds.values() if h.name == name and h.state is State.HELD
+            )
+    return found
+
+
+def _owner(hold: Hold) -> object:
+    return hold.owner and hold.owner()
+
+
+def _warn(hold: Hold, caller: object, long: bool) -> None:
+    owner, kind = _owner(hold), "thread" if isinstance(caller, threading.Thread) else "task"
+    warn: Callable[..., None] = warn_visibly
+    if owner is caller:
+        who = f"this {kind} holds itself; release the earlier handle, or pass reentrant=True"
+    elif not long:
+        return
+    elif _has_ended(owner):
+        who = "this process holds itself; the thread or task that took it has ended"
+    else:
+        warn, who = log.warning, "another thread or task of this process holds"
+    hold.blocking = True
+    warn("waiting for lock %r, which %s", hold.name, who)
+
+
+def _has_ended(owner: object) -> bool:
+    if isinstance(owner, threading.Thread):
+        return not owner.is_alive()
+    return bool(getattr(owner, "done", lambda: True)())
