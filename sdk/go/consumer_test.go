@@ -97,6 +97,31 @@ func TestConsumersModule(t *testing.T) {
 	}
 }
 
+// Our go.mod raises go-metrics to a version that raft-boltdb v2.3.1 cannot use. If this test fails
+// because that has changed, update install.md and decision 0001.
+func TestConsumerWithRaftBoltdb(t *testing.T) {
+	needs.Long(t)
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const store = "github.com/hashicorp/raft-boltdb/v2"
+	dir := t.TempDir()
+	program := "package app\nimport _ \"" + store + "\"\nimport _ \"" + ourModule + "/sdk/go\"\n"
+	if err := os.WriteFile(filepath.Join(dir, "app.go"), []byte(program), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("GOWORK", "off")
+	in(t, dir, "go", "mod", "init", "example.com/app")
+	in(t, dir, "go", "mod", "edit", "-require", store+"@v2.3.1", "-require", ourModule+"@v0.0.0", "-replace", ourModule+"="+root)
+	if said := in(t, dir, "sh", "-c", "! go mod tidy 2>&1"); !strings.Contains(said, "go-metrics/compat") {
+		t.Errorf("go mod tidy says %s", said)
+	}
+	in(t, dir, "go", "mod", "edit", "-replace", store+"="+store+"@v2.3.0") // as install.md says
+	in(t, dir, "go", "mod", "tidy")
+	in(t, dir, "go", "build", ".")
+}
+
 // The guard is also for programs that do not want gRPC.
 func TestGuardBringsNothing(t *testing.T) {
 	t.Setenv("GOFLAGS", "-mod=readonly") // this test must not change the go.mod of this tree

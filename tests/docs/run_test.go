@@ -269,7 +269,7 @@ var (
 	pay      func(ctx context.Context, order string, token uint64) error
 )
 
-func part(ctx context.Context, session *raftlock.Session, tokens *guard.Guard, token uint64, write func(context.Context) error) error {
+func part(ctx context.Context, client *raftlock.Client, tokens *guard.Guard, token uint64, write func(context.Context) error) error {
 	{
 %s
 	}
