@@ -128,6 +128,7 @@ adapters-test: ## test the lock for client-go, and tokens in SQLite and PostgreS
 .PHONY: portable-test
 portable-test: ## run the code for macOS on Linux, and vet what only a Mac can run
 	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags portable -run 'TestSocket' ./sdk/go
 	GO='$(GO)' tools/vet_macos.sh
 
 .PHONY: race
