@@ -29,7 +29,7 @@ var errUseLibrary = errors.New("AppendEntries must fall back to the Raft library
 
 // appendSender sends appends to other servers. Its methods are safe for concurrent use.
 type appendSender struct {
-	stream namedStream
+	stream raft.StreamLayer
 
 	mu     sync.Mutex // guards the rest
 	closed bool

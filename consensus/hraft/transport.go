@@ -29,6 +29,7 @@ type Transport struct {
 	*raft.NetworkTransport
 	appends  *appendSender
 	receiver *receiver
+	conns    *connections
 	address  func(raft.ServerID) (string, bool)
 
 	mu sync.Mutex // guards wrong
@@ -45,16 +46,17 @@ type Transport struct {
 // must not block. It may be nil.
 func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok bool), log *slog.Logger) *Transport {
 	log = log.With(key.Component, "raft")
+	conns := newConnections(streams.Library)
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:          namedStream{streams.Library},
+		Stream:          knownStream{namedStream{streams.Library}, conns},
 		MaxPool:         connectionsMax,
 		MaxRPCsInFlight: 1, // no pipelining, see fault_pipeline_stall.go
 		Timeout:         messageTimeout,
 		Logger:          newLogger(log),
 	})
 	return &Transport{
-		NetworkTransport: inner, address: address, wrong: make(map[raft.ServerID]bool),
-		appends:  &appendSender{stream: namedStream{streams.Appends}, peers: make(map[raft.ServerAddress]appendPeer)},
+		NetworkTransport: inner, address: address, conns: conns, wrong: make(map[raft.ServerID]bool),
+		appends:  &appendSender{stream: knownStream{namedStream{streams.Appends}, conns}, peers: make(map[raft.ServerAddress]appendPeer)},
 		receiver: startReceiver(streams.Appends, inner.Consumer(), log),
 	}
 }
@@ -64,6 +66,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.receiver.messages }
 
 // Close closes both streams. It is safe to repeat.
 func (t *Transport) Close() error {
+	t.conns.close()
 	t.appends.close()
 	t.receiver.close()
 	return t.NetworkTransport.Close()
@@ -99,9 +102,10 @@ func (t *Transport) reach(id raft.ServerID, configured raft.ServerAddress, call 
 	return err
 }
 
-// exchange is reach for idempotent messages: it retries if a pooled connection was closed.
+// exchange is reach for idempotent messages: it retries if a pooled connection was closed or is silent.
 func (t *Transport) exchange(id raft.ServerID, configured raft.ServerAddress, call func(raft.ServerAddress) error) error {
 	return t.reach(id, configured, func(to raft.ServerAddress) error {
+		defer t.conns.watch(to)()
 		return onOpenConnection(func() error { return call(to) })
 	})
 }
