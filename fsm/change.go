@@ -15,6 +15,7 @@ func (s *State) editable(sess *session) *session {
 		return sess
 	}
 	s.sum -= sess.hash
+	s.bytes -= sess.bytes()
 	if sess.epoch != s.epoch {
 		c := *sess
 		c.epoch = s.epoch
@@ -26,10 +27,13 @@ func (s *State) editable(sess *session) *session {
 	return sess
 }
 
-// rehash recomputes the hashes of the changed sessions and adds them to the state's hash.
+// rehash recomputes the hashes of the changed sessions and adds them to the state's hash and size.
 func (s *State) rehash() {
 	for i, sess := range s.dirty {
 		sess.dirty = false
+		if !sess.deleted {
+			s.bytes += sess.bytes()
+		}
 		if s.hashing && !sess.deleted {
 			sess.hash = hashSession(sess)
 			s.sum += sess.hash
@@ -88,6 +92,7 @@ func (s *State) deleteRequest(req *request) {
 // count adds a request to the hash and to the counts (sign 1), or takes it out (-1).
 func (s *State) count(req *request, sign int) {
 	s.sum += uint64(sign) * req.hash
+	s.bytes += int64(sign) * req.bytes()
 	if req.ex != nil {
 		s.extrasCount += sign
 	}

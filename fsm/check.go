@@ -45,6 +45,7 @@ type checker struct {
 	s      *State
 	err    error
 	sum    uint64
+	bytes  int64
 	waits  int
 	holds  int
 	marked int
@@ -76,6 +77,7 @@ func (c *checker) okUnless(broken bool, format string, args ...any) bool {
 
 func (c *checker) request(req *request) bool {
 	c.sum += req.hash
+	c.bytes += req.bytes()
 	if !c.okUnless(c.s.hashing && req.hash != hashRequest(req), "I6: request %x/%d has a stored hash that does not match its content", req.session, req.seq) {
 		return false
 	}
@@ -219,6 +221,7 @@ func (c *checker) finished(sess *session, req *request) {
 var someID = []byte("0123456789abcdef")
 
 func (c *checker) session(sess *session) bool {
+	c.bytes += sess.bytes()
 	c.sum += sess.hash
 	c.okUnless(sess.dirty || sess.deleted, "session %x is still flagged dirty or deleted after Apply", sess.id)
 	c.okUnless(c.s.hashing && sess.hash != hashSession(sess), "I6: session %x has a stored hash that does not match its content", sess.id)
@@ -305,6 +308,7 @@ func (c *checker) indexes() {
 	c.okUnless(s.queue.Len() != c.waits || waiters != c.waits, "I4: the queues have %d waits and the locks count %d, but %d requests are waiting", s.queue.Len(), waiters, c.waits)
 	c.okUnless(s.revoked != c.marked, "%d holds are revoked, but the counter says %d", c.marked, s.revoked)
 	c.okUnless(s.plains != c.plains, "%d sessions are plain, but the counter says %d", c.plains, s.plains)
+	c.okUnless(s.bytes != c.bytes, "the state has %d bytes, but the counter says %d", c.bytes, s.bytes)
 	c.identities()
 }
 

@@ -216,6 +216,7 @@ func (s *State) restoreEnd(d *decoder) error {
 
 func (s *State) restoreSession(sess *session) {
 	s.sessions.Set(sess)
+	s.bytes += sess.bytes()
 	s.identities[sess.identity]++
 	if sess.plain != nil {
 		s.plains++

@@ -18,6 +18,8 @@ type State struct {
 	timed int
 	// plains is the number of plain sessions.
 	plains int
+	// bytes is the size of all requests, and of the sessions that are not in dirty. See Bytes.
+	bytes int64
 
 	// hashing is true once startHashing has run. Until then, sum and all session and request hashes
 	// are 0.
