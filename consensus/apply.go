@@ -82,6 +82,7 @@ func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 	stop := make(chan struct{})
 	defer close(stop)
 	if !n.spawn(func() {
+		n.raft.AwaitRoom(stop)
 		// 0 disables raft's enqueue timeout. raft accepts no entry while it waits for its disk, so
 		// with a timeout a slow disk would look like lost leadership.
 		f := n.raft.Apply(data, 0)

@@ -131,6 +131,7 @@ func (c Config) Validate() error {
 	need(c.Wall != nil, "Config.Wall (the wall clock) is required")
 	need(c.Log != nil, "log is missing")
 	need(c.Fatal != nil, "Config.Fatal is required")
+	need(c.SnapshotBytes > 0, "SnapshotBytes must be positive, got %d", c.SnapshotBytes)
 	need(c.QueueMax > 0, "QueueMax must be positive, got %d", c.QueueMax)
 	need(c.QueueBytesMax >= entryBytesMax, "QueueBytesMax must be at least %d (one entry), got %d", entryBytesMax, c.QueueBytesMax)
 	need(c.ApplyTimeout > c.HeartbeatTimeout+c.ElectionTimeout,

@@ -78,6 +78,13 @@ func (m *machine) Restore(from io.ReadCloser) error {
 	return nil
 }
 
+// Bytes returns about how large a snapshot of the state is.
+func (m *machine) Bytes() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.state.Bytes()
+}
+
 func (m *machine) view() *fsm.View {
 	m.mu.Lock()
 	defer m.mu.Unlock()

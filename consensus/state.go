@@ -57,6 +57,9 @@ func (n *Node) CommitIndex() uint64 { return n.raft.CommitIndex() }
 // for reads that are marked stale.
 func (n *Node) StaleView() *fsm.View { return n.machine.view() }
 
+// StateBytes returns about how large a snapshot of this replica's state is.
+func (n *Node) StateBytes() int64 { return n.machine.Bytes() }
+
 // Inspect calls f with the state, and no entry is applied meanwhile. f must be quick. It
 // must not keep or change the state, and must not call the node.
 func (n *Node) Inspect(f func(*fsm.State)) { n.machine.inspect(f) }

@@ -48,6 +48,8 @@ type Config struct {
 	SnapshotInterval  time.Duration
 	SnapshotThreshold uint64
 	TrailingLogs      uint64
+	// SnapshotBytes limits the log in bytes as well (compaction.go); default 8 MiB.
+	SnapshotBytes int64
 }
 
 // DefaultConfig returns a Config with the defaults that are named at its fields.
@@ -60,6 +62,7 @@ func DefaultConfig() Config {
 		SnapshotInterval:  2 * time.Minute,
 		SnapshotThreshold: 8192,
 		TrailingLogs:      10240,
+		SnapshotBytes:     snapshotBytesDefault,
 	}
 }
 

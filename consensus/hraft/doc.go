@@ -6,7 +6,8 @@
 // Adapters fit the library to its surroundings: its configuration (config.go), its files
 // (stores.go), its connections (transport.go) and its log output (log*.go). wrap_*.go
 // have the transport and the stores as the library gets them, with the repairs inside.
-// journal*.go makes it cheap to store new entries, and appends*.go to send them.
+// journal*.go makes it cheap to store new entries, and appends*.go to send them. compaction.go,
+// space.go and shrink.go limit the space that the stores take.
 //
 // Each fault_*.go is one repair. It says what the library does wrong and when, and how the repair
 // works. docs/raft-library.md lists them all, with their upstream issues and the tests that show

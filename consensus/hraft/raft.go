@@ -26,7 +26,7 @@ type Hooks struct {
 	Go func(func()) bool
 	// Closing is closed when the server is about to be shut down. After that, no message
 	// is sent again.
-	Closing <-chan struct{}
+	Closing chan struct{}
 	// RefuseCut is called before a follower truncates its log at from. An error prevents the
 	// truncation and stops the server.
 	RefuseCut func(from uint64) error
@@ -43,8 +43,9 @@ type Raft struct {
 	running atomic.Pointer[raft.Raft] // nil until raft has started
 	writes  failStop
 	// unwritten has the entries that are not on this leader's disk yet.
-	unwritten unwritten
-	votes     votesLog
+	unwritten  unwritten
+	votes      votesLog
+	compaction compaction
 }
 
 // Start starts a server that applies its log to machine. Call RepairStores before.
@@ -55,6 +56,9 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 			r, err = nil, fmt.Errorf("the Raft library panicked at start: %v", p)
 		}
 	}()
+	if err := r.compaction.load(cfg); err != nil {
+		return nil, fmt.Errorf("measure the Raft log: %w", err)
+	}
 	started, err := raft.NewRaft(cfg.library(hooks.Notify), ownSnapshots{machine},
 		logStore{cfg.Logs, r}, stableStore{cfg.Stable, r}, snapshotStore{cfg.Snapshots, r},
 		transport{cfg.Transport.(preVoting), r})
@@ -64,12 +68,14 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 	r.Raft = started
 	r.writes.run()
 	r.running.Store(started)
+	hooks.Go(r.compact)
 	return r, nil
 }
 
 func newRaft(cfg Config, hooks Hooks) *Raft {
 	r := &Raft{cfg: cfg, hooks: hooks, writes: failStop{fatal: hooks.Fatal}}
 	r.votes = votesLog{log: hooks.Log, of: r}
+	r.compaction.base, r.compaction.wake = cfg.SnapshotBytes, make(chan struct{}, 1)
 	return r
 }
 

@@ -70,16 +70,12 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 			return nil, fmt.Errorf("create or chmod the data directory: %w", err)
 		}
 	}
-	bolt, err := openBolt(filepath.Join(dir, "raft.db"), bbolt.Options{
-		Timeout: lockTimeout,
-		// bbolt rebuilds the free list when it opens the file. If it wrote the list at
-		// each commit, the list could take a thousand times the space of the data
-		// (etcd-io/bbolt#401).
-		NoFreelistSync: true,
-		FreelistType:   bbolt.FreelistMapType,
-	})
+	bolt, err := openBolt(filepath.Join(dir, "raft.db"), boltOptions())
 	if err != nil {
 		return nil, err
+	}
+	if err := removeUnfinished(dir); err != nil {
+		log.Warn("an unfinished snapshot cannot be deleted", key.Error, err)
 	}
 	s, err := Stores{Logs: bolt, Stable: bolt, bolt: bolt}.WithJournal(journalDir(dir), journalHalf)
 	if err == nil {
@@ -98,6 +94,17 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 		return nil, errors.Join(fmt.Errorf("open stores in %s: %w", dir, err), bolt.Close())
 	}
 	return s, nil
+}
+
+func boltOptions() bbolt.Options {
+	return bbolt.Options{
+		Timeout: lockTimeout,
+		// bbolt rebuilds the free list when it opens the file. If it wrote the list at
+		// each commit, the list could take a thousand times the space of the data
+		// (etcd-io/bbolt#401).
+		NoFreelistSync: true,
+		FreelistType:   bbolt.FreelistMapType,
+	}
 }
 
 // private creates a directory, if it does not exist, and lets only its owner enter it.

@@ -19,6 +19,9 @@ func (s logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l
 // StoreLogs writes the entries. On a leader it may return before they are written: see
 // early_append.go.
 func (s logStore) StoreLogs(l []*raft.Log) error {
+	if s.of.refusesEntries(l) {
+		return errLogFull
+	}
 	s.of.unwritten.wait(math.MaxUint64)
 	if s.of.writeLater(l, s.store) {
 		return nil
@@ -32,6 +35,7 @@ func (s logStore) store(l []*raft.Log) error {
 	if err == nil {
 		s.of.hooks.Stored(l, begin, time.Now())
 		s.of.votes.storedEntries(l)
+		s.of.compaction.stored(l)
 	}
 	return err
 }
@@ -46,6 +50,9 @@ func (s logStore) GetLog(index uint64, l *raft.Log) error {
 func (s logStore) DeleteRange(low, high uint64) error {
 	if err := s.refuseCut(low, high); err != nil {
 		return s.of.writes.stop(err)
+	}
+	if first, err := s.FirstIndex(); err == nil && low <= first { // the next entries replace a deleted tail
+		s.of.compaction.deleted(high)
 	}
 	return s.of.writes.write("delete logs", func() error { return s.LogStore.DeleteRange(low, high) })
 }
@@ -113,6 +120,7 @@ type snapshotSink struct {
 	raft.SnapshotSink
 	of          *Raft
 	index, term uint64 // of the last entry in the snapshot
+	bytes       int64  // written so far
 	// own says that this server took the snapshot. Snapshots that a leader sent are
 	// closed on raft's main loop.
 	own bool
@@ -124,8 +132,12 @@ func (s *snapshotSink) Write(p []byte) (n int, err error) {
 		if err == nil && n < len(p) {
 			err = io.ErrShortWrite
 		}
+		if err != nil {
+			_ = s.SnapshotSink.Cancel() // failStop ends this goroutine, which would leave the file
+		}
 		return err
 	})
+	s.bytes += int64(n)
 	return n, err
 }
 
@@ -158,10 +170,13 @@ func (s *snapshotSink) Close() error {
 	if err == nil && dropped {
 		err = s.of.writes.stop(ErrLogConflicts)
 	}
-	if err != nil || s.own {
-		return err
+	if err == nil && !s.own {
+		err = s.of.writes.write("reset the log after a snapshot", func() error { return markSnapshot(s.of.cfg.Logs, s.index, s.term) })
 	}
-	return s.of.writes.write("reset the log after a snapshot", func() error { return markSnapshot(s.of.cfg.Logs, s.index, s.term) })
+	if err == nil {
+		s.of.compaction.snapshotted(s.index, s.bytes)
+	}
+	return err
 }
 
 // ownSnapshots wraps the state machine, to flag snapshots as taken locally (snapshotSink.own).

@@ -1,0 +1,246 @@
+package hraft
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/telemetry/key"
+)
+
+// The library cuts the log by its number of entries, and only every few minutes. Large entries fill
+// any disk before that. This file limits the log in bytes too. Its unit is the *interval*:
+// Config.SnapshotBytes plus a quarter of the newest snapshot, so that a large state is not written
+// again for every few entries.
+//
+//   - A snapshot is taken when one interval of entries has been applied since the last one.
+//   - After each snapshot, the log keeps one interval, for followers that lag.
+//   - If the log reaches three intervals while a snapshot is written, it accepts no entry until
+//     that is done. A follower refuses the entries, and gets them again later. A leader waits.
+//
+// space.go has the disk space that follows from this.
+//
+// Tests: TestLogIsCutByBytes and the ones after it in package consensus.
+
+const (
+	// entryOverhead is what a store needs for an entry besides its data, in bytes.
+	entryOverhead = 128
+	// intervalsMax is the size at which the log accepts no entries while a snapshot is written.
+	intervalsMax = 3
+	// appendBytesMax limits the entries of one message, which a follower stores all or none of.
+	appendBytesMax = 2 << 20
+	// snapshotRetry is the pause after the library has declined to take a snapshot.
+	snapshotRetry = 100 * time.Millisecond
+)
+
+var errLogFull = errors.New("the log accepts no entries until the snapshot is written")
+
+// compaction knows the sizes of the log's entries and of the newest snapshot.
+type compaction struct {
+	base int64         // Config.SnapshotBytes
+	wake chan struct{} // capacity 1: a snapshot or a cut may be due
+
+	mu sync.Mutex // guards the rest
+	// starts[i] is where entry first+i begins, in bytes. Its last element is where the log ends.
+	first  uint64
+	starts []int64
+	// snapshotIndex and snapshotBytes describe the newest snapshot.
+	snapshotIndex uint64
+	snapshotBytes int64
+	// working is closed when the snapshot in progress is written and the log is cut. It is nil if
+	// there is none.
+	working chan struct{}
+}
+
+// load reads the sizes from the stores.
+func (c *compaction) load(cfg Config) error {
+	kept, err := cfg.Snapshots.List()
+	if err != nil {
+		return err
+	}
+	if len(kept) > 0 {
+		c.snapshotted(kept[0].Index, kept[0].Size)
+	}
+	first, err := cfg.Logs.FirstIndex()
+	if err != nil || first == 0 {
+		return err
+	}
+	last, err := cfg.Logs.LastIndex()
+	for i := first; i <= last; i++ {
+		var l raft.Log
+		_ = cfg.Logs.GetLog(i, &l) // older releases may have left a gap before the snapshot
+		l.Index = i
+		c.stored([]*raft.Log{&l})
+	}
+	return err
+}
+
+// stored notes new entries. They replace any that have the same or a higher index.
+func (c *compaction) stored(entries []*raft.Log) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, l := range entries {
+		if l.Index < c.first || l.Index >= c.first+uint64(len(c.starts)) { // the log begins anew
+			c.first, c.starts = l.Index, []int64{0}
+		}
+		i := l.Index - c.first
+		c.starts = append(c.starts[:i+1], c.starts[i]+sizeOf(l))
+	}
+	if c.bytesFrom(c.snapshotIndex+1) >= c.interval() {
+		c.signal()
+	}
+}
+
+// deleted notes that the entries up to high were cut from the head of the log.
+func (c *compaction) deleted(high uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if high >= c.first && len(c.starts) > 0 {
+		n := min(high+1-c.first, uint64(len(c.starts)-1))
+		c.first, c.starts = c.first+n, c.starts[n:]
+	}
+}
+
+// snapshotted notes a new snapshot, whether this server took it or a leader sent it.
+func (c *compaction) snapshotted(index uint64, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if index >= c.snapshotIndex {
+		c.snapshotIndex, c.snapshotBytes = index, bytes
+	}
+	c.signal()
+}
+
+func (c *compaction) signal() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+func sizeOf(l *raft.Log) int64 { return int64(len(l.Data)) + entryOverhead }
+
+// interval and bytesFrom need mu.
+
+func (c *compaction) interval() int64 { return c.base + c.snapshotBytes/4 }
+
+// bytesFrom returns the size of the log from an index on.
+func (c *compaction) bytesFrom(index uint64) int64 {
+	i := max(index, c.first) - c.first
+	if i >= uint64(len(c.starts)) {
+		return 0
+	}
+	return c.starts[len(c.starts)-1] - c.starts[i]
+}
+
+// beginIfDue reports whether a snapshot is due. If so, the caller must take it and then call end.
+func (c *compaction) beginIfDue(applied uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytesFrom(c.snapshotIndex+1)-c.bytesFrom(applied+1) < c.interval() {
+		return false
+	}
+	c.working = make(chan struct{})
+	return true
+}
+
+func (c *compaction) end() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.working)
+	c.working = nil
+}
+
+// keepFrom returns the first entry that the log has to keep. The snapshot's last entry always
+// stays (fault_log_after_snapshot.go).
+func (c *compaction) keepFrom() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.starts) == 0 {
+		return 0
+	}
+	i, _ := slices.BinarySearch(c.starts, c.starts[len(c.starts)-1]-c.interval())
+	return min(c.first+uint64(i), c.snapshotIndex)
+}
+
+// full returns nil if the log accepts entries, and otherwise a channel that is closed when it may
+// accept them again.
+func (c *compaction) full() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytesFrom(0) < intervalsMax*c.interval() {
+		return nil
+	}
+	return c.working
+}
+
+// compact takes the snapshots that are due and cuts the log, until the server closes.
+func (r *Raft) compact() {
+	for {
+		select {
+		case <-r.compaction.wake:
+		case <-r.hooks.Closing:
+			return
+		}
+		if !r.compaction.beginIfDue(r.AppliedIndex()) {
+			r.cutLog()
+			continue
+		}
+		if err := r.snapshotAndCut(); err != nil { // the library takes none until a command follows a change of the members
+			r.hooks.Log.Debug("no snapshot was taken", key.Error, err)
+			select {
+			case <-time.After(snapshotRetry):
+			case <-r.hooks.Closing:
+			}
+		}
+	}
+}
+
+func (r *Raft) snapshotAndCut() error {
+	defer r.compaction.end()
+	if err := Wait(r.Snapshot(), r.hooks.Closing); err != nil {
+		return err
+	}
+	r.cutLog()
+	return nil
+}
+
+// cutLog deletes what the log need not keep. A failure stops the server.
+func (r *Raft) cutLog() {
+	keep := r.compaction.keepFrom()
+	if first, err := r.cfg.Logs.FirstIndex(); err == nil && first > 0 && first < keep {
+		_ = logStore{r.cfg.Logs, r}.DeleteRange(first, keep-1)
+	}
+}
+
+// AwaitRoom returns when the log accepts entries, or when stop is closed. A leader must call it
+// before it adds an entry.
+func (r *Raft) AwaitRoom(stop <-chan struct{}) {
+	if room := r.compaction.full(); room != nil {
+		select {
+		case <-room:
+		case <-stop:
+		}
+	}
+}
+
+// refusesEntries reports whether this follower's log is full. Entries that follow a truncation are
+// never refused: the library would then be wrong about where its log ends.
+func (r *Raft) refusesEntries(entries []*raft.Log) bool {
+	now := r.running.Load()
+	return r.compaction.full() != nil && now.State() == raft.Follower && entries[0].Index == now.LastIndex()+1
+}
+
+// firstEntries returns as many of the entries as fit into one message, and at least one.
+func firstEntries(entries []*raft.Log) []*raft.Log {
+	var bytes int64
+	for i, l := range entries {
+		if bytes += sizeOf(l); bytes > appendBytesMax && i > 0 {
+			return entries[:i]
+		}
+	}
+	return entries
+}

@@ -1,0 +1,56 @@
+package hraft
+
+import (
+	"io/fs"
+	"path/filepath"
+	"syscall"
+)
+
+// For a state of S bytes, the stores take at most fixedBytes + stateFactor * S:
+//
+//   - The log has three intervals and one message (compaction.go), and raft.db may fill its pages
+//     only by half. That is 52 MiB + 1.5 S.
+//   - The journal has 4 MiB.
+//   - Two snapshots are kept, one is being written, and one may be arriving from the leader: 4 S.
+const (
+	fixedBytes  = 64 << 20
+	stateFactor = 6
+	// snapshotBytesDefault is the default of Config.SnapshotBytes.
+	snapshotBytesDefault = 8 << 20
+	// freeMin is the free space that releases need, besides room for the next snapshot.
+	freeMin = 4 << 20
+)
+
+// Space describes the disk of a server's stores, in bytes.
+type Space struct {
+	Free int64
+	Used int64 // by the stores
+}
+
+// SpaceOf measures the disk of the stores in dir. ok is false if the file system does not tell.
+func SpaceOf(dir string) (s Space, ok bool) {
+	var disk syscall.Statfs_t
+	if err := syscall.Statfs(dir, &disk); err != nil || disk.Blocks == 0 {
+		return s, false
+	}
+	s.Free = int64(disk.Bavail) * int64(disk.Bsize)
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil { // otherwise an old snapshot was just deleted
+			s.Used += min(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)
+		}
+		return nil
+	})
+	return s, true
+}
+
+// StateMax returns the size of the largest state for which the disk has room.
+func (s Space) StateMax() int64 {
+	all := s.Free + s.Used
+	return max(0, min((all-min(fixedBytes, all/2))/stateFactor, s.Free-freeMin))
+}
+
+// SnapshotBytes returns the value of Config.SnapshotBytes for this disk. On a small one, the log
+// gets a quarter.
+func (s Space) SnapshotBytes() int64 {
+	return min(snapshotBytesDefault, max((s.Free+s.Used)/(4*2*intervalsMax), 256<<10))
+}
