@@ -104,10 +104,9 @@ func (l *Leadership) rounds() error {
 		if !l.waitForUrgent() {
 			continue
 		}
-		if batch := l.take(); len(batch) > 0 {
-			if err := l.round(batch); err != nil {
-				return err
-			}
+		if took, err := l.commitBatch(); err != nil {
+			return err
+		} else if took {
 			continue
 		}
 		select {
@@ -117,4 +116,15 @@ func (l *Leadership) rounds() error {
 		case <-n.closing:
 		}
 	}
+}
+
+// commitBatch commits the next batch. It returns false if there is none.
+func (l *Leadership) commitBatch() (took bool, err error) {
+	l.turn <- struct{}{}
+	defer func() { <-l.turn }()
+	batch := l.take()
+	if len(batch) == 0 {
+		return false, nil
+	}
+	return true, l.round(batch)
 }

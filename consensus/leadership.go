@@ -35,6 +35,7 @@ type Leadership struct {
 	configured atomic.Uint64
 
 	wake chan struct{} // signals that a proposal was queued
+	turn chan struct{} // capacity 1; held during a round, and during a transfer
 
 	mu    sync.Mutex // guards the fields below
 	ended bool
@@ -63,7 +64,7 @@ func (l *load) add(q queued, sign int) {
 }
 
 func newLeadership(n *Node, term uint64) *Leadership {
-	l := &Leadership{node: n, term: term, wake: make(chan struct{}, 1)}
+	l := &Leadership{node: n, term: term, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background()) // lead calls cancel, through end
 	return l
 }

@@ -141,12 +141,32 @@ func (c *Configuration) change(ctx context.Context, what string, id ServerID, do
 	return nil
 }
 
+// Transfer hands the leadership to a voter, as Node.Transfer does. It first lets the entry in flight
+// commit, and holds back the next one: on a slow disk, that entry alone would use up the time that
+// raft allows for a transfer.
+func (l *Leadership) Transfer(ctx context.Context, to Server) error {
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+	case <-l.Done():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if l.ctx.Err() != nil || !l.node.leads(l.term) {
+		return ErrNotLeading
+	}
+	err := l.node.Transfer(ctx, to.ID, to.Address)
+	if err != nil && l.node.raft.Failed() == nil && !l.node.leads(l.term) {
+		return nil // raft answers only after this server's disk has the new term
+	}
+	return err
+}
+
 // Transfer hands the leadership to the given voter, or to the most up-to-date one if id is empty.
 // Proposals wait during the transfer. If it succeeds, they fail with ErrNotLeading or ErrUnknown.
 //
-// Call it at most once per term, unless the agent is about to exit. A second transfer to an
-// unreachable server makes raft refuse all entries until that server is back (hashicorp/raft#696),
-// which stops this node with hraft.ErrTransferStuck.
+// A second transfer to an unreachable server makes raft refuse all entries until that server is back
+// (hashicorp/raft#696), which stops this node with hraft.ErrTransferStuck.
 func (n *Node) Transfer(ctx context.Context, id ServerID, addr string) error {
 	return n.await(ctx, "transfer leadership", id, func() raft.Future {
 		if id == "" {
