@@ -21,6 +21,7 @@ import (
 	"github.com/raftlock/raftlock/agent/route"
 	"github.com/raftlock/raftlock/agent/session"
 	"github.com/raftlock/raftlock/agent/uplink"
+	"github.com/raftlock/raftlock/agent/vitals"
 	"github.com/raftlock/raftlock/agent/watch"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
@@ -46,9 +47,12 @@ type Agent struct {
 	watching  *watch.Hub
 	router    *route.Router
 	stale     *query.Stale
+	vitals    *vitals.Meter
 	progress  progress
 	census    census
 	startup   startup
+	startedAt time.Duration
+	wasReady  atomic.Bool // see Started
 
 	publishing sync.Mutex // keeps an older state from being published after a newer one
 
@@ -64,7 +68,7 @@ type Agent struct {
 // New makes an Agent. It starts nothing.
 func New(cfg Config) (*Agent, error) {
 	a := &Agent{
-		cfg: cfg, progress: newProgress(),
+		cfg: cfg, startedAt: cfg.Clock(), progress: newProgress(), vitals: vitals.New(cfg.Host, cfg.Log),
 		wakeTicker: make(chan struct{}, 1), askTicker: make(chan chan struct{}), ended: make(chan struct{}),
 	}
 	a.startup.over = cfg.Bootstrap.Forwarder // a forwarder never votes, so it is ready at once
@@ -102,7 +106,7 @@ func New(cfg Config) (*Agent, error) {
 		Name: cfg.Name, Clock: cfg.Clock, Tracer: tracer, Network: cfg.Network, Gossip: cfg.Gossip, Link: a.sessions,
 		Places: func() []string { return a.router.Voters() },
 		NameOf: a.nameOf, Alone: a.names.Alone, ReplaceAfter: cfg.ReplaceAfter, FirstVoters: a.bootstrap.FirstVoters, Joins: cfg.Joins,
-		ReplaceSooner: cfg.ReplaceSooner, Open: cfg.Open, Transport: cfg.Transport, Consensus: a.consensus(),
+		ReplaceSooner: cfg.ReplaceSooner, Open: cfg.Open, Space: a.vitals.MeasureSpace, Transport: cfg.Transport, Consensus: a.consensus(),
 	})
 	self := membership.Self{Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation}
 	a.twins = membership.NewTwins(membership.TwinsConfig{
@@ -150,9 +154,9 @@ func (a *Agent) inUse() bool {
 // report adds the status of this agent's Raft server, disk and startup to a heartbeat.
 func (a *Agent) report(b *linkpb.Beat) {
 	if node := a.Node(); node != nil {
-		b.Applied = node.AppliedIndex()
+		b.Applied, b.Vitals = node.AppliedIndex(), a.vitals.Report()
 	}
-	b.Marked, b.Stalled = a.bootstrap.Marked(), a.diskHangs()
+	b.Marked, b.Stalled = a.bootstrap.Marked(), a.vitals.DiskHangs()
 	b.Starting = a.startup.waitsFor() != ""
 }
 
@@ -348,6 +352,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	part("search peers", a.peers.Search)
 	part("recovery", a.recovery.Watch)
 	part("membership", a.member.Run)
+	part("vitals", func(ctx context.Context) error { return a.vitals.Run(ctx, func() bool { return a.Node() != nil }) })
 	if a.cfg.Gone != nil {
 		part("proof of death", a.endOrphans)
 	}
@@ -452,6 +457,7 @@ func (a *Agent) tick(ctx context.Context) error {
 		}
 		timer.Reset(a.sessions.Tick())
 		a.plain.Retry()
+		a.Started() // notes the moment, whether or not a probe asks
 		if checked != nil {
 			close(checked)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/membership"
 	"github.com/raftlock/raftlock/agent/recovery"
 	"github.com/raftlock/raftlock/agent/session"
+	"github.com/raftlock/raftlock/agent/vitals"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -94,10 +95,10 @@ type Config struct {
 	// Limits describes what Admit allows, for the text of errors.
 	Limits string
 
-	// DiskHangs reports whether a write to the data directory hangs. UDPProblem returns a message
-	// if gossip's packets are blocked, or "". NameOfStopped returns the name of an agent that has
-	// left the gossip pool, or "". Each may be nil, and must be quick.
-	DiskHangs     func() bool
+	// Host measures the disk and the CPU.
+	Host vitals.Host
+	// UDPProblem returns a message if gossip's packets are blocked, or "". NameOfStopped returns the
+	// name of an agent that has left the gossip pool, or "". Each may be nil, and must be quick.
 	UDPProblem    func() string
 	NameOfStopped func(serverID string) string
 

@@ -67,7 +67,7 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	case *linkpb.Question_Members:
 		out.Answer = &linkpb.Answer_Members{Members: a.raft.Members()}
 	case *linkpb.Question_Order:
-		out.Answer = &linkpb.Answer_Order{Order: a.raft.Order(q.Order)}
+		out.Answer = &linkpb.Answer_Order{Order: a.raft.Order(ctx, q.Order)}
 	case *linkpb.Question_Read:
 		out.Answer = &linkpb.Answer_Read{Read: a.stale.ReadForOthers(ctx, q.Read)}
 	default:

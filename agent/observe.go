@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/session"
-	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -34,26 +34,35 @@ func (c *census) of(count func() session.Census) session.Census {
 // sessions may be up to 100 ms old.
 func (a *Agent) observed() telemetry.State {
 	c := a.census.of(a.count)
-	_, draining := a.sessions.Draining()
+	status := a.OwnStatus()
 	s := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions,
 		Role: a.role(), Raft: a.raft.Measured(), ClusterID: a.ClusterID(),
-		Serving: a.Reach() == api.Reason_REASON_OK && !draining,
 		Problems: map[string]bool{
-			telemetry.ProblemDraining: a.sessions.Leaving(), telemetry.ProblemDisk: a.diskHangs(),
+			telemetry.ProblemDraining: a.sessions.Leaving(), telemetry.ProblemDisk: a.vitals.DiskHangs(),
 			telemetry.ProblemGossip: a.gossipProblem() != "", telemetry.ProblemOther: a.Doing() != "",
 		},
 	}
+	if node := a.Node(); node != nil {
+		v := a.vitals.Report()
+		s.Host = &telemetry.Host{
+			DiskDelay: time.Duration(v.DiskDelayNanos), CPUDelay: time.Duration(v.CpuDelayNanos),
+			StateBytes: node.StateBytes(), StateMaxBytes: v.StateMaxBytes,
+		}
+	}
 	if a.Leading() {
 		members := a.raft.Members()
-		s.Serving = s.Serving && a.diskObstacle(members, a.ServerID()) == ""
-		s.Missing = make(map[string]bool)
+		status.HasQuorum = status.HasQuorum && a.diskObstacle(members, a.ServerID()) == ""
+		status.StateBytes, status.StateMaxBytes = members.StateBytes, members.StateMaxBytes
+		s.Missing, s.Slow = make(map[string]bool), make(map[string]bool)
 		for _, m := range members.Servers {
 			if name := a.nameOfMember(m); m.Voter { // a wiped host's old and new server can share a name
 				s.Missing[name] = s.Missing[name] || m.Silent || m.Stalled || m.Unlinked
+				s.Slow[name] = s.Slow[name] || m.Slow
 			}
 		}
 	}
+	s.Serving = health.Of(status).Grants()
 	return s
 }
 

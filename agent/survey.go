@@ -6,16 +6,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftlock/raftlock/agent/membership"
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // namedMax is how many agents one message lists.
 const namedMax = 7
 
-// Survey returns the named members for raftlock status, and adds blocked ports and hung disks to
+// Survey returns the named members for raftlock status, and adds blocked ports and sick hosts to
 // members.Outlook. If no leader is reachable, Survey asks the voters directly, and sets Silent on
 // any that do not answer. obstacle says why this host cannot get locks, if Reach does not explain
 // it.
@@ -32,15 +35,34 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	}
 	for _, m := range members.Servers {
 		m.Name = a.nameOfMember(m)
-		if m.Stalled = m.Stalled || m.ServerId == a.ServerID() && a.diskHangs(); m.Stalled {
+		if m.Stalled = m.Stalled || m.ServerId == a.ServerID() && a.vitals.DiskHangs(); m.Stalled {
 			causes = append(causes, "the disk of "+m.Name+" hangs")
 		}
+		causes = append(causes, ailments(m, members.StateBytes)...)
 	}
 	if problem := a.gossipProblem(); problem != "" {
 		causes = append(causes, problem)
 	}
 	members.Outlook = append(causes, members.Outlook...)
 	return members, obstacle
+}
+
+// ailments says what is wrong with the host of a member that answers.
+func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes []string) {
+	v := m.Vitals
+	disk, cpu := time.Duration(v.GetDiskDelayNanos()).Round(time.Millisecond), time.Duration(v.GetCpuDelayNanos()).Round(time.Millisecond)
+	switch {
+	case !m.Slow || m.Stalled:
+	case disk > 2*cpu: // waiting for a CPU prolongs a write too
+		causes = append(causes, fmt.Sprintf("the disk of %s is slow: a write takes %v", m.Name, disk))
+	default:
+		causes = append(causes, fmt.Sprintf("%s is short of CPU time: its agent waits %v for a CPU", m.Name, cpu))
+	}
+	if v != nil && health.IsLow(stateBytes, v.StateMaxBytes) {
+		causes = append(causes, fmt.Sprintf("the disk of %s is nearly full: it has room for %s of locks and sessions, and they take %s",
+			m.Name, typed.Size(*v.StateMaxBytes), typed.Size(stateBytes)))
+	}
+	return causes
 }
 
 // blockedPorts describes the members that answer either the leader or gossip, but not both.
@@ -155,8 +177,6 @@ func (a *Agent) gossipProblem() string {
 func (a *Agent) aliveInGossip(serverID string) bool {
 	return slices.ContainsFunc(a.cfg.Gossip.Members(), func(m membership.Member) bool { return m.ServerID == serverID && !m.Dead })
 }
-
-func (a *Agent) diskHangs() bool { return a.cfg.DiskHangs != nil && a.cfg.DiskHangs() }
 
 // nameOfMember returns the name of a member's agent, or its server id if nobody knows the name.
 func (a *Agent) nameOfMember(m *linkpb.RaftServer) string {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -157,7 +158,7 @@ func (c *Cluster) still(long time.Duration) {
 // version. The leader refuses while it does not know that all members have the new program.
 func (c *Cluster) finishUpgrade() bool {
 	l := c.Leader()
-	return l != nil && l.Agent().Raft().Order(&linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}).Ok
+	return l != nil && l.Agent().Raft().Order(context.Background(), &linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}).Ok
 }
 
 // rearranges shows the checkers a change of the members that the leader on a host is about to

@@ -175,6 +175,7 @@ func (m *Member) start() {
 		Log:       c.logger(h),
 		Gone:      m.gone,
 		Zone:      m.zone,
+		Host:      h.vitals(),
 
 		ReplaceAfter: c.cfg.ReplaceAfter, ReplaceSooner: c.cfg.ReplaceSooner,
 

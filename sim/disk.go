@@ -47,6 +47,7 @@ type Disk struct {
 	snapCrash   bool // see CrashInSnapshot
 	stableCrash bool
 	delay       time.Duration // see SetDelay
+	free        int64         // see SetFree
 	stallUntil  time.Duration
 	restalled   chan struct{} // closed when stallUntil changes
 }

@@ -408,7 +408,7 @@ func TestStoryUpgradedClusterKeepsItsVoters(t *testing.T) {
 		dead.Host.PowerOff()
 		time.Sleep(10 * time.Second) // the leader notices it
 		c.Wait(time.Minute, "order to remove a dead voter", func() bool {
-			return l.Agent().Raft().Order(&linkpb.Order{Order: &linkpb.Order_Remove{Remove: dead.Agent().ServerID()}}).Ok
+			return l.Agent().Raft().Order(context.Background(), &linkpb.Order{Order: &linkpb.Order_Remove{Remove: dead.Agent().ServerID()}}).Ok
 		})
 		c.waitVoters(4, time.Minute)
 

@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"context"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -23,9 +24,18 @@ type State struct {
 	Serving bool
 	// Problems is true for each Problem constant that applies to the agent.
 	Problems map[string]bool
-	// Missing is true for each voter, by name, that the leader finds unavailable. It is nil if this
-	// agent does not lead.
-	Missing map[string]bool
+	// Missing and Slow are true for each voter, by name, that the leader finds unavailable or slow.
+	// They are nil if this agent does not lead.
+	Missing, Slow map[string]bool
+	// Host is nil if this agent is not a member of Raft.
+	Host *Host
+}
+
+// Host describes the disk and the CPU of a member of Raft.
+type Host struct {
+	DiskDelay, CPUDelay time.Duration
+	StateBytes          int64
+	StateMaxBytes       *uint64 // nil: unknown
 }
 
 // Raft describes a member of Raft.
@@ -41,6 +51,8 @@ type stateGauges struct {
 	active, waiters, sessions, role    metric.Int64ObservableGauge
 	term, raft, committed, elections   metric.Int64ObservableGauge
 	serving, problem, missing, cluster metric.Int64ObservableGauge
+	slow, stateBytes, stateMax         metric.Int64ObservableGauge
+	diskDelay, cpuDelay                metric.Float64ObservableGauge
 	roles                              map[string][]metric.ObserveOption
 }
 
@@ -50,8 +62,14 @@ func (b *builder) stateGauges() stateGauges {
 		activeCount: &o.active, waitersNow: &o.waiters, sessionsNow: &o.sessions, roleNow: &o.role,
 		raftTerm: &o.term, raftState: &o.raft, raftCommit: &o.committed, raftElections: &o.elections,
 		servingNow: &o.serving, problemNow: &o.problem, voterMissing: &o.missing, clusterInfo: &o.cluster,
+		voterSlow: &o.slow, stateBytes: &o.stateBytes, stateMaxBytes: &o.stateMax,
 	} {
 		g, err := b.meter.Int64ObservableGauge(name, metric.WithDescription(tableRow(name).Help))
+		b.addError(err)
+		*to = g
+	}
+	for name, to := range map[string]*metric.Float64ObservableGauge{diskDelay: &o.diskDelay, cpuDelay: &o.cpuDelay} {
+		g, err := b.meter.Float64ObservableGauge(name, metric.WithDescription(tableRow(name).Help))
 		b.addError(err)
 		*to = g
 	}
@@ -71,7 +89,8 @@ func (i *Instruments) Observe(look func() State) (stop func(), err error) {
 	r, err := o.meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
 		o.observe(to, look())
 		return nil
-	}, o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections, o.serving, o.problem, o.missing, o.cluster)
+	}, o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections, o.serving, o.problem, o.missing, o.cluster,
+		o.slow, o.stateBytes, o.stateMax, o.diskDelay, o.cpuDelay)
 	if err != nil {
 		return nil, err
 	}
@@ -103,6 +122,17 @@ func (o stateGauges) observe(to metric.Observer, s State) {
 	}
 	for voter, missing := range s.Missing {
 		to.ObserveInt64(o.missing, oneIf(missing), labelled(voterMissing, voter))
+	}
+	for voter, slow := range s.Slow {
+		to.ObserveInt64(o.slow, oneIf(slow), labelled(voterSlow, voter))
+	}
+	if h := s.Host; h != nil {
+		to.ObserveFloat64(o.diskDelay, h.DiskDelay.Seconds())
+		to.ObserveFloat64(o.cpuDelay, h.CPUDelay.Seconds())
+		to.ObserveInt64(o.stateBytes, h.StateBytes)
+		if h.StateMaxBytes != nil {
+			to.ObserveInt64(o.stateMax, int64(*h.StateMaxBytes))
+		}
 	}
 	if s.ClusterID != "" {
 		to.ObserveInt64(o.cluster, 1, labelled(clusterInfo, s.ClusterID))

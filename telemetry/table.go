@@ -86,6 +86,11 @@ const (
 	servingNow     = "raftlock_serving"
 	problemNow     = "raftlock_problem"
 	voterMissing   = "raftlock_voter_missing"
+	voterSlow      = "raftlock_voter_slow"
+	diskDelay      = "raftlock_disk_delay_seconds"
+	cpuDelay       = "raftlock_cpu_delay_seconds"
+	stateBytes     = "raftlock_state_bytes"
+	stateMaxBytes  = "raftlock_state_max_bytes"
 	clusterInfo    = "raftlock_cluster_info"
 	rpcTotal       = "raftlock_rpc_total"
 	rpcSeconds     = "raftlock_rpc_duration_seconds"
@@ -139,12 +144,22 @@ var table = []Metric{
 		"1 for this agent's role, 0 for the others. An agent that belongs to no cluster yet is fresh."},
 	{servingNow, Gauge, "", nil,
 		"1 if this host's applications can get a lock, whether or not one asks: the leader answers this agent's heartbeats, and no drain refuses locks. " +
-			"At the leader it is also 0 if its own disk hangs, or those of too many voters."},
+			"At the leader it is also 0 if its own disk hangs, or those of too many voters, or if the cluster is full."},
 	{problemNow, Gauge, "", []Label{{"problem", problems}},
 		"1 for each problem that this agent has: it was told to drain; a write to its disk has hung for 2 s (voters and standbys only); " +
 			"UDP is blocked, or gossip does not hear the leader; or another one, which the first line of raftlock status names."},
 	{voterMissing, Gauge, "", []Label{{Name: "voter"}},
 		"At the leader, for each voter by name: 1 if it does not answer, sends no heartbeats, or its disk hangs; otherwise 0."},
+	{voterSlow, Gauge, "", []Label{{Name: "voter"}},
+		"At the leader, for each voter by name: 1 if its disk or CPU delay is above 100 ms and five times that of a majority of the voters, or above 500 ms; otherwise 0."},
+	{diskDelay, Gauge, "s", nil,
+		"How long a small durable write to the data directory takes: the median of the last 10 s. Absent on forwarders."},
+	{cpuDelay, Gauge, "s", nil,
+		"How long this agent waits while it gets 5 ms of CPU time: the median of the last 10 s. Absent on forwarders."},
+	{stateBytes, Gauge, "By", nil,
+		"How much all locks and sessions take in a snapshot. Absent on forwarders."},
+	{stateMaxBytes, Gauge, "By", nil,
+		"The largest state for which this member's disk has room. New locks are refused while no majority of the voters has room. Absent on forwarders."},
 	{clusterInfo, Gauge, "", []Label{{Name: "cluster_id"}},
 		"Always 1. The label says to which cluster this agent belongs. Absent while it belongs to none."},
 	{rpcTotal, Counter, "", []Label{{Name: "rpc"}, {Name: "code"}},

@@ -42,7 +42,6 @@ type Daemon struct {
 	data   *dataDir
 	member bool          // this agent ran Raft before this start
 	stores *hraft.Stores // opened early for a Raft member; nil once the agent owns them
-	disk   diskProbe
 	kernel *kernel
 	trust  *trust.Guard
 	peer   net.Listener
@@ -111,6 +110,9 @@ func (d *Daemon) openData() error {
 // stores before other agents rely on this one.
 func (d *Daemon) openMember() (err error) {
 	if d.member {
+		if err := consensus.Shrink(d.data.raft(), d.log); err != nil {
+			d.log.Warn("raft.db is too large, and could not be made smaller", "error", err)
+		}
 		d.stores, err = hraft.OpenStores(d.data.raft(), d.log)
 		d.undo = append(d.undo, d.closeStores)
 	}
@@ -176,7 +178,7 @@ func (d *Daemon) openAgent() error {
 		Network: d.client, Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
 		Open: d.openStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
-		DiskHangs: d.disk.hangs, UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
+		Host: d.host(), UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
 		Gone: d.kernel.gone, Log: d.log,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
@@ -378,7 +380,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		core = append(core, begin("metrics", d.metrics.run))
 		d.log.Info("serving metrics", key.Address, d.metrics.listener.Addr().String())
 	}
-	monitors := []*part{begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus), begin("data directory", d.watchData), begin("disk", d.watchDisk)}
+	monitors := []*part{begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus), begin("data directory", d.watchData)}
 	d.log.Info("started", "name", d.opt.Name, "version", d.opt.Version, "socket", d.app.Addr(),
 		"peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
 	d.notify("READY=1")

@@ -53,8 +53,7 @@ func (d *Daemon) jsonAPI(tcp bool) http.Handler {
 
 func (d *Daemon) httpConfig(tcp bool) httpapi.Config {
 	return httpapi.Config{
-		API: d.api.Audited(), Reach: d.agent.Reach, Behind: d.agent.Behind, Metrics: d.opt.Telemetry.Handler(), Now: time.Now, TCP: tcp, Writes: d.opt.HTTPWrites,
-		Starting: d.agent.Starting, Draining: func() bool { _, on := d.agent.Sessions().Draining(); return on },
+		API: d.api.Audited(), OwnStatus: d.agent.OwnStatus, Started: d.agent.Started, Metrics: d.opt.Telemetry.Handler(), Now: time.Now, TCP: tcp, Writes: d.opt.HTTPWrites,
 		Latency: d.latency,
 	}
 }

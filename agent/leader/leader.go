@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -42,6 +43,8 @@ type Leader struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup // the goroutines of the leadership
 
+	room room
+
 	mu       sync.Mutex // guards the rest; lock after the state machine's mutex and before a link's
 	closed   bool
 	leases   *lease.Table
@@ -73,14 +76,17 @@ func Start(cfg Config, s *fsm.State) *Leader {
 
 func newLeader(cfg Config) *Leader {
 	ctx, cancel := context.WithCancel(context.Background()) // Close cancels it
-	return &Leader{
+	l := &Leader{
 		leadership: cfg.Leadership, replica: cfg.Leadership.Node(), clock: cfg.Clock, changes: cfg.Changes, tracer: cfg.Tracer,
 		log: cfg.Log.With(key.Term, cfg.Leadership.Term()),
 		ctx: ctx, cancel: cancel,
 		leases: lease.New(), links: make(map[uint64]*downlink), waits: make(map[fsm.ID]map[*downlink]struct{}),
 		releases: make(map[*command.Command]*linkpb.Propose),
 		traces:   newHolderTraces(), timed: newTimedHolds(), holds: newHoldTimes(),
+		room: room{fullAt: -1},
 	}
+	l.LimitState(math.MaxInt64)
+	return l
 }
 
 // adopt gives every session a full lease, except that plain sessions keep the age recorded by the
@@ -127,9 +133,9 @@ func (l *Leader) Probe() {
 	defer l.mu.Unlock()
 }
 
-// Admit implements consensus.Leader. It answers three kinds of commands without writing them to the
-// log: a reconcile that changes nothing, the expiry of a session that has since been renewed, and a
-// delayed duplicate of a release. For all others it returns nil.
+// Admit implements consensus.Leader. It answers four kinds of commands without writing them to the
+// log: a reconcile that changes nothing, the expiry of a session that has since been renewed, a
+// delayed duplicate of a release, and an addition to a full state. For all others it returns nil.
 func (l *Leader) Admit(c *command.Command, s *fsm.State, touched bool) *command.Result {
 	if command.PageOf(c) != nil && !touched {
 		if r, ok := s.AnswerWithoutLog(c); ok {
@@ -142,5 +148,5 @@ func (l *Leader) Admit(c *command.Command, s *fsm.State, touched bool) *command.
 	if c.GetPlainRelease() != nil {
 		return l.admitRelease(c, s, touched)
 	}
-	return nil
+	return l.admitAddition(c, s)
 }

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -10,21 +11,23 @@ import (
 // it unreachable. Agents send one about every second, or more often.
 const HeartbeatTimeout = 5 * time.Second
 
-// MarkTroubles sets Unlinked on servers without a working link, and Stalled on servers that report
-// a hung disk.
+// MarkTroubles sets Unlinked on servers without a working link, Stalled on servers that report a hung
+// disk, and their Vitals.
 func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.clock()
 	stalled := make(map[string]bool) // has every server with a working link
+	vitals := make(map[string]*linkpb.Vitals)
 	for _, d := range l.links {
 		if id := d.hello.Server.GetId(); now-d.heardAt < HeartbeatTimeout {
 			stalled[id] = stalled[id] || d.heard.GetStalled()
+			vitals[id] = cmp.Or(d.heard.GetVitals(), vitals[id])
 		}
 	}
 	_, anonymous := stalled[""] // agents of 0.1.0 do not report their server id
 	for _, m := range servers {
 		hangs, linked := stalled[m.ServerId]
-		m.Stalled, m.Unlinked = hangs, !linked && !anonymous
+		m.Stalled, m.Unlinked, m.Vitals = hangs, !linked && !anonymous, vitals[m.ServerId]
 	}
 }

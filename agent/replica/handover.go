@@ -34,8 +34,12 @@ var errNoSuccessor = errors.New("no other voter answers")
 // server blocks every log entry for a second and then fails. So HandOver asks the
 // voters first, and takes one that answers and has caught up.
 func (s *Server) HandOver(ctx context.Context) error {
-	node := s.Node()
-	if node == nil || s.Leader() == nil {
+	return s.handOver(ctx, "this agent is stopping")
+}
+
+func (s *Server) handOver(ctx context.Context, why string) error {
+	node, l := s.Node(), s.leadingNow()
+	if node == nil || l == nil {
 		return nil
 	}
 	var err error
@@ -47,7 +51,7 @@ func (s *Server) HandOver(ctx context.Context) error {
 		if to == nil {
 			return errors.Join(errNoSuccessor, err)
 		}
-		if err = node.Transfer(ctx, to.ID, to.Address); err == nil {
+		if err = l.transfers.to(ctx, *to, why); err == nil {
 			return nil
 		}
 	}
@@ -74,6 +78,12 @@ func (s *Server) successor(ctx context.Context, node *consensus.Node) *consensus
 		if unlinked := s.unlinked(l, links, servers); len(unlinked) < len(servers) {
 			servers = slices.DeleteFunc(servers, func(m consensus.Server) bool { return slices.Contains(unlinked, m) })
 		}
+	}
+	members := s.Members()
+	if fit := slices.DeleteFunc(slices.Clone(servers), func(m consensus.Server) bool {
+		return slices.ContainsFunc(members.Servers, func(r *linkpb.RaftServer) bool { return r.ServerId == string(m.ID) && !fitToLead(members, r) })
+	}); len(fit) > 0 {
+		servers = fit
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

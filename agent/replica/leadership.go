@@ -9,12 +9,13 @@ import (
 	"github.com/raftlock/raftlock/agent/roles"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // leading holds the components that run only while this server is the leader.
 type leading struct {
 	*leader.Leader
+	leadership  *consensus.Leadership
+	transfers   *transfers
 	manager     *roles.Manager
 	stopManager context.CancelFunc
 	server      *Server
@@ -27,18 +28,19 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 		Leadership: l, Clock: s.cfg.Clock, Changes: s.changes, Log: log, Tracer: s.cfg.Tracer,
 	}, state)
 	ctx, cancel := context.WithCancel(context.Background()) // Deposed cancels it
-	work := &leading{Leader: started, stopManager: cancel, server: s}
+	work := &leading{Leader: started, leadership: l, transfers: newTransfers(l, log), stopManager: cancel, server: s}
 	work.manager = roles.NewManager(roles.ManagerConfig{
 		Self: s.cfg.Consensus.ServerID, Leadership: l, Leader: started, ReplaceAfter: s.cfg.ReplaceAfter, Clock: s.cfg.Clock,
 		FirstVoters: s.cfg.FirstVoters(), ReplaceSooner: s.cfg.ReplaceSooner,
-		NameOf: func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Log: log,
+		NameOf: func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Transfer: work.transfers.to, Log: log,
 	})
 	work.manager.Begin(state)
 	s.mu.Lock()
 	s.leading = work
 	s.mu.Unlock()
 	s.deposed.Go(func() { work.manager.Run(ctx) })
-	s.deposed.Go(func() { s.leaveIfUnusable(ctx, l, started) })
+	s.deposed.Go(func() { s.leaveIfUnusable(ctx, work) })
+	s.deposed.Go(func() { s.watchVitals(ctx, work) })
 	log.Info("serving as leader", "term", l.Term())
 	return work
 }
@@ -67,13 +69,4 @@ func (s *Server) leadingNow() *leading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.leading
-}
-
-// Order passes an administrator's request to the roles manager, if this server leads. See roles.Manager.
-func (s *Server) Order(o *linkpb.Order) *linkpb.OrderAnswer {
-	l := s.leadingNow()
-	if l == nil {
-		return &linkpb.OrderAnswer{Detail: s.cfg.Name + " does not lead"}
-	}
-	return l.manager.Order(o)
 }

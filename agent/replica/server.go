@@ -52,6 +52,8 @@ type Config struct {
 	// Open opens the stores, for each start of the server. They are closed after Raft has
 	// ended.
 	Open func() (*hraft.Stores, error)
+	// Space measures the disk of the stores.
+	Space func() (s hraft.Space, ok bool)
 	// Transport returns the transport for the Raft messages of the given server, for each
 	// start. It must refuse messages that are meant for another server.
 	Transport func(raft.ServerID) raft.Transport
@@ -138,6 +140,9 @@ func (s *Server) start(clusterID string, added bool, record func() error) error 
 	cfg.ClusterID, cfg.Added, cfg.Led, cfg.Outgrown = clusterID, added, record != nil, s.outgrown
 	cfg.Transport, cfg.Logs, cfg.Stable, cfg.Snapshots = s.cfg.Transport(cfg.ServerID), stores.Logs, stores.Stable, stores.Snapshots
 	cfg.Asker, cfg.Lead, cfg.LeaderApplied, cfg.Changes = s, s.lead, s.cfg.Link.LeaderApplied, s.changes
+	if space, ok := s.cfg.Space(); ok {
+		cfg.SnapshotBytes = min(cfg.SnapshotBytes, space.SnapshotBytes())
+	}
 	node, err := consensus.Open(cfg)
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", errors.Join(err, stores.Close()))

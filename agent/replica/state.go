@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlock/raftlock/agent/vitals"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
@@ -107,6 +108,14 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 	if l := s.leadingNow(); l != nil {
 		l.manager.Describe(out)
 		l.MarkTroubles(out.Servers)
+		for _, m := range out.Servers {
+			m.Slow = vitals.Slow(out.Servers, m)
+			m.Silent = m.Silent && !m.Slow // it answers no heartbeat of Raft while it writes
+		}
+		out.StateBytes = uint64(l.leadership.Node().StateBytes())
+		if most := vitals.StateMax(out.Servers); most != vitals.Unlimited {
+			out.StateMaxBytes = new(uint64(most))
+		}
 	}
 	return out
 }

@@ -61,9 +61,10 @@ func (b *backOff) end() {
 	b.pause, b.until = 0, 0
 }
 
-// leaveIfUnusable steps down if the other agents cannot use this leader. It returns after one
-// attempt, because a second transfer is unsafe (hashicorp/raft#696), or when ctx ends.
-func (s *Server) leaveIfUnusable(ctx context.Context, l *consensus.Leadership, links *leader.Leader) {
+// leaveIfUnusable steps down if the other agents cannot use this leader. It returns when it has
+// done so, or when ctx ends.
+func (s *Server) leaveIfUnusable(ctx context.Context, work *leading) {
+	l, links := work.leadership, work.Leader
 	log := s.cfg.Consensus.Log.With("term", l.Term(), "address", s.cfg.Consensus.Address)
 	for wait := linkWithin; sleep(ctx, wait); {
 		wait = useCheckEvery
@@ -76,7 +77,7 @@ func (s *Server) leaveIfUnusable(ctx context.Context, l *consensus.Leadership, l
 			if to := s.betterLeader(ctx, l, others, unlinked); to != nil {
 				log.Warn("most voters cannot connect to this leader: handing over", "to", to.Address)
 				s.backOff.begin(s.cfg.Clock())
-				if err := l.Node().Transfer(ctx, to.ID, to.Address); err != nil && ctx.Err() == nil {
+				if err := work.transfers.to(ctx, *to, "most voters cannot connect to this host"); err != nil && ctx.Err() == nil {
 					l.Resign()
 				}
 				return

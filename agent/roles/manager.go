@@ -58,7 +58,9 @@ type ManagerConfig struct {
 	// Alone returns how long this server's agent has been the only live agent with its name, or 0 if
 	// two hosts share the name.
 	Alone func(name, server string) time.Duration
-	Log   *slog.Logger
+	// Transfer makes another voter the leader.
+	Transfer func(ctx context.Context, to consensus.Server, why string) error
+	Log      *slog.Logger
 }
 
 // Manager applies the membership changes that Next chooses, one at a time. It lives for one term
@@ -219,9 +221,8 @@ func (mgr *Manager) carryOut(ctx context.Context, servers []consensus.Server, st
 	log := mgr.cfg.Log.With("change", step.Kind.String(), key.Agent, step.Server.Name, key.Node, step.Server.ID, key.Reason, step.Why)
 	id := consensus.ServerID(step.Server.ID)
 	if step.Kind == HandOver {
-		mgr.handedOver = true // a second transfer could block all commits (hashicorp/raft#696)
-		log.Info("changing Raft membership")
-		return mgr.cfg.Leadership.Node().Transfer(ctx, id, step.Server.Configured)
+		mgr.handedOver = true // each attempt holds up commits
+		return mgr.cfg.Transfer(ctx, consensus.Server{ID: id, Address: step.Server.Configured}, step.Why)
 	}
 	c, err := mgr.cfg.Leadership.Configuration(ctx)
 	if err != nil || !slices.Equal(c.Servers, servers) {

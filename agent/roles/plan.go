@@ -134,7 +134,7 @@ func (s Situation) handOver() (Step, bool) {
 		return Step{}, false
 	}
 	if s.HandedOver {
-		return Step{}, false // a second transfer could block all commits (hashicorp/raft#696)
+		return Step{}, false // each attempt holds up commits
 	}
 	next := slices.IndexFunc(voters, Server.fit)
 	if next < 0 {

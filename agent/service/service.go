@@ -56,10 +56,8 @@ type Agent interface {
 	// Reach reports whether a leader is reachable. LeaderLink identifies that leader.
 	Reach() api.Reason
 	LeaderLink() (serverID, address string, term uint64, linked bool)
-	// Behind returns how many log entries this voter lacks.
-	Behind() uint64
-	// Starting explains why the agent is not ready yet. It is empty once the agent has been ready.
-	Starting() string
+	// OwnStatus returns the part of the status that the agent knows without asking another.
+	OwnStatus() *api.StatusResponse
 	// Members returns the Raft configuration, and what the leader at this address is going to
 	// change. If that leader does not answer, it returns what this agent itself knows.
 	Members(ctx context.Context, leader string) *linkpb.MembersAnswer

@@ -15,14 +15,15 @@ import (
 // standIn is an agent that has no link to a leader, and no replica.
 type standIn struct{ cluster string }
 
-func (*standIn) Name() string                                          { return "a" }
-func (*standIn) ServerID() string                                      { return "1" }
-func (s *standIn) ClusterID() string                                   { return s.cluster }
-func (*standIn) Doing() string                                         { return "" }
-func (*standIn) Reach() api.Reason                                     { return api.Reason_REASON_NO_LEADER }
-func (*standIn) LeaderLink() (string, string, uint64, bool)            { return "", "", 0, false }
-func (*standIn) Behind() uint64                                        { return 0 }
-func (*standIn) Starting() string                                      { return "" }
+func (*standIn) Name() string                               { return "a" }
+func (*standIn) ServerID() string                           { return "1" }
+func (s *standIn) ClusterID() string                        { return s.cluster }
+func (*standIn) Doing() string                              { return "" }
+func (*standIn) Reach() api.Reason                          { return api.Reason_REASON_NO_LEADER }
+func (*standIn) LeaderLink() (string, string, uint64, bool) { return "", "", 0, false }
+func (s *standIn) OwnStatus() *api.StatusResponse {
+	return &api.StatusResponse{Agent: s.Name(), ServerId: s.ServerID(), ClusterId: s.ClusterID(), Reach: s.Reach()}
+}
 func (*standIn) Members(context.Context, string) *linkpb.MembersAnswer { return nil }
 func (*standIn) Order(context.Context, *linkpb.Order) (*linkpb.OrderAnswer, error) {
 	return nil, plain.ErrNotSent

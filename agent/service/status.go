@@ -30,12 +30,8 @@ type Seen struct {
 // within about two seconds, even if the agent is busy with other requests, because
 // health probes use it. It is never refused because of a limit.
 func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResponse, error) {
-	out := &api.StatusResponse{
-		Agent: s.a.Name(), Version: s.cfg.Version, Doing: s.a.Doing(),
-		ServerId: s.a.ServerID(), ClusterId: s.a.ClusterID(), Reach: s.a.Reach(), Behind: s.a.Behind(), Starting: s.a.Starting(),
-		KernelLimits: s.cfg.KernelLimits,
-	}
-	_, out.Draining = s.a.Sessions().Draining()
+	out := s.a.OwnStatus()
+	out.Version, out.Doing, out.KernelLimits = s.cfg.Version, s.a.Doing(), s.cfg.KernelLimits
 	sessions, holds, waits := s.a.Sessions().Count()
 	out.Sessions, out.Holds, out.Waits = uint64(sessions), uint64(holds), uint64(waits)
 
@@ -49,6 +45,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	out.QuorumSize = quorum(c.members.GetServers())
 	out.Outlook, out.VotersWanted = c.members.GetOutlook(), c.members.GetVoters()
 	out.ClusterVersion, out.ClusterVersionPossible = c.members.GetVersion(), c.members.GetVersionPossible()
+	out.StateBytes, out.StateMaxBytes = c.members.StateBytes, c.members.StateMaxBytes
 	seen := s.cfg.Seen()
 	out.Nodes = nodes(seen, c.members, out.ClusterId, out.LeaderId)
 	if s.cfg.Security != nil {
@@ -177,6 +174,7 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		case len(members.GetServers()) == 0 && !a.Forwarder:
 			n.Role = api.Node_ROLE_UNSPECIFIED // the Raft configuration is unknown
 		}
+		addVitals(n, raft[a.ServerID])
 		delete(raft, a.ServerID)
 		out = append(out, n)
 	}
@@ -194,6 +192,12 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ServerId, b.ServerId))
 	})
 	return out
+}
+
+func addVitals(n *api.Node, m *linkpb.RaftServer) {
+	if v := m.GetVitals(); v != nil {
+		n.DiskDelayNanos, n.CpuDelayNanos, n.Slow, n.StateMaxBytes = v.DiskDelayNanos, v.CpuDelayNanos, m.Slow, v.StateMaxBytes
+	}
 }
 
 // restarting returns the id of the Raft member with an agent's name and address, or "". A restarted

@@ -9,7 +9,7 @@ import (
 // limitTexts has a message for each limit, with its value and advice. The state machine's own
 // messages are terser.
 var limitTexts = map[command.Limit]string{
-	command.Limit_LIMIT_SESSIONS: userFull,
+	command.Limit_LIMIT_SESSIONS:       userFull,
 	command.Limit_LIMIT_PLAIN_SESSIONS: userFull,
 	command.Limit_LIMIT_PLAIN_WAITS: fmt.Sprintf(
 		"%d requests of this owner wait for the lock already, which is the limit: use another owner name for each process", command.PlainRequestsMax),

@@ -55,11 +55,11 @@ func newAdmin(g *global) *cobra.Command {
 			}
 			return exit(runner.ExitUsage, fmt.Errorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), didYouMean(meant)))
 		},
-		SuggestFor: []string{"force-release", "forget-founder", "break", "steal", "drain", "voters", "remove", "finish-upgrade", "recover", "follow", "disown", "may"},
+		SuggestFor: []string{"force-release", "forget-founder", "break", "steal", "drain", "voters", "remove", "transfer-leader", "finish-upgrade", "recover", "follow", "disown", "may"},
 		RunE:       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	a.addFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newForceRelease(g, a), newMay(g, a), newDrain(a), newVoters(a), newRemove(a), newFinishUpgrade(a), newForgetFounder(a),
+	cmd.AddCommand(newForceRelease(g, a), newMay(g, a), newDrain(a), newVoters(a), newRemove(a), newTransferLeader(a), newFinishUpgrade(a), newForgetFounder(a),
 		newRecover(a), newFollow(a), newDisown(a))
 	return cmd
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/internal/runner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -32,8 +33,8 @@ func newStatus(g *global) *cobra.Command {
 changes and kernel limitations. Dead agents are only counted, except voters and standbys:
 raftlock members and --json list them.
 
-Exit status: 0 healthy; 1 degraded (a voter is missing or catching up) or not granting
-locks; 2 no agent answers, or permission denied.
+Exit status: 0 healthy; 1 degraded (a voter is missing, catching up, slow or short of disk space)
+or not granting locks; 2 no agent answers, or permission denied.
 
 In a liveness probe use --want alive, or one missing voter restarts all the others.`,
 		SuggestFor: []string{"health", "cluster"},
@@ -60,7 +61,7 @@ In a liveness probe use --want alive, or one missing voter restarts all the othe
 				}
 				return exit(exitUnknown, cannot.err)
 			}
-			v := assessHealth(s)
+			v := summarize(s)
 			v.code = v.exitStatus(want, s)
 			return report(cmd.OutOrStdout(), s, v, g.json)
 		},
@@ -89,16 +90,16 @@ func agentAnswered(err error) bool {
 }
 
 // exitStatus returns the exit status for a value of --want.
-func (v health) exitStatus(want string, s raftlock.Status) int {
+func (v summary) exitStatus(want string, s raftlock.Status) int {
 	switch {
-	case want == wantAlive, want == wantServing && s.HasQuorum && s.Reach == "OK" && s.Behind == 0 && !s.Draining && s.Starting == "":
+	case want == wantAlive, want == wantServing && s.Conditions.Ready():
 		return 0
 	}
 	return v.code
 }
 
-// health is the cluster's health as one agent sees it.
-type health struct {
+// summary puts the verdict of package health into words.
+type summary struct {
 	code   int
 	text   string
 	voters int
@@ -108,8 +109,8 @@ type health struct {
 	role   string   // of the local agent
 }
 
-func assessHealth(s raftlock.Status) health {
-	v := health{}
+func summarize(s raftlock.Status) summary {
+	v := summary{}
 	for _, n := range s.Nodes {
 		if n.Name == s.Agent && (s.ServerID == "" || n.ServerID == "" || n.ServerID == s.ServerID) {
 			v.role = n.Role
@@ -128,35 +129,53 @@ func assessHealth(s raftlock.Status) health {
 	if len(v.gone) > 0 {
 		missing = " (missing: " + strings.Join(v.gone, ", ") + ")"
 	}
-	switch {
-	case s.ClusterID == "":
-		v.code, v.text = exitDegraded, "no: "+cmp.Or(s.Doing, "this agent belongs to no cluster yet")
-	case s.Doing != "" && s.Reach == "NO_QUORUM":
-		v.code, v.text = exitDegraded, "no: no quorum"+missing+"; "+s.Doing
-	case s.Doing != "":
-		v.code, v.text = exitDegraded, "no: "+s.Doing
-	case s.Reach == "NO_QUORUM":
-		v.code, v.text = exitDegraded, "no: no quorum, bring voters back"+missing+"; holds stay valid to their deadlines"
+	v.code = exitDegraded
+	switch s.Conditions.Worst() {
+	case "":
+		v.code, v.text = 0, "yes"
+	case health.NoCluster:
+		v.text = "no: " + cmp.Or(s.Doing, "this agent belongs to no cluster yet")
+	case health.Problem:
+		if v.text = "no: " + s.Doing; s.Conditions.Has(health.NoQuorum) {
+			v.text = "no: no quorum" + missing + "; " + s.Doing
+		}
+	case health.NoQuorum:
+		v.text = "no: no quorum, bring voters back" + missing + "; holds stay valid to their deadlines"
 		v.lost = len(v.gone) > 0 && slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent })
-	case !s.HasQuorum || s.Reach == "NO_LEADER":
-		v.code, v.text = exitDegraded, "no: no leader at the moment"+missing
-	case s.Draining:
-		v.code, v.text = exitDegraded, "no: this agent is being drained; raftlock admin drain --cancel ends that"
-	case s.Starting != "":
-		v.code, v.text = exitDegraded, "degraded: starting: "+s.Starting
-	case s.Behind > 0:
-		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
-	case v.alive < v.voters:
-		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: %d of %d voters missing: %s", len(v.gone), v.voters, strings.Join(v.gone, ", "))
-	case v.alive < int(s.VotersWanted): // a cluster that is still growing also tolerates too few failures
-		v.code, v.text = exitDegraded, fmt.Sprintf("degraded: only %d of %d voters", v.alive, s.VotersWanted)
-	default:
-		v.text = "yes"
+	case health.NoLeader:
+		v.text = "no: no leader at the moment" + missing
+	case health.Draining:
+		v.text = "no: this agent is being drained; raftlock admin drain --cancel ends that"
+	case health.Full:
+		v.text = "no: the voters' disks are full, so new locks are refused; release locks, or free disk space"
+	case health.Starting:
+		v.text = "degraded: starting: " + s.Starting
+	case health.CatchingUp:
+		v.text = fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
+	case health.VoterMissing:
+		v.text = fmt.Sprintf("degraded: %d of %d voters missing: %s", len(v.gone), v.voters, strings.Join(v.gone, ", "))
+	case health.TooFewVoters:
+		v.text = fmt.Sprintf("degraded: only %d of %d voters", v.alive, s.VotersWanted)
+	case health.SlowVoter:
+		v.text = "degraded: slow disk or CPU on " + votersThat(s, func(n raftlock.Node) bool { return n.Slow })
+	case health.LowOnSpace:
+		v.text = "degraded: little disk space on " + votersThat(s, func(n raftlock.Node) bool { return n.LowOnSpace })
 	}
 	return v
 }
 
-func report(w io.Writer, s raftlock.Status, v health, asJSON bool) error {
+// votersThat names the voters for which is returns true.
+func votersThat(s raftlock.Status, is func(raftlock.Node) bool) string {
+	var names []string
+	for _, n := range s.Nodes {
+		if n.Role == "voter" && is(n) {
+			names = append(names, n.Name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+func report(w io.Writer, s raftlock.Status, v summary, asJSON bool) error {
 	if asJSON {
 		if err := printJSON(w, s); err != nil {
 			return err
@@ -187,7 +206,7 @@ func leaderText(s raftlock.Status) string {
 }
 
 // quorumText says how many voters there are, and how many more may fail.
-func quorumText(s raftlock.Status, v health) string {
+func quorumText(s raftlock.Status, v summary) string {
 	if s.QuorumSize == 0 {
 		return "not known"
 	}
@@ -208,7 +227,7 @@ func counted[N int | uint64](n N, one, many string) string {
 
 // changes returns the lines about an unfinished upgrade, the leader's planned changes and what blocks
 // them, and lost voters. It returns "" for a healthy cluster.
-func changes(s raftlock.Status, v health) string {
+func changes(s raftlock.Status, v summary) string {
 	var b strings.Builder
 	if others := otherVersions(s); len(others) > 0 {
 		fmt.Fprintf(&b, "upgrade:  %s: %s\n", upgradeState(s), plain(strings.Join(others, ", ")))

@@ -80,7 +80,7 @@ func (o *overview) frame(now time.Time, width, height int) frame {
 
 // cluster renders the top of the frame: health, leader, quorum and agents.
 func (o *overview) cluster(now time.Time, width int) frame {
-	s, v := o.status, assessHealth(o.status)
+	s, v := o.status, summarize(o.status)
 	top := "RaftLock at agent " + plain(s.Agent) + ", " + now.Format(time.TimeOnly)
 	if width > 0 {
 		top += "  (q quits)"

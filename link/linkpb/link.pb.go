@@ -251,7 +251,7 @@ func (x LockChange_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LockChange_What.Descriptor instead.
 func (LockChange_What) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{16, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17, 0}
 }
 
 type Proposed_Outcome int32
@@ -306,7 +306,7 @@ func (x Proposed_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Proposed_Outcome.Descriptor instead.
 func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22, 0}
 }
 
 // The status of a list, as far as the answering agent knows for certain.
@@ -363,7 +363,7 @@ func (x FoundingAnswer_Standing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundingAnswer_Standing.Descriptor instead.
 func (FoundingAnswer_Standing) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53, 0}
 }
 
 type SnapshotRequest struct {
@@ -966,7 +966,9 @@ type Beat struct {
 	// A write to the agent's disk hangs.
 	Stalled bool `protobuf:"varint,7,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	// The agent has not been ready since its start. The answer says what it waits for.
-	Starting      bool `protobuf:"varint,8,opt,name=starting,proto3" json:"starting,omitempty"`
+	Starting bool `protobuf:"varint,8,opt,name=starting,proto3" json:"starting,omitempty"`
+	// Only Raft members report this, from release 0.4.0 on.
+	Vitals        *Vitals `protobuf:"bytes,9,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1057,6 +1059,77 @@ func (x *Beat) GetStarting() bool {
 	return false
 }
 
+func (x *Beat) GetVitals() *Vitals {
+	if x != nil {
+		return x.Vitals
+	}
+	return nil
+}
+
+// Vitals says whether a Raft member's host is fit for its work.
+type Vitals struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How long a small durable write takes, and how long the process waits for a CPU. Both are medians
+	// of the last 10 s.
+	DiskDelayNanos uint64 `protobuf:"varint,1,opt,name=disk_delay_nanos,json=diskDelayNanos,proto3" json:"disk_delay_nanos,omitempty"`
+	CpuDelayNanos  uint64 `protobuf:"varint,2,opt,name=cpu_delay_nanos,json=cpuDelayNanos,proto3" json:"cpu_delay_nanos,omitempty"`
+	// The size of the largest state for which the disk has room. Unset: unknown.
+	StateMaxBytes *uint64 `protobuf:"varint,3,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Vitals) Reset() {
+	*x = Vitals{}
+	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Vitals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Vitals) ProtoMessage() {}
+
+func (x *Vitals) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
+func (*Vitals) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Vitals) GetDiskDelayNanos() uint64 {
+	if x != nil {
+		return x.DiskDelayNanos
+	}
+	return 0
+}
+
+func (x *Vitals) GetCpuDelayNanos() uint64 {
+	if x != nil {
+		return x.CpuDelayNanos
+	}
+	return 0
+}
+
+func (x *Vitals) GetStateMaxBytes() uint64 {
+	if x != nil && x.StateMaxBytes != nil {
+		return *x.StateMaxBytes
+	}
+	return 0
+}
+
 type Propose struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unique on this link; the answer names it.
@@ -1075,7 +1148,7 @@ type Propose struct {
 
 func (x *Propose) Reset() {
 	*x = Propose{}
-	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	mi := &file_link_linkpb_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1160,7 @@ func (x *Propose) String() string {
 func (*Propose) ProtoMessage() {}
 
 func (x *Propose) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	mi := &file_link_linkpb_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1173,7 @@ func (x *Propose) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Propose.ProtoReflect.Descriptor instead.
 func (*Propose) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{9}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Propose) GetId() uint64 {
@@ -1149,7 +1222,7 @@ type Trace struct {
 
 func (x *Trace) Reset() {
 	*x = Trace{}
-	mi := &file_link_linkpb_link_proto_msgTypes[10]
+	mi := &file_link_linkpb_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1234,7 @@ func (x *Trace) String() string {
 func (*Trace) ProtoMessage() {}
 
 func (x *Trace) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[10]
+	mi := &file_link_linkpb_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1247,7 @@ func (x *Trace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trace.ProtoReflect.Descriptor instead.
 func (*Trace) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{10}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Trace) GetTraceparent() string {
@@ -1213,7 +1286,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_link_linkpb_link_proto_msgTypes[11]
+	mi := &file_link_linkpb_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1298,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[11]
+	mi := &file_link_linkpb_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1311,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{11}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Query) GetId() uint64 {
@@ -1351,7 +1424,7 @@ type GetLock struct {
 
 func (x *GetLock) Reset() {
 	*x = GetLock{}
-	mi := &file_link_linkpb_link_proto_msgTypes[12]
+	mi := &file_link_linkpb_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1436,7 @@ func (x *GetLock) String() string {
 func (*GetLock) ProtoMessage() {}
 
 func (x *GetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[12]
+	mi := &file_link_linkpb_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1449,7 @@ func (x *GetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLock.ProtoReflect.Descriptor instead.
 func (*GetLock) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{12}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetLock) GetLock() string {
@@ -1405,7 +1478,7 @@ type WatchLocks struct {
 
 func (x *WatchLocks) Reset() {
 	*x = WatchLocks{}
-	mi := &file_link_linkpb_link_proto_msgTypes[13]
+	mi := &file_link_linkpb_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1490,7 @@ func (x *WatchLocks) String() string {
 func (*WatchLocks) ProtoMessage() {}
 
 func (x *WatchLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[13]
+	mi := &file_link_linkpb_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1503,7 @@ func (x *WatchLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLocks.ProtoReflect.Descriptor instead.
 func (*WatchLocks) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{13}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchLocks) GetAfter() *Position {
@@ -1452,7 +1525,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	mi := &file_link_linkpb_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1464,7 +1537,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	mi := &file_link_linkpb_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1477,7 +1550,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{14}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -1510,7 +1583,7 @@ type LockChanges struct {
 
 func (x *LockChanges) Reset() {
 	*x = LockChanges{}
-	mi := &file_link_linkpb_link_proto_msgTypes[15]
+	mi := &file_link_linkpb_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1595,7 @@ func (x *LockChanges) String() string {
 func (*LockChanges) ProtoMessage() {}
 
 func (x *LockChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[15]
+	mi := &file_link_linkpb_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1608,7 @@ func (x *LockChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockChanges.ProtoReflect.Descriptor instead.
 func (*LockChanges) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{15}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LockChanges) GetChanges() []*LockChange {
@@ -1582,7 +1655,7 @@ type LockChange struct {
 
 func (x *LockChange) Reset() {
 	*x = LockChange{}
-	mi := &file_link_linkpb_link_proto_msgTypes[16]
+	mi := &file_link_linkpb_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1667,7 @@ func (x *LockChange) String() string {
 func (*LockChange) ProtoMessage() {}
 
 func (x *LockChange) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[16]
+	mi := &file_link_linkpb_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1680,7 @@ func (x *LockChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockChange.ProtoReflect.Descriptor instead.
 func (*LockChange) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{16}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LockChange) GetPosition() *Position {
@@ -1671,7 +1744,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_link_linkpb_link_proto_msgTypes[17]
+	mi := &file_link_linkpb_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1756,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[17]
+	mi := &file_link_linkpb_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1769,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -1770,7 +1843,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_link_linkpb_link_proto_msgTypes[18]
+	mi := &file_link_linkpb_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1855,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[18]
+	mi := &file_link_linkpb_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1868,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{18}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListSessions) GetAgent() string {
@@ -1841,7 +1914,7 @@ type Down struct {
 
 func (x *Down) Reset() {
 	*x = Down{}
-	mi := &file_link_linkpb_link_proto_msgTypes[19]
+	mi := &file_link_linkpb_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +1926,7 @@ func (x *Down) String() string {
 func (*Down) ProtoMessage() {}
 
 func (x *Down) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[19]
+	mi := &file_link_linkpb_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +1939,7 @@ func (x *Down) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Down.ProtoReflect.Descriptor instead.
 func (*Down) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{19}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Down) GetFrame() isDown_Frame {
@@ -1961,7 +2034,7 @@ type BeatAnswer struct {
 
 func (x *BeatAnswer) Reset() {
 	*x = BeatAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[20]
+	mi := &file_link_linkpb_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2046,7 @@ func (x *BeatAnswer) String() string {
 func (*BeatAnswer) ProtoMessage() {}
 
 func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[20]
+	mi := &file_link_linkpb_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2059,7 @@ func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatAnswer.ProtoReflect.Descriptor instead.
 func (*BeatAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{20}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BeatAnswer) GetNumber() uint64 {
@@ -2044,7 +2117,7 @@ type Proposed struct {
 
 func (x *Proposed) Reset() {
 	*x = Proposed{}
-	mi := &file_link_linkpb_link_proto_msgTypes[21]
+	mi := &file_link_linkpb_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2129,7 @@ func (x *Proposed) String() string {
 func (*Proposed) ProtoMessage() {}
 
 func (x *Proposed) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[21]
+	mi := &file_link_linkpb_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2142,7 @@ func (x *Proposed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proposed.ProtoReflect.Descriptor instead.
 func (*Proposed) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Proposed) GetId() uint64 {
@@ -2141,7 +2214,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_link_linkpb_link_proto_msgTypes[22]
+	mi := &file_link_linkpb_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2153,7 +2226,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[22]
+	mi := &file_link_linkpb_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2166,7 +2239,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Notice) GetSession() []byte {
@@ -2298,7 +2371,7 @@ type QueryAnswer struct {
 
 func (x *QueryAnswer) Reset() {
 	*x = QueryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[23]
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2383,7 @@ func (x *QueryAnswer) String() string {
 func (*QueryAnswer) ProtoMessage() {}
 
 func (x *QueryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[23]
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2396,7 @@ func (x *QueryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryAnswer.ProtoReflect.Descriptor instead.
 func (*QueryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{23}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *QueryAnswer) GetId() uint64 {
@@ -2416,7 +2489,7 @@ type LockCounts struct {
 
 func (x *LockCounts) Reset() {
 	*x = LockCounts{}
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2501,7 @@ func (x *LockCounts) String() string {
 func (*LockCounts) ProtoMessage() {}
 
 func (x *LockCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2514,7 @@ func (x *LockCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockCounts.ProtoReflect.Descriptor instead.
 func (*LockCounts) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LockCounts) GetLocks() uint64 {
@@ -2485,7 +2558,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2570,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2583,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SessionInfo) GetSession() []byte {
@@ -2573,7 +2646,7 @@ type LockInfo struct {
 
 func (x *LockInfo) Reset() {
 	*x = LockInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +2658,7 @@ func (x *LockInfo) String() string {
 func (*LockInfo) ProtoMessage() {}
 
 func (x *LockInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +2671,7 @@ func (x *LockInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
 func (*LockInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LockInfo) GetLock() string {
@@ -2705,7 +2778,7 @@ type LockHolder struct {
 
 func (x *LockHolder) Reset() {
 	*x = LockHolder{}
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2790,7 @@ func (x *LockHolder) String() string {
 func (*LockHolder) ProtoMessage() {}
 
 func (x *LockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2803,7 @@ func (x *LockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockHolder.ProtoReflect.Descriptor instead.
 func (*LockHolder) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LockHolder) GetHolder() *command.Holder {
@@ -2800,7 +2873,7 @@ type LockWaiter struct {
 
 func (x *LockWaiter) Reset() {
 	*x = LockWaiter{}
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2885,7 @@ func (x *LockWaiter) String() string {
 func (*LockWaiter) ProtoMessage() {}
 
 func (x *LockWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2898,7 @@ func (x *LockWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockWaiter.ProtoReflect.Descriptor instead.
 func (*LockWaiter) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LockWaiter) GetWaiter() *command.Holder {
@@ -2889,7 +2962,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2974,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2987,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Question) GetFrom() string {
@@ -3033,6 +3106,7 @@ type Order struct {
 	//
 	//	*Order_Remove
 	//	*Order_FinishUpgrade
+	//	*Order_Transfer
 	Order         isOrder_Order `protobuf_oneof:"order"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3040,7 +3114,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3052,7 +3126,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3065,7 +3139,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Order) GetOrder() isOrder_Order {
@@ -3093,6 +3167,15 @@ func (x *Order) GetFinishUpgrade() bool {
 	return false
 }
 
+func (x *Order) GetTransfer() *Transfer {
+	if x != nil {
+		if x, ok := x.Order.(*Order_Transfer); ok {
+			return x.Transfer
+		}
+	}
+	return nil
+}
+
 type isOrder_Order interface {
 	isOrder_Order()
 }
@@ -3108,9 +3191,70 @@ type Order_FinishUpgrade struct {
 	FinishUpgrade bool `protobuf:"varint,2,opt,name=finish_upgrade,json=finishUpgrade,proto3,oneof"`
 }
 
+type Order_Transfer struct {
+	Transfer *Transfer `protobuf:"bytes,3,opt,name=transfer,proto3,oneof"`
+}
+
 func (*Order_Remove) isOrder_Order() {}
 
 func (*Order_FinishUpgrade) isOrder_Order() {}
+
+func (*Order_Transfer) isOrder_Order() {}
+
+// Transfer makes another voter the leader. It is answered when that has succeeded or failed.
+type Transfer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The voter's server id. If it is empty, the leader chooses.
+	To string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
+	// The leadership that has to end. The leader of another term does nothing.
+	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transfer) Reset() {
+	*x = Transfer{}
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transfer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transfer) ProtoMessage() {}
+
+func (x *Transfer) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
+func (*Transfer) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Transfer) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *Transfer) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
 
 type OrderAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3123,7 +3267,7 @@ type OrderAnswer struct {
 
 func (x *OrderAnswer) Reset() {
 	*x = OrderAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3135,7 +3279,7 @@ func (x *OrderAnswer) String() string {
 func (*OrderAnswer) ProtoMessage() {}
 
 func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3148,7 +3292,7 @@ func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderAnswer.ProtoReflect.Descriptor instead.
 func (*OrderAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *OrderAnswer) GetOk() bool {
@@ -3180,7 +3324,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3192,7 +3336,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3205,7 +3349,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Recovery) GetRecovery() isRecovery_Recovery {
@@ -3258,7 +3402,7 @@ type Survey struct {
 
 func (x *Survey) Reset() {
 	*x = Survey{}
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3270,7 +3414,7 @@ func (x *Survey) String() string {
 func (*Survey) ProtoMessage() {}
 
 func (x *Survey) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3283,7 +3427,7 @@ func (x *Survey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survey.ProtoReflect.Descriptor instead.
 func (*Survey) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
 }
 
 // Follow tells an agent to leave the lost cluster, and to belong to the one that was made
@@ -3300,7 +3444,7 @@ type Follow struct {
 
 func (x *Follow) Reset() {
 	*x = Follow{}
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3456,7 @@ func (x *Follow) String() string {
 func (*Follow) ProtoMessage() {}
 
 func (x *Follow) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3469,7 @@ func (x *Follow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Follow.ProtoReflect.Descriptor instead.
 func (*Follow) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Follow) GetParent() string {
@@ -3381,7 +3525,7 @@ type RecoveryAnswer struct {
 
 func (x *RecoveryAnswer) Reset() {
 	*x = RecoveryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3393,7 +3537,7 @@ func (x *RecoveryAnswer) String() string {
 func (*RecoveryAnswer) ProtoMessage() {}
 
 func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3406,7 +3550,7 @@ func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryAnswer.ProtoReflect.Descriptor instead.
 func (*RecoveryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RecoveryAnswer) GetOk() bool {
@@ -3498,7 +3642,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3654,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3667,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Term) GetElection() bool {
@@ -3566,7 +3710,7 @@ type Twin struct {
 
 func (x *Twin) Reset() {
 	*x = Twin{}
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3578,7 +3722,7 @@ func (x *Twin) String() string {
 func (*Twin) ProtoMessage() {}
 
 func (x *Twin) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3591,7 +3735,7 @@ func (x *Twin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Twin.ProtoReflect.Descriptor instead.
 func (*Twin) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Twin) GetServerId() string {
@@ -3624,7 +3768,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3636,7 +3780,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3649,7 +3793,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
 }
 
 type MembersAnswer struct {
@@ -3663,14 +3807,18 @@ type MembersAnswer struct {
 	// The target number of voters.
 	Voters uint32 `protobuf:"varint,5,opt,name=voters,proto3" json:"voters,omitempty"`
 	// The agents that have a link to the answering leader and are not Raft members.
-	Others        []*RaftServer `protobuf:"bytes,6,rep,name=others,proto3" json:"others,omitempty"`
+	Others []*RaftServer `protobuf:"bytes,6,rep,name=others,proto3" json:"others,omitempty"`
+	// The size of the state, and the size from which the answering leader refuses what adds to it.
+	// Unset: it knows no limit.
+	StateBytes    uint64  `protobuf:"varint,14,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
+	StateMaxBytes *uint64 `protobuf:"varint,15,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MembersAnswer) Reset() {
 	*x = MembersAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3830,7 @@ func (x *MembersAnswer) String() string {
 func (*MembersAnswer) ProtoMessage() {}
 
 func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3843,7 @@ func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersAnswer.ProtoReflect.Descriptor instead.
 func (*MembersAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MembersAnswer) GetServers() []*RaftServer {
@@ -3740,6 +3888,20 @@ func (x *MembersAnswer) GetOthers() []*RaftServer {
 	return nil
 }
 
+func (x *MembersAnswer) GetStateBytes() uint64 {
+	if x != nil {
+		return x.StateBytes
+	}
+	return 0
+}
+
+func (x *MembersAnswer) GetStateMaxBytes() uint64 {
+	if x != nil && x.StateMaxBytes != nil {
+		return *x.StateMaxBytes
+	}
+	return 0
+}
+
 type RaftServer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	ServerId string                 `protobuf:"bytes,1,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
@@ -3763,14 +3925,17 @@ type RaftServer struct {
 	// Its agent has told the answering leader that a write to its disk hangs.
 	Stalled bool `protobuf:"varint,11,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	// The answering leader gets no heartbeats from its agent.
-	Unlinked      bool `protobuf:"varint,12,opt,name=unlinked,proto3" json:"unlinked,omitempty"`
+	Unlinked bool `protobuf:"varint,12,opt,name=unlinked,proto3" json:"unlinked,omitempty"`
+	// What its agent has last told the answering leader, and whether that leader finds it slow.
+	Vitals        *Vitals `protobuf:"bytes,13,opt,name=vitals,proto3" json:"vitals,omitempty"`
+	Slow          bool    `protobuf:"varint,14,opt,name=slow,proto3" json:"slow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3947,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3960,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RaftServer) GetServerId() string {
@@ -3882,6 +4047,20 @@ func (x *RaftServer) GetUnlinked() bool {
 	return false
 }
 
+func (x *RaftServer) GetVitals() *Vitals {
+	if x != nil {
+		return x.Vitals
+	}
+	return nil
+}
+
+func (x *RaftServer) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
 type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Who answers. The caller must check that this is the server that it meant to ask.
@@ -3905,7 +4084,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3917,7 +4096,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3930,7 +4109,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Answer) GetClusterId() string {
@@ -4093,7 +4272,7 @@ type TermAnswer struct {
 
 func (x *TermAnswer) Reset() {
 	*x = TermAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4284,7 @@ func (x *TermAnswer) String() string {
 func (*TermAnswer) ProtoMessage() {}
 
 func (x *TermAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4297,7 @@ func (x *TermAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermAnswer.ProtoReflect.Descriptor instead.
 func (*TermAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TermAnswer) GetTerm() uint64 {
@@ -4210,7 +4389,7 @@ type LogEnd struct {
 
 func (x *LogEnd) Reset() {
 	*x = LogEnd{}
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4401,7 @@ func (x *LogEnd) String() string {
 func (*LogEnd) ProtoMessage() {}
 
 func (x *LogEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4414,7 @@ func (x *LogEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEnd.ProtoReflect.Descriptor instead.
 func (*LogEnd) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LogEnd) GetTerm() uint64 {
@@ -4268,7 +4447,7 @@ type Founding struct {
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4280,7 +4459,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4293,7 +4472,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Founding) GetFounding() isFounding_Founding {
@@ -4380,7 +4559,7 @@ type FoundingList struct {
 
 func (x *FoundingList) Reset() {
 	*x = FoundingList{}
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4392,7 +4571,7 @@ func (x *FoundingList) String() string {
 func (*FoundingList) ProtoMessage() {}
 
 func (x *FoundingList) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4405,7 +4584,7 @@ func (x *FoundingList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingList.ProtoReflect.Descriptor instead.
 func (*FoundingList) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FoundingList) GetClusterId() string {
@@ -4440,7 +4619,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4452,7 +4631,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4465,7 +4644,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FoundingMember) GetName() string {
@@ -4499,7 +4678,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4690,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4703,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Promise) GetList() *FoundingList {
@@ -4545,7 +4724,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4557,7 +4736,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4570,7 +4749,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Abandon) GetClusterId() string {
@@ -4591,7 +4770,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4603,7 +4782,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4616,7 +4795,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Start) GetClusterId() string {
@@ -4639,7 +4818,7 @@ type Inquire struct {
 
 func (x *Inquire) Reset() {
 	*x = Inquire{}
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4651,7 +4830,7 @@ func (x *Inquire) String() string {
 func (*Inquire) ProtoMessage() {}
 
 func (x *Inquire) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4664,7 +4843,7 @@ func (x *Inquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquire.ProtoReflect.Descriptor instead.
 func (*Inquire) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Inquire) GetClusterId() string {
@@ -4699,7 +4878,7 @@ type FoundingAnswer struct {
 
 func (x *FoundingAnswer) Reset() {
 	*x = FoundingAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4890,7 @@ func (x *FoundingAnswer) String() string {
 func (*FoundingAnswer) ProtoMessage() {}
 
 func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4903,7 @@ func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingAnswer.ProtoReflect.Descriptor instead.
 func (*FoundingAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FoundingAnswer) GetOk() bool {
@@ -4822,7 +5001,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04beat\x18\x01 \x01(\v2\x16.raftlock.link.v1.BeatH\x00R\x04beat\x125\n" +
 	"\apropose\x18\x02 \x01(\v2\x19.raftlock.link.v1.ProposeH\x00R\apropose\x12/\n" +
 	"\x05query\x18\x03 \x01(\v2\x17.raftlock.link.v1.QueryH\x00R\x05queryB\a\n" +
-	"\x05frame\"\xdd\x01\n" +
+	"\x05frame\"\x8f\x02\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06except\x18\x02 \x03(\fR\x06except\x12\x18\n" +
@@ -4831,7 +5010,13 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06marked\x18\x05 \x01(\rR\x06marked\x12#\n" +
 	"\rleaving_nanos\x18\x06 \x01(\x04R\fleavingNanos\x12\x18\n" +
 	"\astalled\x18\a \x01(\bR\astalled\x12\x1a\n" +
-	"\bstarting\x18\b \x01(\bR\bstarting\"\xbb\x01\n" +
+	"\bstarting\x18\b \x01(\bR\bstarting\x120\n" +
+	"\x06vitals\x18\t \x01(\v2\x18.raftlock.link.v1.VitalsR\x06vitals\"\x9b\x01\n" +
+	"\x06Vitals\x12(\n" +
+	"\x10disk_delay_nanos\x18\x01 \x01(\x04R\x0ediskDelayNanos\x12&\n" +
+	"\x0fcpu_delay_nanos\x18\x02 \x01(\x04R\rcpuDelayNanos\x12+\n" +
+	"\x0fstate_max_bytes\x18\x03 \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01B\x12\n" +
+	"\x10_state_max_bytes\"\xbb\x01\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -5012,11 +5197,15 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05order\x18\x06 \x01(\v2\x17.raftlock.link.v1.OrderH\x00R\x05order\x128\n" +
 	"\brecovery\x18\a \x01(\v2\x1a.raftlock.link.v1.RecoveryH\x00R\brecoveryB\n" +
 	"\n" +
-	"\bquestion\"S\n" +
+	"\bquestion\"\x8d\x01\n" +
 	"\x05Order\x12\x18\n" +
 	"\x06remove\x18\x01 \x01(\tH\x00R\x06remove\x12'\n" +
-	"\x0efinish_upgrade\x18\x02 \x01(\bH\x00R\rfinishUpgradeB\a\n" +
-	"\x05order\"5\n" +
+	"\x0efinish_upgrade\x18\x02 \x01(\bH\x00R\rfinishUpgrade\x128\n" +
+	"\btransfer\x18\x03 \x01(\v2\x1a.raftlock.link.v1.TransferH\x00R\btransferB\a\n" +
+	"\x05order\".\n" +
+	"\bTransfer\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\tR\x02to\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"5\n" +
 	"\vOrderAnswer\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"~\n" +
@@ -5052,14 +5241,18 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\"\t\n" +
-	"\aMembers\"\xf4\x01\n" +
+	"\aMembers\"\xd6\x02\n" +
 	"\rMembersAnswer\x126\n" +
 	"\aservers\x18\x01 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\aservers\x12\x18\n" +
 	"\aoutlook\x18\x02 \x03(\tR\aoutlook\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\rR\aversion\x12)\n" +
 	"\x10version_possible\x18\x04 \x01(\rR\x0fversionPossible\x12\x16\n" +
 	"\x06voters\x18\x05 \x01(\rR\x06voters\x124\n" +
-	"\x06others\x18\x06 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\x06others\"\xcb\x02\n" +
+	"\x06others\x18\x06 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\x06others\x12\x1f\n" +
+	"\vstate_bytes\x18\x0e \x01(\x04R\n" +
+	"stateBytes\x12+\n" +
+	"\x0fstate_max_bytes\x18\x0f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01B\x12\n" +
+	"\x10_state_max_bytes\"\x91\x03\n" +
 	"\n" +
 	"RaftServer\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x18\n" +
@@ -5074,7 +5267,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x13leaving_since_nanos\x18\n" +
 	" \x01(\x03R\x11leavingSinceNanos\x12\x18\n" +
 	"\astalled\x18\v \x01(\bR\astalled\x12\x1a\n" +
-	"\bunlinked\x18\f \x01(\bR\bunlinked\"\xe3\x03\n" +
+	"\bunlinked\x18\f \x01(\bR\bunlinked\x120\n" +
+	"\x06vitals\x18\r \x01(\v2\x18.raftlock.link.v1.VitalsR\x06vitals\x12\x12\n" +
+	"\x04slow\x18\x0e \x01(\bR\x04slow\"\xe3\x03\n" +
 	"\x06Answer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -5175,7 +5370,7 @@ func file_link_linkpb_link_proto_rawDescGZIP() []byte {
 }
 
 var file_link_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_link_linkpb_link_proto_goTypes = []any{
 	(Membership)(0),              // 0: raftlock.link.v1.Membership
 	(Memory)(0),                  // 1: raftlock.link.v1.Memory
@@ -5192,145 +5387,150 @@ var file_link_linkpb_link_proto_goTypes = []any{
 	(*Welcome)(nil),              // 12: raftlock.link.v1.Welcome
 	(*Up)(nil),                   // 13: raftlock.link.v1.Up
 	(*Beat)(nil),                 // 14: raftlock.link.v1.Beat
-	(*Propose)(nil),              // 15: raftlock.link.v1.Propose
-	(*Trace)(nil),                // 16: raftlock.link.v1.Trace
-	(*Query)(nil),                // 17: raftlock.link.v1.Query
-	(*GetLock)(nil),              // 18: raftlock.link.v1.GetLock
-	(*WatchLocks)(nil),           // 19: raftlock.link.v1.WatchLocks
-	(*Position)(nil),             // 20: raftlock.link.v1.Position
-	(*LockChanges)(nil),          // 21: raftlock.link.v1.LockChanges
-	(*LockChange)(nil),           // 22: raftlock.link.v1.LockChange
-	(*ListLocks)(nil),            // 23: raftlock.link.v1.ListLocks
-	(*ListSessions)(nil),         // 24: raftlock.link.v1.ListSessions
-	(*Down)(nil),                 // 25: raftlock.link.v1.Down
-	(*BeatAnswer)(nil),           // 26: raftlock.link.v1.BeatAnswer
-	(*Proposed)(nil),             // 27: raftlock.link.v1.Proposed
-	(*Notice)(nil),               // 28: raftlock.link.v1.Notice
-	(*QueryAnswer)(nil),          // 29: raftlock.link.v1.QueryAnswer
-	(*LockCounts)(nil),           // 30: raftlock.link.v1.LockCounts
-	(*SessionInfo)(nil),          // 31: raftlock.link.v1.SessionInfo
-	(*LockInfo)(nil),             // 32: raftlock.link.v1.LockInfo
-	(*LockHolder)(nil),           // 33: raftlock.link.v1.LockHolder
-	(*LockWaiter)(nil),           // 34: raftlock.link.v1.LockWaiter
-	(*Question)(nil),             // 35: raftlock.link.v1.Question
-	(*Order)(nil),                // 36: raftlock.link.v1.Order
-	(*OrderAnswer)(nil),          // 37: raftlock.link.v1.OrderAnswer
-	(*Recovery)(nil),             // 38: raftlock.link.v1.Recovery
-	(*Survey)(nil),               // 39: raftlock.link.v1.Survey
-	(*Follow)(nil),               // 40: raftlock.link.v1.Follow
-	(*RecoveryAnswer)(nil),       // 41: raftlock.link.v1.RecoveryAnswer
-	(*Term)(nil),                 // 42: raftlock.link.v1.Term
-	(*Twin)(nil),                 // 43: raftlock.link.v1.Twin
-	(*Members)(nil),              // 44: raftlock.link.v1.Members
-	(*MembersAnswer)(nil),        // 45: raftlock.link.v1.MembersAnswer
-	(*RaftServer)(nil),           // 46: raftlock.link.v1.RaftServer
-	(*Answer)(nil),               // 47: raftlock.link.v1.Answer
-	(*TermAnswer)(nil),           // 48: raftlock.link.v1.TermAnswer
-	(*LogEnd)(nil),               // 49: raftlock.link.v1.LogEnd
-	(*Founding)(nil),             // 50: raftlock.link.v1.Founding
-	(*FoundingList)(nil),         // 51: raftlock.link.v1.FoundingList
-	(*FoundingMember)(nil),       // 52: raftlock.link.v1.FoundingMember
-	(*Promise)(nil),              // 53: raftlock.link.v1.Promise
-	(*Abandon)(nil),              // 54: raftlock.link.v1.Abandon
-	(*Start)(nil),                // 55: raftlock.link.v1.Start
-	(*Inquire)(nil),              // 56: raftlock.link.v1.Inquire
-	(*FoundingAnswer)(nil),       // 57: raftlock.link.v1.FoundingAnswer
-	(*command.Command)(nil),      // 58: raftlock.command.v1.Command
-	(*command.Holder)(nil),       // 59: raftlock.command.v1.Holder
-	(command.Gone)(0),            // 60: raftlock.command.v1.Gone
-	(command.EndReason)(0),       // 61: raftlock.command.v1.EndReason
-	(*command.Pair)(nil),         // 62: raftlock.command.v1.Pair
-	(*command.Result)(nil),       // 63: raftlock.command.v1.Result
-	(*command.Standing)(nil),     // 64: raftlock.command.v1.Standing
-	(*command.Process)(nil),      // 65: raftlock.command.v1.Process
+	(*Vitals)(nil),               // 15: raftlock.link.v1.Vitals
+	(*Propose)(nil),              // 16: raftlock.link.v1.Propose
+	(*Trace)(nil),                // 17: raftlock.link.v1.Trace
+	(*Query)(nil),                // 18: raftlock.link.v1.Query
+	(*GetLock)(nil),              // 19: raftlock.link.v1.GetLock
+	(*WatchLocks)(nil),           // 20: raftlock.link.v1.WatchLocks
+	(*Position)(nil),             // 21: raftlock.link.v1.Position
+	(*LockChanges)(nil),          // 22: raftlock.link.v1.LockChanges
+	(*LockChange)(nil),           // 23: raftlock.link.v1.LockChange
+	(*ListLocks)(nil),            // 24: raftlock.link.v1.ListLocks
+	(*ListSessions)(nil),         // 25: raftlock.link.v1.ListSessions
+	(*Down)(nil),                 // 26: raftlock.link.v1.Down
+	(*BeatAnswer)(nil),           // 27: raftlock.link.v1.BeatAnswer
+	(*Proposed)(nil),             // 28: raftlock.link.v1.Proposed
+	(*Notice)(nil),               // 29: raftlock.link.v1.Notice
+	(*QueryAnswer)(nil),          // 30: raftlock.link.v1.QueryAnswer
+	(*LockCounts)(nil),           // 31: raftlock.link.v1.LockCounts
+	(*SessionInfo)(nil),          // 32: raftlock.link.v1.SessionInfo
+	(*LockInfo)(nil),             // 33: raftlock.link.v1.LockInfo
+	(*LockHolder)(nil),           // 34: raftlock.link.v1.LockHolder
+	(*LockWaiter)(nil),           // 35: raftlock.link.v1.LockWaiter
+	(*Question)(nil),             // 36: raftlock.link.v1.Question
+	(*Order)(nil),                // 37: raftlock.link.v1.Order
+	(*Transfer)(nil),             // 38: raftlock.link.v1.Transfer
+	(*OrderAnswer)(nil),          // 39: raftlock.link.v1.OrderAnswer
+	(*Recovery)(nil),             // 40: raftlock.link.v1.Recovery
+	(*Survey)(nil),               // 41: raftlock.link.v1.Survey
+	(*Follow)(nil),               // 42: raftlock.link.v1.Follow
+	(*RecoveryAnswer)(nil),       // 43: raftlock.link.v1.RecoveryAnswer
+	(*Term)(nil),                 // 44: raftlock.link.v1.Term
+	(*Twin)(nil),                 // 45: raftlock.link.v1.Twin
+	(*Members)(nil),              // 46: raftlock.link.v1.Members
+	(*MembersAnswer)(nil),        // 47: raftlock.link.v1.MembersAnswer
+	(*RaftServer)(nil),           // 48: raftlock.link.v1.RaftServer
+	(*Answer)(nil),               // 49: raftlock.link.v1.Answer
+	(*TermAnswer)(nil),           // 50: raftlock.link.v1.TermAnswer
+	(*LogEnd)(nil),               // 51: raftlock.link.v1.LogEnd
+	(*Founding)(nil),             // 52: raftlock.link.v1.Founding
+	(*FoundingList)(nil),         // 53: raftlock.link.v1.FoundingList
+	(*FoundingMember)(nil),       // 54: raftlock.link.v1.FoundingMember
+	(*Promise)(nil),              // 55: raftlock.link.v1.Promise
+	(*Abandon)(nil),              // 56: raftlock.link.v1.Abandon
+	(*Start)(nil),                // 57: raftlock.link.v1.Start
+	(*Inquire)(nil),              // 58: raftlock.link.v1.Inquire
+	(*FoundingAnswer)(nil),       // 59: raftlock.link.v1.FoundingAnswer
+	(*command.Command)(nil),      // 60: raftlock.command.v1.Command
+	(*command.Holder)(nil),       // 61: raftlock.command.v1.Holder
+	(command.Gone)(0),            // 62: raftlock.command.v1.Gone
+	(command.EndReason)(0),       // 63: raftlock.command.v1.EndReason
+	(*command.Pair)(nil),         // 64: raftlock.command.v1.Pair
+	(*command.Result)(nil),       // 65: raftlock.command.v1.Result
+	(*command.Standing)(nil),     // 66: raftlock.command.v1.Standing
+	(*command.Process)(nil),      // 67: raftlock.command.v1.Process
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
 	10, // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
 	13, // 1: raftlock.link.v1.UpBatch.frames:type_name -> raftlock.link.v1.Up
 	12, // 2: raftlock.link.v1.DownBatch.welcome:type_name -> raftlock.link.v1.Welcome
-	25, // 3: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
+	26, // 3: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
 	11, // 4: raftlock.link.v1.Hello.server:type_name -> raftlock.link.v1.HelloServer
 	2,  // 5: raftlock.link.v1.Welcome.refusal:type_name -> raftlock.link.v1.Welcome.Refusal
 	14, // 6: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
-	15, // 7: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
-	17, // 8: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
-	58, // 9: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
-	16, // 10: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
-	18, // 11: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
-	23, // 12: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
-	24, // 13: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
-	19, // 14: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
-	20, // 15: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
-	22, // 16: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
-	20, // 17: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
-	20, // 18: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
-	3,  // 19: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	59, // 20: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	60, // 21: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	61, // 22: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	62, // 23: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
-	26, // 24: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
-	27, // 25: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
-	28, // 26: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
-	29, // 27: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
-	0,  // 28: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
-	4,  // 29: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	63, // 30: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
-	16, // 31: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	59, // 32: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	64, // 33: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	61, // 34: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
-	32, // 35: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
-	31, // 36: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
-	21, // 37: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
-	30, // 38: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
-	65, // 39: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	59, // 40: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	62, // 41: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
-	33, // 42: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
-	34, // 43: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	59, // 44: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	59, // 45: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
-	42, // 46: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	50, // 47: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
-	44, // 48: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
-	17, // 49: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
-	36, // 50: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
-	38, // 51: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
-	39, // 52: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
-	40, // 53: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
-	48, // 54: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	49, // 55: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	49, // 56: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	43, // 57: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	46, // 58: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	46, // 59: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	48, // 60: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	57, // 61: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	45, // 62: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	29, // 63: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	37, // 64: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	41, // 65: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	1,  // 66: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	49, // 67: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	53, // 68: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	54, // 69: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	55, // 70: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	56, // 71: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	52, // 72: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	51, // 73: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 74: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 75: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	35, // 76: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 77: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	9,  // 78: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	47, // 79: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 80: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	78, // [78:81] is the sub-list for method output_type
-	75, // [75:78] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	16, // 7: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
+	18, // 8: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
+	15, // 9: raftlock.link.v1.Beat.vitals:type_name -> raftlock.link.v1.Vitals
+	60, // 10: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
+	17, // 11: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
+	19, // 12: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
+	24, // 13: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
+	25, // 14: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
+	20, // 15: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
+	21, // 16: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
+	23, // 17: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
+	21, // 18: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
+	21, // 19: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
+	3,  // 20: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
+	61, // 21: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	62, // 22: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	63, // 23: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	64, // 24: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	27, // 25: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
+	28, // 26: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
+	29, // 27: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
+	30, // 28: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
+	0,  // 29: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
+	4,  // 30: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
+	65, // 31: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	17, // 32: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
+	61, // 33: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	66, // 34: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	63, // 35: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	33, // 36: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
+	32, // 37: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
+	22, // 38: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
+	31, // 39: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
+	67, // 40: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	61, // 41: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	64, // 42: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	34, // 43: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
+	35, // 44: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
+	61, // 45: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	61, // 46: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	44, // 47: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
+	52, // 48: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	46, // 49: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
+	18, // 50: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
+	37, // 51: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
+	40, // 52: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
+	38, // 53: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
+	41, // 54: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
+	42, // 55: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
+	50, // 56: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
+	51, // 57: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	51, // 58: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	45, // 59: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	48, // 60: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	48, // 61: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	15, // 62: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	50, // 63: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	59, // 64: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	47, // 65: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	30, // 66: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	39, // 67: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	43, // 68: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	1,  // 69: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	51, // 70: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	55, // 71: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	56, // 72: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	57, // 73: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	58, // 74: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	54, // 75: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	53, // 76: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	5,  // 77: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	8,  // 78: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	36, // 79: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	6,  // 80: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	9,  // 81: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	49, // 82: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	7,  // 83: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	81, // [81:84] is the sub-list for method output_type
+	78, // [78:81] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }
@@ -5344,28 +5544,29 @@ func file_link_linkpb_link_proto_init() {
 		(*Up_Query)(nil),
 	}
 	file_link_linkpb_link_proto_msgTypes[9].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[11].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[10].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[12].OneofWrappers = []any{
 		(*Query_Get)(nil),
 		(*Query_List)(nil),
 		(*Query_Sessions)(nil),
 		(*Query_Watch)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[19].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[20].OneofWrappers = []any{
 		(*Down_Beat)(nil),
 		(*Down_Proposed)(nil),
 		(*Down_Notice)(nil),
 		(*Down_Query)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[22].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[23].OneofWrappers = []any{
 		(*Notice_Standing)(nil),
 		(*Notice_Ended)(nil),
 		(*Notice_Moved)(nil),
 		(*Notice_Ending)(nil),
 		(*Notice_Stirred)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[26].OneofWrappers = []any{}
 	file_link_linkpb_link_proto_msgTypes[27].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[29].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[28].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[30].OneofWrappers = []any{
 		(*Question_Term)(nil),
 		(*Question_Founding)(nil),
 		(*Question_Members)(nil),
@@ -5373,15 +5574,17 @@ func file_link_linkpb_link_proto_init() {
 		(*Question_Order)(nil),
 		(*Question_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[30].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[31].OneofWrappers = []any{
 		(*Order_Remove)(nil),
 		(*Order_FinishUpgrade)(nil),
+		(*Order_Transfer)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[32].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[34].OneofWrappers = []any{
 		(*Recovery_Survey)(nil),
 		(*Recovery_Follow)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[41].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[41].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[43].OneofWrappers = []any{
 		(*Answer_Term)(nil),
 		(*Answer_Founding)(nil),
 		(*Answer_Members)(nil),
@@ -5389,7 +5592,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Answer_Order)(nil),
 		(*Answer_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[44].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[46].OneofWrappers = []any{
 		(*Founding_Promise)(nil),
 		(*Founding_Abandon)(nil),
 		(*Founding_Start)(nil),
@@ -5401,7 +5604,7 @@ func file_link_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_linkpb_link_proto_rawDesc), len(file_link_linkpb_link_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   52,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

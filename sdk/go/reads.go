@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 
+	"github.com/raftlock/raftlock/api/health"
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -260,6 +261,8 @@ type Status struct {
 	// is waiting for.
 	ClusterID string `json:"cluster_id"`
 	Doing     string `json:"doing"`
+	// Conditions lists what is wrong, the most urgent first. It is empty if all is well.
+	Conditions health.Verdict `json:"conditions"`
 	// Reach is "OK", "NO_LEADER" or "NO_QUORUM".
 	Reach      string `json:"reach"`
 	LeaderID   string `json:"leader_id"`
@@ -306,6 +309,10 @@ type Status struct {
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 	// Totals is nil without a quorum, and with a leader older than 0.4.0.
 	Totals *Totals `json:"totals,omitempty"`
+	// StateBytes is how much all locks and sessions take in a snapshot. From StateMaxBytes on, new
+	// ones are refused, because the voters' disks are too small. It is nil if no limit is known.
+	StateBytes    uint64  `json:"state_bytes"`
+	StateMaxBytes *uint64 `json:"state_max_bytes,omitempty"`
 }
 
 // Totals counts the locks of the whole cluster.
@@ -343,6 +350,10 @@ type Node struct {
 	// it.
 	Zone    string `json:"zone"`
 	Version string `json:"version"`
+	// Slow: the disk or the CPU of this voter or standby is slow.
+	Slow bool `json:"slow,omitempty"`
+	// LowOnSpace: its disk has little room for more locks.
+	LowOnSpace bool `json:"low_on_space,omitempty"`
 }
 
 type readConfig struct {
@@ -535,6 +546,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 		Draining: r.GetDraining(), Outlook: append([]string{}, r.GetOutlook()...), VotersWanted: r.GetVotersWanted(),
 		ClusterVersion: r.GetClusterVersion(), ClusterVersionPossible: r.GetClusterVersionPossible(),
 		Keys: []Key{}, Plaintext: r.GetPlaintext(), Starting: r.GetStarting(), KernelLimits: r.GetKernelLimits(),
+		Conditions: append(health.Verdict{}, health.Of(r)...), StateBytes: r.GetStateBytes(), StateMaxBytes: r.StateMaxBytes,
 	}
 	if nanos := r.GetCertificateExpiresUnixNanos(); nanos != 0 {
 		s.CertificateExpires = time.Unix(0, nanos).UTC()
@@ -548,7 +560,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 	for _, n := range r.GetNodes() {
 		s.Nodes = append(s.Nodes, Node{Name: n.GetName(), ServerID: n.GetServerId(), Address: n.GetAddress(),
 			Role: cmp.Or(strings.ToLower(enumName(n.GetRole(), "ROLE_")), "unknown"), Leader: n.GetLeader(), Alive: n.GetAlive(),
-			Zone: n.GetZone(), Version: n.GetVersion()})
+			Zone: n.GetZone(), Version: n.GetVersion(), Slow: n.GetSlow(), LowOnSpace: health.IsLow(r.GetStateBytes(), n.StateMaxBytes)})
 	}
 	return s
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,6 +25,8 @@ type cage struct {
 	broken atomic.Bool
 	// frozen makes them wait.
 	frozen atomic.Bool
+	// delay makes each of them wait that many nanoseconds.
+	delay atomic.Int64
 	// realClock leaves the wall clock alone, which makes the process much faster.
 	realClock bool
 	// shift is added to the wall clock, in nanoseconds.
@@ -149,6 +152,8 @@ func (c *cage) keep(door *os.File) error {
 		return err
 	}
 	defer func() { _ = unix.Close(listener) }()
+	var delayed sync.WaitGroup
+	defer delayed.Wait()
 	var held []notice // they wait for the frozen disk
 	for {
 		for ; len(held) > 0 && !c.frozen.Load(); held = held[1:] {
@@ -174,8 +179,11 @@ func (c *cage) keep(door *os.File) error {
 		default:
 			return errno
 		}
-		if c.frozen.Load() && n.call != archPrctl && n.call != unix.SYS_CLOCK_GETTIME {
+		writes := n.call != archPrctl && n.call != unix.SYS_CLOCK_GETTIME
+		if delay := time.Duration(c.delay.Load()); writes && c.frozen.Load() {
 			held = append(held, n)
+		} else if writes && delay > 0 {
+			delayed.Go(func() { pass(delay); _ = c.answer(listener, n) })
 		} else if err := c.answer(listener, n); err != nil {
 			return err
 		}

@@ -31,6 +31,7 @@ func TestHostsComeAndGo(t *testing.T) {
 		prints  string
 		after   func()
 	}{
+		{"transfer-leader", 4, "leads now, instead of", func() {}},
 		{"drain", 3, "this agent can be stopped", func() {
 			c.until(1, "host4 to vote, and not host3", func(s raftlock.Status) bool {
 				return roleOf(s, "host4") == "voter" && roleOf(s, "host3") != "voter"

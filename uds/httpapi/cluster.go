@@ -3,11 +3,12 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 )
 
-// healthBody is the answer of /healthz and /readyz.
+// healthBody is the answer of the probes.
 type healthBody struct {
 	Status string `json:"status"`
 	Reason string `json:"reason,omitempty"`
@@ -22,23 +23,30 @@ func (h *Handler) alive(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (h *Handler) ready(w http.ResponseWriter, _ *http.Request) {
-	if reach := h.c.Reach(); reach != api.Reason_REASON_OK {
-		answer(w, http.StatusServiceUnavailable, healthBody{Status: "not ready", Reason: reasons.Name(reach)})
+	st := h.c.OwnStatus()
+	var body healthBody
+	switch v := health.Of(st); {
+	case v.Ready():
+		answer(w, http.StatusOK, healthBody{Status: "ready"})
+		return
+	case v.Has(health.NoCluster, health.NoQuorum, health.NoLeader):
+		body = healthBody{Status: "not ready", Reason: reasons.Name(st.Reach)}
+	case v.Has(health.CatchingUp):
+		body = healthBody{Status: "catching up", Behind: st.Behind}
+	case v.Has(health.Draining):
+		body = healthBody{Status: "draining"}
+	default:
+		body = healthBody{Status: "starting", Detail: st.Starting}
+	}
+	answer(w, http.StatusServiceUnavailable, body)
+}
+
+func (h *Handler) started(w http.ResponseWriter, r *http.Request) {
+	if !h.c.Started() {
+		h.ready(w, r) // says why
 		return
 	}
-	if behind := h.c.Behind(); behind > 0 {
-		answer(w, http.StatusServiceUnavailable, healthBody{Status: "catching up", Behind: behind})
-		return
-	}
-	if h.c.Draining() {
-		answer(w, http.StatusServiceUnavailable, healthBody{Status: "draining"})
-		return
-	}
-	if awaits := h.c.Starting(); awaits != "" {
-		answer(w, http.StatusServiceUnavailable, healthBody{Status: "starting", Detail: awaits})
-		return
-	}
-	answer(w, http.StatusOK, healthBody{Status: "ready"})
+	answer(w, http.StatusOK, healthBody{Status: "started"})
 }
 
 func (h *Handler) info(w http.ResponseWriter, r *http.Request) {

@@ -9,7 +9,7 @@
 //	GET  /locks/{key}     ?stale=true
 //	GET  /locks           ?prefix= pattern= owner= contested=true metadata.NAME= after= limit= stale=true
 //	GET  /events          ?prefix= pattern= after=    server-sent events
-//	GET  /cluster/info, /healthz, /readyz, /metrics
+//	GET  /cluster/info, /healthz, /readyz, /startupz, /metrics
 //	GET  /                only over TCP: the web page (page.go), which changes nothing
 //
 // # What it promises
@@ -40,7 +40,7 @@
 // # Over TCP
 //
 // With [Config.TCP], the Host header of a request must name a loopback host. This stops DNS
-// rebinding by web pages. Only /healthz and /readyz are answered for any host.
+// rebinding by web pages. Only the three probes are answered for any host.
 //
 // Writes are refused unless Config.Writes is set. Even then they must have a JSON Content-Type and
 // must not be cross-origin, which stops request forgery (CSRF) by web pages.
@@ -48,7 +48,7 @@
 // Any user of this host can connect over TCP, even a user who may not use the
 // application socket.
 //
-// [Monitoring] serves only /metrics, /healthz and /readyz, for any host.
+// [Monitoring] serves only /metrics and the probes, for any host.
 //
 // The package starts no goroutine. Its handlers run on those of net/http.
 package httpapi

@@ -62,7 +62,7 @@ func denied(message string) error {
 
 func unknownPath(path string) error {
 	return local(codes.NotFound, api.Reason_REASON_NOT_FOUND, "unknown path "+quoted(path)+
-		": the paths are /locks, /locks/{key}, /locks/acquire, /locks/renew, /locks/release, /events, /cluster/info, /healthz, /readyz and, where it is served, /metrics")
+		": the paths are /locks, /locks/{key}, /locks/acquire, /locks/renew, /locks/release, /events, /cluster/info, /healthz, /readyz, /startupz and, where it is served, /metrics")
 }
 
 func local(code codes.Code, why api.Reason, message string) error {

@@ -84,8 +84,11 @@ var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
 func config(f *fake) Config {
 	return Config{
-		Starting: func() string { return "" }, Draining: func() bool { return false },
-		API: f, Reach: func() api.Reason { return api.Reason_REASON_OK }, Behind: func() uint64 { return 0 }, Now: func() time.Time { return noon },
+		OwnStatus: func() *api.StatusResponse {
+			return &api.StatusResponse{ClusterId: "c", Reach: api.Reason_REASON_OK, HasQuorum: true}
+		},
+		Started: func() bool { return true },
+		API:     f, Now: func() time.Time { return noon },
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "metrics") }),
 	}
 }

@@ -26,16 +26,10 @@ type Config struct {
 	// API executes the requests. It gets the request's context. Its errors are gRPC
 	// statuses with an ErrorInfo of domain "raftlock".
 	API api.RaftLockServer
-	// Reach reports for /readyz whether this agent reaches a leader: REASON_OK if it
-	// does. It must not block.
-	Reach func() api.Reason
-	// Behind is how many entries of the log this voter still lacks; 0 if it has caught
-	// up. It is for /readyz and must not block.
-	Behind func() uint64
-	// Starting tells /readyz what the agent waits for before it is first ready; "" after that.
-	// Draining reports whether it refuses new locks. Neither may block.
-	Starting func() string
-	Draining func() bool
+	// OwnStatus returns what the agent knows without asking another, for /readyz. Started answers
+	// /startupz. Neither may block.
+	OwnStatus func() *api.StatusResponse
+	Started   func() bool
 	// Metrics serves /metrics. If it is nil, that path does not exist.
 	Metrics http.Handler
 	// Now reads the wall clock.
@@ -67,6 +61,7 @@ func New(c Config) *Handler {
 		"/cluster/info": {http.MethodGet: h.info},
 		"/healthz":      {http.MethodGet: h.alive},
 		"/readyz":       {http.MethodGet: h.ready},
+		"/startupz":     {http.MethodGet: h.started},
 	}
 	if c.Metrics != nil {
 		h.fixed["/metrics"] = route{http.MethodGet: c.Metrics.ServeHTTP}
@@ -92,7 +87,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		at, ok = route{http.MethodGet: h.getLock}, true
 		pattern = "/locks/{key}"
 	}
-	if h.c.TCP && path != "/healthz" && path != "/readyz" && !page.LoopbackHost(r.Host) {
+	if h.c.TCP && path != "/healthz" && path != "/readyz" && path != "/startupz" && !page.LoopbackHost(r.Host) {
 		refuse(w, denied("the Host header must name a loopback host, got "+quoted(r.Host)+": use http://127.0.0.1 or http://localhost"))
 		return
 	}

@@ -178,22 +178,30 @@ func TestOtherPaths(t *testing.T) {
 	mustJSON(t, ask(c, http.MethodGet, "/readyz", "", nil), `{"status":"ready"}`)
 	mustJSON(t, ask(c, http.MethodHead, "/readyz", "", nil), `{"status":"ready"}`) // a real server removes the body of an answer to HEAD
 	mustJSON(t, ask(c, http.MethodGet, "/metrics", "", nil), `metrics`)
-	c.Starting = func() string { return "waiting" }
+	mustJSON(t, ask(c, http.MethodGet, "/startupz", "", nil), `{"status":"started"}`)
+	own := c.OwnStatus()
+	c.OwnStatus = func() *api.StatusResponse { return own }
+	own.Starting = "waiting"
 	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"starting","detail":"waiting"}` {
 		t.Errorf("an agent that starts: %d %s", w.Code, w.Body)
 	}
-	c.Draining = func() bool { return true }
+	own.Draining = true
 	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"draining"}` {
 		t.Errorf("an agent that is drained: %d %s", w.Code, w.Body)
 	}
-	c.Behind = func() uint64 { return 4711 }
+	own.Behind = 4711
 	w := ask(c, http.MethodGet, "/readyz", "", nil)
 	if w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"catching up","behind":4711}` {
 		t.Errorf("a voter that catches up: %d %s", w.Code, w.Body)
 	}
-	c.Reach = func() api.Reason { return api.Reason_REASON_NO_QUORUM }
+	own.Reach = api.Reason_REASON_NO_QUORUM
 	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "NO_QUORUM") {
 		t.Errorf("not ready: %d %s", w.Code, w.Body)
+	}
+	mustJSON(t, ask(c, http.MethodGet, "/startupz", "", nil), `{"status":"started"}`)
+	c.Started = func() bool { return false }
+	if w := ask(c, http.MethodGet, "/startupz", "", nil); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "NO_QUORUM") {
+		t.Errorf("never ready: %d %s", w.Code, w.Body)
 	}
 	places := told(t, ask(c, http.MethodGet, "/", "", nil)).Message
 	for path := range New(c).fixed {

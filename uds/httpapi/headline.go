@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -19,8 +20,7 @@ const (
 	Down Health = "down"
 )
 
-// assess summarizes the cluster's health as this agent sees it. "raftlock status" says the same in
-// other words.
+// assess words the verdict of package health for the web page.
 func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	var missing []string
 	voters := 0
@@ -44,31 +44,41 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 		spare = fmt.Sprintf("%d more voters may fail.", mayFail)
 	}
 	const held = "Locks that are held stay held until they expire."
-	switch {
-	case st.Doing != "" && st.ClusterId != "" && !st.HasQuorum:
-		return Down, "This agent is not ready.", sentence(st.Doing)
-	case st.ClusterId == "" || st.Doing != "":
-		return Degraded, "This agent is not ready.", sentence(st.Doing)
-	case st.Reach == api.Reason_REASON_NO_QUORUM:
-		return Down, "Nobody on this host gets a lock.", "The agent reaches too few voters. " +
+	v := health.Of(st)
+	if h = Degraded; !v.Grants() && !v.Has(health.NoCluster) {
+		h = Down
+	}
+	switch v.Worst() {
+	case "":
+		return Good, "All is well.", spare
+	case health.NoQuorum:
+		return h, "Nobody on this host gets a lock.", "The agent reaches too few voters. " +
 			"Start those that are missing. If they run, check the network. " + held
-	case !st.HasQuorum:
-		return Down, "This agent reaches no leader.", "Meanwhile nobody on this host gets a lock. An election takes a few seconds. " +
+	case health.NoLeader:
+		return h, "This agent reaches no leader.", "Meanwhile nobody on this host gets a lock. An election takes a few seconds. " +
 			"If this stays, see whether another agent reaches one. " + held
-	case st.Draining:
-		return Down, "This agent is being drained.", "Nobody on this host gets a new lock. Locks that are held stay held."
-	case len(missing) > 0:
+	case health.Draining:
+		return h, "This agent is being drained.", "Nobody on this host gets a new lock. Locks that are held stay held."
+	case health.Full:
+		return h, "The voters' disks are full.", "Nobody gets a new lock. Locks that are held stay held. Release locks, or free disk space."
+	case health.Starting:
+		return h, "This agent is starting.", "Locks work, but stop no other host yet. " + sentence(st.Starting)
+	case health.CatchingUp:
+		return h, "This agent is catching up.", "Locks work. " + spare
+	case health.VoterMissing:
 		is := " is missing."
 		if len(missing) > 1 {
 			is = " are missing."
 		}
-		return Degraded, strings.Join(missing, " and ") + is, "Locks work. " + spare
-	case living < int(st.VotersWanted):
-		return Degraded, fmt.Sprintf("Only %d of %d voters.", living, st.VotersWanted), "Locks work. " + spare
-	case st.Behind > 0:
-		return Degraded, "This agent is catching up.", "Locks work. " + spare
+		return h, strings.Join(missing, " and ") + is, "Locks work. " + spare
+	case health.TooFewVoters:
+		return h, fmt.Sprintf("Only %d of %d voters.", living, st.VotersWanted), "Locks work. " + spare
+	case health.SlowVoter:
+		return h, "A voter is slow.", "Locks work. raftlock status names the host and the cause."
+	case health.LowOnSpace:
+		return h, "A voter's disk is nearly full.", "Locks work. raftlock status names the host."
 	}
-	return Good, "All is well.", spare
+	return h, "This agent is not ready.", sentence(st.Doing)
 }
 
 // sentence capitalizes a message and adds a full stop.

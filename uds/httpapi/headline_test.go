@@ -28,6 +28,8 @@ func TestHeadline(t *testing.T) {
 		{"two are missing", &api.StatusResponse{QuorumSize: 3, Nodes: agents(3, 2)}, Degraded, "d and e are missing.", "If one more voter fails, nobody gets a lock."},
 		{"too few", &api.StatusResponse{QuorumSize: 2, VotersWanted: 5, Nodes: agents(3, 0)}, Degraded, "Only 3 of 5 voters.", "One more voter may fail."},
 		{"catching up", &api.StatusResponse{QuorumSize: 2, Behind: 9, Nodes: agents(3, 0)}, Degraded, "This agent is catching up.", "Locks work."},
+		{"starting", &api.StatusResponse{QuorumSize: 2, Starting: "waiting for c", Nodes: agents(3, 0)}, Degraded, "This agent is starting.", "Waiting for c."},
+		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, "The voters' disks are full.", "Release locks"},
 		{"not ready", &api.StatusResponse{Doing: "waiting for more agents"}, Degraded, "This agent is not ready.", "Waiting for more agents."},
 		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, "This agent is not ready.", "Waiting for more agents."},
 		{"drained", &api.StatusResponse{QuorumSize: 2, Draining: true, Nodes: agents(3, 0)}, Down, "This agent is being drained.", "gets a new lock"},
@@ -35,7 +37,7 @@ func TestHeadline(t *testing.T) {
 		{"an election", &api.StatusResponse{Reach: api.Reason_REASON_NO_LEADER, Nodes: agents(5, 0)}, Down, "This agent reaches no leader.", "see whether another agent reaches one"},
 		{"no quorum", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Nodes: agents(2, 3)}, Down, "Nobody on this host gets a lock.", "check the network"},
 	} {
-		c.st.ClusterId, c.st.HasQuorum = "c", c.health != Down || c.st.Draining
+		c.st.ClusterId, c.st.HasQuorum = "c", c.health != Down || c.st.Draining || c.st.StateBytes > 0
 		health, headline, detail := assess(c.st)
 		if health != c.health || headline != c.headline || !strings.Contains(detail, c.detail) {
 			t.Errorf("%s: %s, %q, %q", c.name, health, headline, detail)

@@ -1092,6 +1092,113 @@ func (x *LocalHold) GetRevoked() bool {
 	return false
 }
 
+type TransferLeaderRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The voter's name or server id, as Status reports it. If it is empty, the leader chooses.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferLeaderRequest) Reset() {
+	*x = TransferLeaderRequest{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferLeaderRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferLeaderRequest) ProtoMessage() {}
+
+func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
+func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *TransferLeaderRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type TransferLeaderResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Who led, and who leads now. They are equal if the named voter led already.
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To   string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// The new leader's disk or CPU is slow, so it may hand over again.
+	Slow          bool `protobuf:"varint,3,opt,name=slow,proto3" json:"slow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferLeaderResponse) Reset() {
+	*x = TransferLeaderResponse{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferLeaderResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferLeaderResponse) ProtoMessage() {}
+
+func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
+func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *TransferLeaderResponse) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *TransferLeaderResponse) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *TransferLeaderResponse) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
 type FinishUpgradeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1100,7 +1207,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1219,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1232,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 type FinishUpgradeResponse struct {
@@ -1141,7 +1248,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1260,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1273,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -1200,7 +1307,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1319,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1332,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -1247,7 +1354,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1366,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1379,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SaveSnapshotResponse) GetSize() uint64 {
@@ -1306,7 +1413,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1425,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1438,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RestoreSnapshotRequest) GetLook() bool {
@@ -1384,7 +1491,7 @@ type ForceReleaseRequest struct {
 
 func (x *ForceReleaseRequest) Reset() {
 	*x = ForceReleaseRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1503,7 @@ func (x *ForceReleaseRequest) String() string {
 func (*ForceReleaseRequest) ProtoMessage() {}
 
 func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1516,7 @@ func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ForceReleaseRequest) GetLock() string {
@@ -1464,7 +1571,7 @@ type AskReleaseRequest struct {
 
 func (x *AskReleaseRequest) Reset() {
 	*x = AskReleaseRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1583,7 @@ func (x *AskReleaseRequest) String() string {
 func (*AskReleaseRequest) ProtoMessage() {}
 
 func (x *AskReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1596,7 @@ func (x *AskReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReleaseRequest.ProtoReflect.Descriptor instead.
 func (*AskReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AskReleaseRequest) GetLock() string {
@@ -1516,7 +1623,7 @@ type AskReleaseResponse struct {
 
 func (x *AskReleaseResponse) Reset() {
 	*x = AskReleaseResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1635,7 @@ func (x *AskReleaseResponse) String() string {
 func (*AskReleaseResponse) ProtoMessage() {}
 
 func (x *AskReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1648,7 @@ func (x *AskReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReleaseResponse.ProtoReflect.Descriptor instead.
 func (*AskReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AskReleaseResponse) GetHeld() bool {
@@ -1568,7 +1675,7 @@ type ForceReleaseResponse struct {
 
 func (x *ForceReleaseResponse) Reset() {
 	*x = ForceReleaseResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1580,7 +1687,7 @@ func (x *ForceReleaseResponse) String() string {
 func (*ForceReleaseResponse) ProtoMessage() {}
 
 func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1593,7 +1700,7 @@ func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ForceReleaseResponse) GetHeld() bool {
@@ -1659,7 +1766,7 @@ type ForceReleaseMatchingRequest struct {
 
 func (x *ForceReleaseMatchingRequest) Reset() {
 	*x = ForceReleaseMatchingRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1778,7 @@ func (x *ForceReleaseMatchingRequest) String() string {
 func (*ForceReleaseMatchingRequest) ProtoMessage() {}
 
 func (x *ForceReleaseMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1791,7 @@ func (x *ForceReleaseMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseMatchingRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ForceReleaseMatchingRequest) GetPattern() string {
@@ -1769,7 +1876,7 @@ type ForceReleaseMatchingResponse struct {
 
 func (x *ForceReleaseMatchingResponse) Reset() {
 	*x = ForceReleaseMatchingResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1888,7 @@ func (x *ForceReleaseMatchingResponse) String() string {
 func (*ForceReleaseMatchingResponse) ProtoMessage() {}
 
 func (x *ForceReleaseMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1901,7 @@ func (x *ForceReleaseMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseMatchingResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ForceReleaseMatchingResponse) GetHolds() []*MatchingHold {
@@ -1827,7 +1934,7 @@ type MatchingHold struct {
 
 func (x *MatchingHold) Reset() {
 	*x = MatchingHold{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1946,7 @@ func (x *MatchingHold) String() string {
 func (*MatchingHold) ProtoMessage() {}
 
 func (x *MatchingHold) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1959,7 @@ func (x *MatchingHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MatchingHold.ProtoReflect.Descriptor instead.
 func (*MatchingHold) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MatchingHold) GetLock() string {
@@ -1908,7 +2015,7 @@ type ForgetFounderRequest struct {
 
 func (x *ForgetFounderRequest) Reset() {
 	*x = ForgetFounderRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2027,7 @@ func (x *ForgetFounderRequest) String() string {
 func (*ForgetFounderRequest) ProtoMessage() {}
 
 func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2040,7 @@ func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderRequest.ProtoReflect.Descriptor instead.
 func (*ForgetFounderRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ForgetFounderRequest) GetClusterId() string {
@@ -1951,7 +2058,7 @@ type ForgetFounderResponse struct {
 
 func (x *ForgetFounderResponse) Reset() {
 	*x = ForgetFounderResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2070,7 @@ func (x *ForgetFounderResponse) String() string {
 func (*ForgetFounderResponse) ProtoMessage() {}
 
 func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2083,7 @@ func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderResponse.ProtoReflect.Descriptor instead.
 func (*ForgetFounderResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 var File_api_raftlock_v1_admin_proto protoreflect.FileDescriptor
@@ -2066,7 +2173,13 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x10\n" +
 	"\x03pid\x18\x04 \x01(\x05R\x03pid\x12\x18\n" +
-	"\arevoked\x18\x05 \x01(\bR\arevoked\"\x16\n" +
+	"\arevoked\x18\x05 \x01(\bR\arevoked\"+\n" +
+	"\x15TransferLeaderRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"P\n" +
+	"\x16TransferLeaderResponse\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
+	"\x04slow\x18\x03 \x01(\bR\x04slow\"\x16\n" +
 	"\x14FinishUpgradeRequest\"v\n" +
 	"\x15FinishUpgradeResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12)\n" +
@@ -2125,7 +2238,7 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x14ForgetFounderRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x17\n" +
-	"\x15ForgetFounderResponse2\x8f\b\n" +
+	"\x15ForgetFounderResponse2\xea\b\n" +
 	"\x05Admin\x12S\n" +
 	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12k\n" +
 	"\x14ForceReleaseMatching\x12(.raftlock.v1.ForceReleaseMatchingRequest\x1a).raftlock.v1.ForceReleaseMatchingResponse\x128\n" +
@@ -2133,7 +2246,8 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\rForgetFounder\x12!.raftlock.v1.ForgetFounderRequest\x1a\".raftlock.v1.ForgetFounderResponse\x12J\n" +
 	"\tSetVoters\x12\x1d.raftlock.v1.SetVotersRequest\x1a\x1e.raftlock.v1.SetVotersResponse\x12S\n" +
 	"\fRemoveServer\x12 .raftlock.v1.RemoveServerRequest\x1a!.raftlock.v1.RemoveServerResponse\x12>\n" +
-	"\x05Drain\x12\x19.raftlock.v1.DrainRequest\x1a\x1a.raftlock.v1.DrainResponse\x12V\n" +
+	"\x05Drain\x12\x19.raftlock.v1.DrainRequest\x1a\x1a.raftlock.v1.DrainResponse\x12Y\n" +
+	"\x0eTransferLeader\x12\".raftlock.v1.TransferLeaderRequest\x1a#.raftlock.v1.TransferLeaderResponse\x12V\n" +
 	"\rFinishUpgrade\x12!.raftlock.v1.FinishUpgradeRequest\x1a\".raftlock.v1.FinishUpgradeResponse\x12U\n" +
 	"\fSaveSnapshot\x12 .raftlock.v1.SaveSnapshotRequest\x1a!.raftlock.v1.SaveSnapshotResponse0\x01\x12V\n" +
 	"\x0fRestoreSnapshot\x12#.raftlock.v1.RestoreSnapshotRequest\x1a\x1c.raftlock.v1.RecoverResponse(\x01\x12D\n" +
@@ -2153,7 +2267,7 @@ func file_api_raftlock_v1_admin_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_admin_proto_rawDescData
 }
 
-var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_api_raftlock_v1_admin_proto_goTypes = []any{
 	(*MayRequest)(nil),                   // 0: raftlock.v1.MayRequest
 	(*MayResponse)(nil),                  // 1: raftlock.v1.MayResponse
@@ -2171,55 +2285,59 @@ var file_api_raftlock_v1_admin_proto_goTypes = []any{
 	(*DrainRequest)(nil),                 // 13: raftlock.v1.DrainRequest
 	(*DrainResponse)(nil),                // 14: raftlock.v1.DrainResponse
 	(*LocalHold)(nil),                    // 15: raftlock.v1.LocalHold
-	(*FinishUpgradeRequest)(nil),         // 16: raftlock.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 17: raftlock.v1.FinishUpgradeResponse
-	(*SaveSnapshotRequest)(nil),          // 18: raftlock.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 19: raftlock.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),       // 20: raftlock.v1.RestoreSnapshotRequest
-	(*ForceReleaseRequest)(nil),          // 21: raftlock.v1.ForceReleaseRequest
-	(*AskReleaseRequest)(nil),            // 22: raftlock.v1.AskReleaseRequest
-	(*AskReleaseResponse)(nil),           // 23: raftlock.v1.AskReleaseResponse
-	(*ForceReleaseResponse)(nil),         // 24: raftlock.v1.ForceReleaseResponse
-	(*ForceReleaseMatchingRequest)(nil),  // 25: raftlock.v1.ForceReleaseMatchingRequest
-	(*ForceReleaseMatchingResponse)(nil), // 26: raftlock.v1.ForceReleaseMatchingResponse
-	(*MatchingHold)(nil),                 // 27: raftlock.v1.MatchingHold
-	(*ForgetFounderRequest)(nil),         // 28: raftlock.v1.ForgetFounderRequest
-	(*ForgetFounderResponse)(nil),        // 29: raftlock.v1.ForgetFounderResponse
-	nil,                                  // 30: raftlock.v1.RecoverResponse.LeftBehindEntry
+	(*TransferLeaderRequest)(nil),        // 16: raftlock.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 17: raftlock.v1.TransferLeaderResponse
+	(*FinishUpgradeRequest)(nil),         // 18: raftlock.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 19: raftlock.v1.FinishUpgradeResponse
+	(*SaveSnapshotRequest)(nil),          // 20: raftlock.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 21: raftlock.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),       // 22: raftlock.v1.RestoreSnapshotRequest
+	(*ForceReleaseRequest)(nil),          // 23: raftlock.v1.ForceReleaseRequest
+	(*AskReleaseRequest)(nil),            // 24: raftlock.v1.AskReleaseRequest
+	(*AskReleaseResponse)(nil),           // 25: raftlock.v1.AskReleaseResponse
+	(*ForceReleaseResponse)(nil),         // 26: raftlock.v1.ForceReleaseResponse
+	(*ForceReleaseMatchingRequest)(nil),  // 27: raftlock.v1.ForceReleaseMatchingRequest
+	(*ForceReleaseMatchingResponse)(nil), // 28: raftlock.v1.ForceReleaseMatchingResponse
+	(*MatchingHold)(nil),                 // 29: raftlock.v1.MatchingHold
+	(*ForgetFounderRequest)(nil),         // 30: raftlock.v1.ForgetFounderRequest
+	(*ForgetFounderResponse)(nil),        // 31: raftlock.v1.ForgetFounderResponse
+	nil,                                  // 32: raftlock.v1.RecoverResponse.LeftBehindEntry
 }
 var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
 	4,  // 0: raftlock.v1.RecoverResponse.survivors:type_name -> raftlock.v1.Survivor
-	30, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
+	32, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
 	15, // 2: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
-	27, // 3: raftlock.v1.ForceReleaseMatchingResponse.holds:type_name -> raftlock.v1.MatchingHold
-	21, // 4: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
-	25, // 5: raftlock.v1.Admin.ForceReleaseMatching:input_type -> raftlock.v1.ForceReleaseMatchingRequest
+	29, // 3: raftlock.v1.ForceReleaseMatchingResponse.holds:type_name -> raftlock.v1.MatchingHold
+	23, // 4: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
+	27, // 5: raftlock.v1.Admin.ForceReleaseMatching:input_type -> raftlock.v1.ForceReleaseMatchingRequest
 	0,  // 6: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	28, // 7: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	30, // 7: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
 	9,  // 8: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
 	11, // 9: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
 	13, // 10: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 11: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	18, // 12: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	20, // 13: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 14: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 15: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 16: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	24, // 17: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
-	26, // 18: raftlock.v1.Admin.ForceReleaseMatching:output_type -> raftlock.v1.ForceReleaseMatchingResponse
-	1,  // 19: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	29, // 20: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 21: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 22: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 23: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 24: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	19, // 25: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 26: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 27: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 28: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 29: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	17, // [17:30] is the sub-list for method output_type
-	4,  // [4:17] is the sub-list for method input_type
+	16, // 11: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
+	18, // 12: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	20, // 13: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	22, // 14: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 15: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	5,  // 16: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	7,  // 17: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	26, // 18: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
+	28, // 19: raftlock.v1.Admin.ForceReleaseMatching:output_type -> raftlock.v1.ForceReleaseMatchingResponse
+	1,  // 20: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
+	31, // 21: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	10, // 22: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	12, // 23: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	14, // 24: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	17, // 25: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
+	19, // 26: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	21, // 27: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 28: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 29: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	6,  // 30: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	8,  // 31: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	18, // [18:32] is the sub-list for method output_type
+	4,  // [4:18] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -2236,7 +2354,7 @@ func file_api_raftlock_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_admin_proto_rawDesc), len(file_api_raftlock_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

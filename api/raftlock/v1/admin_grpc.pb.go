@@ -28,6 +28,7 @@ const (
 	Admin_SetVoters_FullMethodName            = "/raftlock.v1.Admin/SetVoters"
 	Admin_RemoveServer_FullMethodName         = "/raftlock.v1.Admin/RemoveServer"
 	Admin_Drain_FullMethodName                = "/raftlock.v1.Admin/Drain"
+	Admin_TransferLeader_FullMethodName       = "/raftlock.v1.Admin/TransferLeader"
 	Admin_FinishUpgrade_FullMethodName        = "/raftlock.v1.Admin/FinishUpgrade"
 	Admin_SaveSnapshot_FullMethodName         = "/raftlock.v1.Admin/SaveSnapshot"
 	Admin_RestoreSnapshot_FullMethodName      = "/raftlock.v1.Admin/RestoreSnapshot"
@@ -61,6 +62,9 @@ type AdminClient interface {
 	// leadership and its vote to other agents. Each call returns the progress. Safe to repeat. A
 	// restart of the agent cancels the drain.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
+	// TransferLeader makes another voter the leader. Requests wait meanwhile, and none is refused. With
+	// a name it is safe to repeat. Without one, each call moves the leadership again.
+	TransferLeader(ctx context.Context, in *TransferLeaderRequest, opts ...grpc.CallOption) (*TransferLeaderResponse, error)
 	// FinishUpgrade raises the cluster version to the highest that all voters support. Danger: an
 	// older release cannot start on their data any more. Safe to repeat.
 	FinishUpgrade(ctx context.Context, in *FinishUpgradeRequest, opts ...grpc.CallOption) (*FinishUpgradeResponse, error)
@@ -154,6 +158,16 @@ func (c *adminClient) Drain(ctx context.Context, in *DrainRequest, opts ...grpc.
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DrainResponse)
 	err := c.cc.Invoke(ctx, Admin_Drain_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) TransferLeader(ctx context.Context, in *TransferLeaderRequest, opts ...grpc.CallOption) (*TransferLeaderResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TransferLeaderResponse)
+	err := c.cc.Invoke(ctx, Admin_TransferLeader_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -257,6 +271,9 @@ type AdminServer interface {
 	// leadership and its vote to other agents. Each call returns the progress. Safe to repeat. A
 	// restart of the agent cancels the drain.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
+	// TransferLeader makes another voter the leader. Requests wait meanwhile, and none is refused. With
+	// a name it is safe to repeat. Without one, each call moves the leadership again.
+	TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error)
 	// FinishUpgrade raises the cluster version to the highest that all voters support. Danger: an
 	// older release cannot start on their data any more. Safe to repeat.
 	FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error)
@@ -306,6 +323,9 @@ func (UnimplementedAdminServer) RemoveServer(context.Context, *RemoveServerReque
 }
 func (UnimplementedAdminServer) Drain(context.Context, *DrainRequest) (*DrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drain not implemented")
+}
+func (UnimplementedAdminServer) TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TransferLeader not implemented")
 }
 func (UnimplementedAdminServer) FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishUpgrade not implemented")
@@ -472,6 +492,24 @@ func _Admin_Drain_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_TransferLeader_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TransferLeaderRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).TransferLeader(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_TransferLeader_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).TransferLeader(ctx, req.(*TransferLeaderRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_FinishUpgrade_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FinishUpgradeRequest)
 	if err := dec(in); err != nil {
@@ -596,6 +634,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Drain",
 			Handler:    _Admin_Drain_Handler,
+		},
+		{
+			MethodName: "TransferLeader",
+			Handler:    _Admin_TransferLeader_Handler,
 		},
 		{
 			MethodName: "FinishUpgrade",

@@ -1174,7 +1174,11 @@ type StatusResponse struct {
 	// What does not work because this host's kernel is old, as human-readable sentences.
 	KernelLimits []string `protobuf:"bytes,26,rep,name=kernel_limits,json=kernelLimits,proto3" json:"kernel_limits,omitempty"`
 	// What the whole cluster has. Absent without a quorum, and with a leader older than 0.4.0.
-	Totals        *Totals `protobuf:"bytes,40,opt,name=totals,proto3" json:"totals,omitempty"`
+	Totals *Totals `protobuf:"bytes,40,opt,name=totals,proto3" json:"totals,omitempty"`
+	// How much all locks and sessions take in a snapshot, and the size from which the leader refuses new
+	// ones because the voters' disks are too small. Unset: no limit is known.
+	StateBytes    uint64  `protobuf:"varint,41,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
+	StateMaxBytes *uint64 `protobuf:"varint,42,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1398,6 +1402,20 @@ func (x *StatusResponse) GetTotals() *Totals {
 	return nil
 }
 
+func (x *StatusResponse) GetStateBytes() uint64 {
+	if x != nil {
+		return x.StateBytes
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetStateMaxBytes() uint64 {
+	if x != nil && x.StateMaxBytes != nil {
+		return *x.StateMaxBytes
+	}
+	return 0
+}
+
 // Totals counts the locks of the whole cluster.
 type Totals struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1538,7 +1556,14 @@ type Node struct {
 	// The host's zone (--zone); empty: unknown.
 	Zone string `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
 	// The version of the software; empty: unknown; "older": the agent is too old to report it.
-	Version       string `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
+	// For a voter or standby: how long a durable write takes, and how long its agent waits for a CPU.
+	DiskDelayNanos uint64 `protobuf:"varint,9,opt,name=disk_delay_nanos,json=diskDelayNanos,proto3" json:"disk_delay_nanos,omitempty"`
+	CpuDelayNanos  uint64 `protobuf:"varint,10,opt,name=cpu_delay_nanos,json=cpuDelayNanos,proto3" json:"cpu_delay_nanos,omitempty"`
+	// One of these delays is long enough for an operator to look at the host.
+	Slow bool `protobuf:"varint,11,opt,name=slow,proto3" json:"slow,omitempty"`
+	// For a voter or standby: the size of the largest state for which its disk has room. Unset: unknown.
+	StateMaxBytes *uint64 `protobuf:"varint,12,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1627,6 +1652,34 @@ func (x *Node) GetVersion() string {
 		return x.Version
 	}
 	return ""
+}
+
+func (x *Node) GetDiskDelayNanos() uint64 {
+	if x != nil {
+		return x.DiskDelayNanos
+	}
+	return 0
+}
+
+func (x *Node) GetCpuDelayNanos() uint64 {
+	if x != nil {
+		return x.CpuDelayNanos
+	}
+	return 0
+}
+
+func (x *Node) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
+func (x *Node) GetStateMaxBytes() uint64 {
+	if x != nil && x.StateMaxBytes != nil {
+		return *x.StateMaxBytes
+	}
+	return 0
 }
 
 // CheckTokenRequest asks whether a token is still valid. A resource that cannot remember the
@@ -2083,7 +2136,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\x8d\a\n" +
+	"\rStatusRequest\"\xef\a\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2116,7 +2169,11 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x1ecertificate_expires_unix_nanos\x18\x18 \x01(\x03R\x1bcertificateExpiresUnixNanos\x12\x1a\n" +
 	"\bstarting\x18\x19 \x01(\tR\bstarting\x12#\n" +
 	"\rkernel_limits\x18\x1a \x03(\tR\fkernelLimits\x12+\n" +
-	"\x06totals\x18( \x01(\v2\x13.raftlock.v1.TotalsR\x06totals\"^\n" +
+	"\x06totals\x18( \x01(\v2\x13.raftlock.v1.TotalsR\x06totals\x12\x1f\n" +
+	"\vstate_bytes\x18) \x01(\x04R\n" +
+	"stateBytes\x12+\n" +
+	"\x0fstate_max_bytes\x18* \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01B\x12\n" +
+	"\x10_state_max_bytes\"^\n" +
 	"\x06Totals\x12\x14\n" +
 	"\x05locks\x18\x01 \x01(\x04R\x05locks\x12\x14\n" +
 	"\x05waits\x18\x02 \x01(\x04R\x05waits\x12\x14\n" +
@@ -2124,7 +2181,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04kept\x18\x04 \x01(\x04R\x04kept\"/\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\tR\amissing\"\xbd\x02\n" +
+	"\amissing\x18\x02 \x03(\tR\amissing\"\xe4\x03\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tserver_id\x18\x02 \x01(\tR\bserverId\x12\x18\n" +
@@ -2133,7 +2190,12 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x06leader\x18\x05 \x01(\bR\x06leader\x12\x14\n" +
 	"\x05alive\x18\x06 \x01(\bR\x05alive\x12\x12\n" +
 	"\x04zone\x18\a \x01(\tR\x04zone\x12\x18\n" +
-	"\aversion\x18\b \x01(\tR\aversion\"b\n" +
+	"\aversion\x18\b \x01(\tR\aversion\x12(\n" +
+	"\x10disk_delay_nanos\x18\t \x01(\x04R\x0ediskDelayNanos\x12&\n" +
+	"\x0fcpu_delay_nanos\x18\n" +
+	" \x01(\x04R\rcpuDelayNanos\x12\x12\n" +
+	"\x04slow\x18\v \x01(\bR\x04slow\x12+\n" +
+	"\x0fstate_max_bytes\x18\f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\"b\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -2141,7 +2203,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\fROLE_STANDBY\x10\x02\x12\x12\n" +
 	"\x0eROLE_FORWARDER\x10\x03\x12\x0e\n" +
 	"\n" +
-	"ROLE_FRESH\x10\x04\"=\n" +
+	"ROLE_FRESH\x10\x04B\x12\n" +
+	"\x10_state_max_bytes\"=\n" +
 	"\x11CheckTokenRequest\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"(\n" +
@@ -2269,6 +2332,8 @@ func file_api_raftlock_v1_read_proto_init() {
 	file_api_raftlock_v1_session_proto_init()
 	file_api_raftlock_v1_read_proto_msgTypes[5].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[7].OneofWrappers = []any{}
+	file_api_raftlock_v1_read_proto_msgTypes[11].OneofWrappers = []any{}
+	file_api_raftlock_v1_read_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

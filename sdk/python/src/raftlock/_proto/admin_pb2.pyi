@@ -327,3 +327,18 @@ class Survivor(_message.Message):
     term: int
     voter: bool
     def __init__(self, name: _Optional[str] = ..., voter: bool = ..., term: _Optional[int] = ..., index: _Optional[int] = ..., here: bool = ..., recommended: bool = ...) -> None: ...
+
+class TransferLeaderRequest(_message.Message):
+    __slots__ = ["name"]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class TransferLeaderResponse(_message.Message):
+    __slots__ = ["slow", "to"]
+    FROM_FIELD_NUMBER: _ClassVar[int]
+    SLOW_FIELD_NUMBER: _ClassVar[int]
+    TO_FIELD_NUMBER: _ClassVar[int]
+    slow: bool
+    to: str
+    def __init__(self, to: _Optional[str] = ..., slow: bool = ..., **kwargs) -> None: ...

@@ -211,11 +211,13 @@ class LockInfo(_message.Message):
     def __init__(self, name: _Optional[str] = ..., held: bool = ..., holder: _Optional[_Union[Holder, _Mapping]] = ..., waiters: _Optional[int] = ..., revoked: bool = ..., metadata: _Optional[_Mapping[str, str]] = ..., ttl_nanos: _Optional[int] = ..., lease_left_nanos: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., holders: _Optional[int] = ..., kept_nanos: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., queue: _Optional[_Iterable[_Union[Waiter, _Mapping]]] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ["address", "alive", "leader", "name", "role", "server_id", "version", "zone"]
+    __slots__ = ["address", "alive", "cpu_delay_nanos", "disk_delay_nanos", "leader", "name", "role", "server_id", "slow", "state_max_bytes", "version", "zone"]
     class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = []
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ALIVE_FIELD_NUMBER: _ClassVar[int]
+    CPU_DELAY_NANOS_FIELD_NUMBER: _ClassVar[int]
+    DISK_DELAY_NANOS_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -225,17 +227,23 @@ class Node(_message.Message):
     ROLE_UNSPECIFIED: Node.Role
     ROLE_VOTER: Node.Role
     SERVER_ID_FIELD_NUMBER: _ClassVar[int]
+    SLOW_FIELD_NUMBER: _ClassVar[int]
+    STATE_MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
     address: str
     alive: bool
+    cpu_delay_nanos: int
+    disk_delay_nanos: int
     leader: bool
     name: str
     role: Node.Role
     server_id: str
+    slow: bool
+    state_max_bytes: int
     version: str
     zone: str
-    def __init__(self, name: _Optional[str] = ..., server_id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[_Union[Node.Role, str]] = ..., leader: bool = ..., alive: bool = ..., zone: _Optional[str] = ..., version: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., server_id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[_Union[Node.Role, str]] = ..., leader: bool = ..., alive: bool = ..., zone: _Optional[str] = ..., version: _Optional[str] = ..., disk_delay_nanos: _Optional[int] = ..., cpu_delay_nanos: _Optional[int] = ..., slow: bool = ..., state_max_bytes: _Optional[int] = ...) -> None: ...
 
 class Position(_message.Message):
     __slots__ = ["index", "number"]
@@ -250,7 +258,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "term", "totals", "version", "voters_wanted", "waits"]
+    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "term", "totals", "version", "voters_wanted", "waits"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_EXPIRES_UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -273,6 +281,8 @@ class StatusResponse(_message.Message):
     SERVER_ID_FIELD_NUMBER: _ClassVar[int]
     SESSIONS_FIELD_NUMBER: _ClassVar[int]
     STARTING_FIELD_NUMBER: _ClassVar[int]
+    STATE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    STATE_MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     TOTALS_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -300,12 +310,14 @@ class StatusResponse(_message.Message):
     server_id: str
     sessions: int
     starting: str
+    state_bytes: int
+    state_max_bytes: int
     term: int
     totals: Totals
     version: str
     voters_wanted: int
     waits: int
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ...) -> None: ...
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ...) -> None: ...
 
 class Totals(_message.Message):
     __slots__ = ["kept", "locks", "plain", "waits"]

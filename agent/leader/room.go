@@ -1,0 +1,53 @@
+package leader
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/typed"
+)
+
+// idsSlackMin is the least that request ids may add to a full state, in bytes. See admitAddition.
+const idsSlackMin = 1 << 20
+
+// room keeps the state within what the voters' disks can hold.
+type room struct {
+	stateMax atomic.Int64 // see LimitState
+
+	// Only the proposer uses the rest.
+	index  uint64 // the last applied entry when there was room
+	fullAt int64  // the size of the state when it became full; -1 while it is not
+}
+
+// LimitState sets the size in bytes from which the leader refuses what adds to the state.
+func (l *Leader) LimitState(bytes int64) { l.room.stateMax.Store(bytes) }
+
+// admitAddition refuses a command that would add to a full state. For all others it returns nil.
+//
+// An acquire by a plain lock's holder is a renewal, but the hold remembers its request id. These ids
+// may add a quarter to a full state.
+func (l *Leader) admitAddition(c *command.Command, s *fsm.State) *command.Result {
+	r, size, stateMax := &l.room, s.Bytes(), l.room.stateMax.Load()
+	// A batch that began with room keeps it. Otherwise one copy of a request could be applied, and the
+	// next one refused.
+	if size < stateMax || s.Index() == r.index {
+		if r.fullAt >= 0 && size < stateMax-stateMax/10 {
+			r.fullAt = -1
+			l.log.Info("the voters' disks have room for new locks again", "state_bytes", size, "state_max_bytes", stateMax)
+		}
+		r.index = s.Index()
+		return nil
+	}
+	if r.fullAt < 0 {
+		r.fullAt = size
+		l.log.Warn("refusing new locks: the voters' disks have no room for more", "state_bytes", size, "state_max_bytes", stateMax)
+	}
+	if !s.Adds(c) && (size < r.fullAt+max(r.fullAt/4, idsSlackMin) || !s.AddsRequestID(c)) {
+		return nil
+	}
+	return &command.Result{Code: command.Code_CODE_LIMIT, Detail: fmt.Sprintf(
+		"the cluster is full: its locks and sessions take %s, and the voters' disks have room for %s; "+
+			"release locks, or free disk space on the hosts that raftlock status names", typed.Size(size), typed.Size(stateMax))}
+}

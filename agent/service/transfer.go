@@ -1,0 +1,69 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// TransferLeader makes another voter the leader, and waits until this agent is connected to it.
+func (d *Admin) TransferLeader(ctx context.Context, q *api.TransferLeaderRequest) (*api.TransferLeaderResponse, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	members, err := d.members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	from, _, term, _ := d.s.a.LeaderLink()
+	to, err := findVoter(members, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	now := from
+	if to != from {
+		refusal := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Transfer{Transfer: &linkpb.Transfer{To: to, Term: term}}})
+		moved := func(*linkpb.MembersAnswer) bool {
+			id, _, later, linked := d.s.a.LeaderLink()
+			now = cmp.Or(id, from)
+			return linked && (later > term || refusal != nil)
+		}
+		d.follow(ctx, moved)
+		if now == from {
+			return nil, cmp.Or(refusal, notNow("the leadership has not moved; raftlock status says who leads"))
+		}
+	}
+	servers := byID(members.Servers)
+	out := &api.TransferLeaderResponse{From: cmp.Or(servers[from].GetName(), from), To: cmp.Or(servers[now].GetName(), now), Slow: servers[now].GetSlow()}
+	if to != "" && now != to {
+		return nil, notNow(fmt.Sprintf("%s has won the election instead of %s; try again", out.To, q.Name))
+	}
+	return out, nil
+}
+
+// findVoter returns the server id of the voter with this name or id. For "" it returns "".
+func findVoter(members *linkpb.MembersAnswer, name string) (id string, err error) {
+	voters := slices.DeleteFunc(slices.Clone(members.Servers), func(m *linkpb.RaftServer) bool { return !m.Voter })
+	if name == "" {
+		if len(voters) < 2 {
+			return "", notNow("there is only one voter; raftlock admin voters adds more")
+		}
+		return "", nil
+	}
+	var names []string
+	for _, m := range voters {
+		if (name == m.Name || name == m.ServerId) && (id == "" || !m.Silent) { // a wiped host's old server has its name too
+			id = m.ServerId
+		}
+		names = append(names, cmp.Or(m.Name, m.ServerId))
+	}
+	if id == "" {
+		slices.Sort(names)
+		return "", refused(api.Reason_REASON_NOT_FOUND, fmt.Sprintf("no voter is called %q; the voters are %s", name, strings.Join(names, ", ")))
+	}
+	return id, nil
+}

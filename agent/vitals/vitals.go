@@ -1,0 +1,152 @@
+// Package vitals measures whether a Raft member's host is fit for its work: how long its disk takes
+// for a write, how long its process waits for a CPU, and how large a state its disk has room for.
+// Raft's heartbeats show none of that. Members report it to the leader in their heartbeats.
+//
+// The measurements are the same on a leader and a follower, busy or idle, so they can be compared.
+//
+// Meter.Run starts a goroutine for each test write. It does not wait for it, because a hung disk must
+// not block a shutdown.
+package vitals
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+const (
+	// interval is the time between two measurements.
+	interval = 2 * time.Second
+	// hangsAfter is how long a test write may take before the disk counts as hanging.
+	hangsAfter = 2 * time.Second
+	// samples is how many measurements make a delay. Their median ignores a single pause.
+	samples = 5
+)
+
+// Host has the measurements of a real or simulated host. Each function may be nil.
+type Host struct {
+	// Write makes a small durable write to the data directory.
+	Write func()
+	// Space measures the disk of Raft's stores.
+	Space func() (s hraft.Space, ok bool)
+	// CPUDelay returns how long this process has to wait for a CPU now.
+	CPUDelay func() time.Duration
+}
+
+// Meter takes the measurements. Its methods are safe for concurrent use.
+type Meter struct {
+	host Host
+	log  *slog.Logger
+
+	mu        sync.Mutex // guards the rest
+	writing   time.Time  // when the write in progress began, or zero
+	disk, cpu delays
+	stateMax  *uint64 // nil: unknown
+}
+
+// New makes a Meter. It starts nothing.
+func New(host Host, log *slog.Logger) *Meter { return &Meter{host: host, log: log} }
+
+// delays has the latest measurements, the oldest first.
+type delays [samples]time.Duration
+
+func (d *delays) add(delay time.Duration) {
+	copy(d[:], d[1:])
+	d[samples-1] = delay
+}
+
+func (d delays) median() uint64 {
+	slices.Sort(d[:])
+	return uint64(d[samples/2])
+}
+
+// Run measures while member returns true, until ctx ends. Forwarders do not need their disk.
+func (m *Meter) Run(ctx context.Context, member func() bool) error {
+	for hung := false; ; {
+		var due time.Time
+		select {
+		case <-ctx.Done():
+			return nil
+		case due = <-chore.After(interval):
+		}
+		late := time.Since(due)
+		switch hangs := m.DiskHangs(); {
+		case hangs && !hung:
+			hung = true
+			m.log.Warn("the disk hangs: a write to the data directory does not finish")
+		case !hangs && hung:
+			hung = false
+			m.log.Info("the disk works again")
+		}
+		if member() {
+			m.measureCPU(late)
+			m.beginWrite()
+		}
+	}
+}
+
+func (m *Meter) measureCPU(late time.Duration) {
+	if m.host.CPUDelay == nil {
+		return
+	}
+	delay := late + m.host.CPUDelay()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.cpu.add(delay)
+}
+
+// beginWrite starts a test write. If the last one is unfinished, its time so far counts instead.
+func (m *Meter) beginWrite() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.writing.IsZero() {
+		m.disk.add(time.Since(m.writing))
+		return
+	}
+	began := time.Now()
+	m.writing = began
+	go func() {
+		if m.host.Write != nil {
+			m.host.Write()
+		}
+		took := time.Since(began)
+		m.MeasureSpace()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.disk.add(took)
+		m.writing = time.Time{}
+	}()
+}
+
+// MeasureSpace measures the disk's space now. It blocks while the disk hangs.
+func (m *Meter) MeasureSpace() (s hraft.Space, ok bool) {
+	if m.host.Space != nil {
+		s, ok = m.host.Space()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.stateMax = nil; ok {
+		m.stateMax = new(uint64(s.StateMax()))
+	}
+	return s, ok
+}
+
+// DiskHangs reports whether a test write has been under way for 2 s.
+func (m *Meter) DiskHangs() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !m.writing.IsZero() && time.Since(m.writing) >= hangsAfter
+}
+
+// Report returns the latest measurements.
+func (m *Meter) Report() *linkpb.Vitals {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return &linkpb.Vitals{DiskDelayNanos: m.disk.median(), CpuDelayNanos: m.cpu.median(), StateMaxBytes: m.stateMax}
+}

@@ -1,0 +1,66 @@
+package vitals
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+func TestMeter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var takes atomic.Int64
+		m := New(Host{Write: func() { time.Sleep(time.Duration(takes.Load())) }}, slog.New(slog.DiscardHandler))
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { _ = m.Run(ctx, func() bool { return true }) }()
+		expect := func(write, after time.Duration, delay time.Duration, hangs bool) {
+			t.Helper()
+			takes.Store(int64(write))
+			time.Sleep(after)
+			synctest.Wait()
+			if got := time.Duration(m.Report().DiskDelayNanos); got != delay || m.DiskHangs() != hangs {
+				t.Errorf("after %v with writes of %v: the delay is %v, want %v; hangs: %t", after, write, got, delay, m.DiskHangs())
+			}
+		}
+		expect(time.Millisecond, 11*time.Second, time.Millisecond, false)
+		expect(time.Second/2, 4*time.Second, time.Millisecond, false) // two slow writes are no slow disk
+		expect(time.Second/2, 2*time.Second, time.Second/2, false)
+		expect(time.Minute, 2*time.Second, time.Second/2, false)
+		expect(time.Minute, 6*time.Second, 2*time.Second, true)
+		expect(0, 70*time.Second, 0, false)
+		cancel()
+	})
+}
+
+func voter(delay time.Duration, room uint64) *linkpb.RaftServer {
+	return &linkpb.RaftServer{Voter: true, Vitals: &linkpb.Vitals{DiskDelayNanos: uint64(delay), StateMaxBytes: &room}}
+}
+
+func TestCompare(t *testing.T) {
+	const ms = time.Millisecond
+	old, silent, standby := &linkpb.RaftServer{Voter: true}, voter(ms, 900), voter(ms, 900)
+	silent.Silent, standby.Voter = true, false
+	for name, c := range map[string]struct {
+		servers  []*linkpb.RaftServer // the first one is judged
+		faster   int
+		slow     bool
+		stateMax int64
+	}{
+		"one is slow":           {[]*linkpb.RaftServer{voter(101*ms, 1), voter(20*ms, 2), voter(ms, 3)}, 2, true, 2},
+		"not five times":        {[]*linkpb.RaftServer{voter(101*ms, 3), voter(21*ms, 2), voter(ms, 1)}, 0, false, 2},
+		"all are very slow":     {[]*linkpb.RaftServer{voter(501*ms, 1), voter(501*ms, 1), voter(501*ms, 1)}, 0, true, 1},
+		"a voter of 0.3.0":      {[]*linkpb.RaftServer{voter(200*ms, 1), voter(ms, 5), old}, 0, false, 5},
+		"a silent voter":        {[]*linkpb.RaftServer{voter(200*ms, 1), voter(ms, 5), silent}, 0, false, 1},
+		"a standby":             {[]*linkpb.RaftServer{voter(200*ms, 1), standby}, 0, false, 1},
+		"nobody reports a disk": {[]*linkpb.RaftServer{old}, 0, false, Unlimited},
+	} {
+		faster, slow, stateMax := len(Faster(c.servers, c.servers[0])), Slow(c.servers, c.servers[0]), StateMax(c.servers)
+		if faster != c.faster || slow != c.slow || stateMax != c.stateMax {
+			t.Errorf("%s: %d are faster, slow: %t, room for %d bytes", name, faster, slow, stateMax)
+		}
+	}
+}

@@ -1,0 +1,229 @@
+package processes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/consensus/hraft"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// smallDisks returns three voters that are not started yet. Each has a file system of its own.
+func smallDisks(t *testing.T, size string) *cluster {
+	c := newCluster(t, plan{agents: 3, expect: 3})
+	for _, a := range c.agents {
+		must(t, os.Mkdir(a.data(), 0o700))
+		must(t, unix.Mount("tmpfs", a.data(), "tmpfs", 0, "size="+size))
+		t.Cleanup(func() { must(t, unix.Unmount(a.data(), unix.MNT_DETACH)) })
+	}
+	return c
+}
+
+func (c *cluster) startAll() {
+	for _, a := range c.agents {
+		if !a.up() {
+			a.start()
+		}
+	}
+	c.whole(2*formTime, len(c.agents))
+}
+
+// largest watches the data directories, and returns a function that says how large one has been.
+func (c *cluster) largest(ctx context.Context) func() int64 {
+	var most atomic.Int64
+	go func() {
+		for ; ctx.Err() == nil; pass(20 * time.Millisecond) {
+			for _, a := range c.agents {
+				space, _ := hraft.SpaceOf(a.data())
+				most.Store(max(most.Load(), space.Used))
+			}
+		}
+	}()
+	return most.Load
+}
+
+// flood calls do from 100 goroutines, with the numbers below count, until each has got an error. It
+// returns the errors.
+func flood(count int, do func(i int) error) error {
+	var next atomic.Int64
+	var all sync.WaitGroup
+	errs := make([]error, 100)
+	for w := range errs {
+		all.Go(func() {
+			for i := int(next.Add(1)); i <= count && errs[w] == nil; i = int(next.Add(1)) {
+				errs[w] = do(i)
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+func largeLock(ctx context.Context, s *raftlock.Session, i int) (*raftlock.Lock, error) {
+	name := fmt.Sprintf("%s/%d", strings.Repeat("n", 500), i)
+	return s.Lock(ctx, name, raftlock.WithMetadata(map[string]string{"job": strings.Repeat("x", 4000)}))
+}
+
+func takeAndRelease(ctx context.Context, s *raftlock.Session, i int) error {
+	l, err := largeLock(ctx, s, i)
+	if err != nil {
+		return err
+	}
+	return l.Unlock(ctx)
+}
+
+func longSession(t *testing.T, a *agent) *raftlock.Session {
+	s, err := a.client.NewSession(t.Context(), raftlock.WithTTL(5*time.Minute))
+	must(t, err)
+	return s
+}
+
+// One application writes more than the disks hold, and then keeps more than they have room for. All
+// voters live through that, also one that needs a snapshot meanwhile.
+func TestFullDisks(t *testing.T) {
+	c := smallDisks(t, "100m")
+	c.startAll()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	largest, r := c.largest(ctx), c.roles()
+	s, away := longSession(t, r.leader), r.voters[0]
+	away.proc.kill()
+	must(t, flood(25_000, func(i int) error { return takeAndRelease(ctx, s, i) }))
+
+	var held sync.Map
+	away.start()
+	err := flood(25_000, func(i int) error {
+		l, err := largeLock(ctx, s, i)
+		if err == nil {
+			held.Store(l, true)
+		}
+		return err
+	})
+	if !errors.Is(err, raftlock.ErrLimit) || !strings.Contains(err.Error(), "the cluster is full") {
+		t.Fatalf("more locks than the disks hold: %.300v", err)
+	}
+	c.whole(formTime, 3)
+	var st raftlock.Status
+	until(t, formTime, "the status says that the cluster is full", func() (err error) {
+		if st, err = away.status(); err == nil && (!st.Conditions.Has(health.Full) || !st.Conditions.Ready()) {
+			err = fmt.Errorf("%v", st.Conditions)
+		}
+		return err
+	})
+	for l := range held.Range {
+		must(t, l.(*raftlock.Lock).Unlock(ctx))
+	}
+	must(t, takeAndRelease(ctx, longSession(t, away), 0))
+	c.whole(formTime, 3)
+	if bound := int64(50<<20 + 6*st.StateBytes); largest() > bound || !away.up() {
+		t.Errorf("a data directory has taken %d bytes, the limit is %d; %s runs: %t", largest(), bound, away.name, away.up())
+	}
+	figure(t, "largest data directory: %d MiB of 100, with a state of %d MiB", largest()>>20, st.StateBytes>>20)
+}
+
+// Agents of 0.3.0 have filled their disks with the log, and ended. Upgrading them is enough.
+func TestDisksThatTheLogHasFilled(t *testing.T) {
+	c := smallDisks(t, "60m")
+	c.release = release3
+	for _, a := range c.agents {
+		a.old = true
+	}
+	c.startAll()
+	at := c.agents[0]
+	kept := at.post("acquire", `{"key":"kept","owner":"keeper","ttl":"1h"}`).is(t, 200, "")
+	ctx, cancel := context.WithCancel(t.Context())
+	s, flooded := longSession(t, at), make(chan error)
+	go func() { flooded <- flood(1_000_000, func(i int) error { return takeAndRelease(ctx, s, i) }) }()
+	until(t, 3*time.Minute, "two agents have ended", func() error {
+		up := 0
+		for _, a := range c.agents {
+			if a.up() {
+				up++
+			}
+		}
+		if up > 1 {
+			return fmt.Errorf("%d run", up)
+		}
+		return nil
+	})
+	cancel()
+	<-flooded
+	for _, a := range c.agents {
+		a.proc.kill()
+		a.old = false
+	}
+	c.startAll()
+	if info, err := at.get("kept"); err != nil || info.Token != kept.Lock.Version {
+		t.Errorf("the lock with token %d is now %+v (%v)", kept.Lock.Version, info, err)
+	}
+	at.post("acquire", `{"key":"new","owner":"keeper","ttl":"1h"}`).is(t, 200, "")
+	for _, a := range c.agents {
+		if space, _ := hraft.SpaceOf(a.data()); space.Used > 30<<20 || !a.up() {
+			t.Errorf("the data directory of %s still takes %d bytes; it runs: %t", a.name, space.Used, a.up())
+		}
+	}
+}
+
+// starve lets a process run for 2% of the time, until ctx ends.
+func starve(ctx context.Context, p *process) {
+	for ctx.Err() == nil {
+		_ = p.cmd.Process.Signal(syscall.SIGSTOP)
+		pass(98 * time.Millisecond)
+		_ = p.cmd.Process.Signal(syscall.SIGCONT)
+		pass(time.Millisecond)
+	}
+}
+
+// A leader with a slow disk, or with hardly any CPU time, hands over. Status and a gauge name it.
+func TestSlowLeaderHandsOver(t *testing.T) {
+	for _, what := range []string{"disk", "CPU"} {
+		t.Run(what, func(t *testing.T) {
+			if what == "disk" && !cageable {
+				return
+			}
+			c := newCluster(t, plan{agents: 3, expect: 3})
+			for _, a := range c.agents {
+				if what == "disk" {
+					a.cage = &cage{realClock: true}
+				}
+			}
+			c.startAll()
+			r := c.roles()
+			old, at := r.leader, r.voters[0]
+			l, err := longSession(t, at).Lock(t.Context(), "x")
+			must(t, err)
+			began := clock()
+			if what == "disk" {
+				old.cage.delay.Store(int64(time.Second))
+			} else {
+				go starve(t.Context(), old.proc)
+			}
+			until(t, 2*time.Minute, "another voter leads, and the slow one is named", func() error {
+				st, err := at.status()
+				if err != nil || !st.HasQuorum || st.LeaderName == old.name || !st.Conditions.Has(health.SlowVoter) {
+					return fmt.Errorf("%s leads: %v, %v (%v)", st.LeaderName, st.Conditions, st.Outlook, err)
+				}
+				metrics, _, err := c.agent(st.LeaderName).http("GET", "/metrics", "")
+				if gauge := fmt.Sprintf("raftlock_voter_slow{voter=%q} 1", old.name); err == nil && !strings.Contains(metrics, gauge) {
+					err = errors.New("no " + gauge)
+				}
+				return err
+			})
+			figure(t, "a leader with a slow %s has handed over after %v (aim: 30s)", what, (clock() - began).Round(time.Second))
+			if !l.Valid() {
+				t.Error("a lock was lost")
+			}
+		})
+	}
+}
