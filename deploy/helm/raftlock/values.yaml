@@ -19,7 +19,7 @@ existingSecret: ""
 env: []
 
 # Each voter's volume. Every write is synced, so take a class with fast disks. Kubernetes does
-# not let these change after the install.
+# not let these change after the install. 2Gi has room for 330 MiB of locks (docs/limits.md).
 storage:
   size: 2Gi
   className: "" # the default class

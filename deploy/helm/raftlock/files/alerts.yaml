@@ -26,7 +26,7 @@ groups:
           severity: critical
         annotations:
           summary: Applications at {{ $labels.instance }} get no locks
-          description: The agent reaches no leader, or it leads and a disk hangs. Locks that are held stay valid until they expire.
+          description: The agent reaches no leader, or it leads and a disk hangs, or the voters' disks are full. Locks that are held stay valid until they expire.
           action: Run "raftlock status" on that host. It names the cause and the hosts that do not answer.
           runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
 
@@ -87,6 +87,28 @@ groups:
           description: It is down or cut off, or its disk hangs, so fewer voters may fail now. If it does not answer for ten minutes, another agent takes its place, if there is one.
           action: Run "raftlock status" on another host. It names the cause if the voter still runs, and says how many more may fail. If it says 0, that is urgent. If the agent is down, start it; if it stops again, its log says why.
           runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+
+      - alert: RaftLockVoterSlow
+        expr: max by (job, voter) (raftlock_voter_slow) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk or the CPU of the voter {{ $labels.voter }} is slow
+          description: A slow leader hands over by itself if a majority of the voters is faster. Locks are slow as soon as a majority needs this host.
+          action: Run "raftlock status" on any host. It says whether it is the disk or the CPU. Repair the host, or run "raftlock admin drain" on it.
+          runbook: docs/operate.md#a-slow-voter
+
+      - alert: RaftLockDiskNearlyFull
+        expr: raftlock_state_bytes >= 0.75 * raftlock_state_max_bytes
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} has little room for more locks
+          description: When no majority of the voters has room, new locks and sessions are refused. Renewals and releases go on.
+          action: Run "raftlock status" on any host. Free or enlarge the disks that it names, or release locks that nobody needs.
+          runbook: docs/operate.md#full-disks
 
       - alert: RaftLockLocksLost
         expr: sum by (job, instance) (increase(lock_release_total{how="lost"}[10m])) > 0
