@@ -2,12 +2,10 @@ package clients
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -96,54 +94,4 @@ func needsBuilt(t *testing.T, client, missing string) {
 	if _, err := os.Stat(filepath.Join(root, ".bin", "drivers", client)); err != nil {
 		needs.LeaveOut(t, missing)
 	}
-}
-
-func needsMaven(t *testing.T) {
-	needs.Long(t)
-	needsBuilt(t, "java", "Java (make java-driver)")
-}
-
-// maven returns a command that uses the Makefile's repository, in which our jar is installed.
-func maven(goal string) []string {
-	return []string{"mvn", "--batch-mode", "-Dmaven.repo.local=" + filepath.Join(root, ".bin", "maven"), goal}
-}
-
-func TestJava(t *testing.T) {
-	needsMaven(t)
-	p := newProject(t, filepath.Join(root, "sdk", "java"))
-	p.expect(`Tests run: [1-9]`, maven("surefire:test")...)
-}
-
-// This needs no Maven and downloads nothing, so it is short enough for "make test".
-func TestJavaFromSource(t *testing.T) {
-	if exec.Command(filepath.Join(root, "tools", "host.sh"), "java").Run() != nil {
-		needs.LeaveOut(t, "a JDK for Java 17")
-	}
-	p := newProject(t, t.TempDir())
-	p.write("Report.java", fromReadme(t, "java", block("java")))
-	p.write("Forgets.java", `class Forgets { public static void main(String[] args) throws Exception {
-		new com.github.raftlock.Client(null, java.time.Duration.ofHours(1)).lock("forgotten"); } }`)
-	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-d", ".", "-sourcepath", filepath.Join(root, "sdk/java/src/main/java"), "Report.java", "Forgets.java")
-	p.expect(report, "java", "-cp", ".", "Report")
-	p.run("java", "-cp", ".", "Forgets")
-	p.expectFree("forgotten")
-}
-
-func TestJavaPackage(t *testing.T) {
-	needsMaven(t)
-	p := newProject(t, t.TempDir())
-	ours, err := os.ReadFile(filepath.Join(root, "sdk", "java", "pom.xml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	// With the same plugins, nothing more is downloaded.
-	settings := regexp.MustCompile(`(?s)<properties>.*</properties>|<build>.*</build>`).FindAllString(string(ours), -1)
-	p.write("pom.xml", fmt.Sprintf(`<project><modelVersion>4.0.0</modelVersion><groupId>example</groupId><artifactId>report</artifactId>
-		<version>1</version><dependencies>%s</dependencies>%s</project>`, fromReadme(t, "java", block("xml")), strings.Join(settings, "")))
-	p.write("src/main/java/Report.java", fromReadme(t, "java", block("java")))
-	p.write(".mvn/jvm.config", "-XX:TieredStopAtLevel=1")
-	p.run(append(maven("compile"), "--offline")...)
-	version := fromReadme(t, "java", `<version>(.*)</version>`)
-	jar := filepath.Join(root, ".bin/maven/com/github/raftlock/raftlock", version, "raftlock-"+version+".jar")
-	p.expect(report, "java", "-cp", "target/classes:"+jar, "Report")
 }

@@ -1,0 +1,78 @@
+package clients
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+func needsMaven(t *testing.T) {
+	needs.Long(t)
+	needsBuilt(t, "java", "Java (make java-driver)")
+}
+
+// maven returns a command that uses the Makefile's repository, in which our jar is installed.
+func maven(goal string) []string {
+	return []string{"mvn", "--batch-mode", "-Dmaven.repo.local=" + filepath.Join(root, ".bin", "maven"), goal}
+}
+
+// javaRecipe returns the first code below a heading of the README.
+func javaRecipe(t *testing.T, heading string) string {
+	return fromReadme(t, "java", "(?s)## "+heading+".*?"+block("java"))
+}
+
+func TestJava(t *testing.T) {
+	needsMaven(t)
+	p := newProject(t, filepath.Join(root, "sdk", "java"))
+	p.expect(`Tests run: [1-9]`, maven("surefire:test")...)
+}
+
+// This needs no Maven and downloads nothing, so it is short enough for "make test". It also shows that
+// the client compiles and runs without its optional dependencies.
+func TestJavaFromSource(t *testing.T) {
+	if exec.Command(filepath.Join(root, "tools", "host.sh"), "java").Run() != nil {
+		needs.LeaveOut(t, "a JDK for Java 17")
+	}
+	p := newProject(t, t.TempDir())
+	p.write("Report.java", fromReadme(t, "java", block("java")))
+	p.write("Recipes.java", fmt.Sprintf(`import com.github.raftlock.*; import java.time.Duration;
+		class Recipes { static void cron(Client client) throws Exception { %s } static void lead(Client client) throws Exception { %s }
+		public static void main(String[] args) throws Exception { Client client = new Client(); cron(client); cron(new Client()); %s
+			Thread leader = new Thread(() -> { try { lead(client); } catch (Exception stopped) {} });
+			leader.start(); while (client.get("planner").isEmpty()) {} leader.interrupt(); } }`,
+		javaRecipe(t, "A cron job"), javaRecipe(t, "A leader"), javaRecipe(t, "A reentrant lock")))
+	p.write("Forgets.java", `class Forgets { public static void main(String[] args) throws Exception {
+		new com.github.raftlock.Client(null, java.time.Duration.ofHours(1)).lock("forgotten"); } }`)
+	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-d", ".", "-sourcepath", filepath.Join(root, "sdk/java/src/main/java"), "Report.java", "Recipes.java", "Forgets.java")
+	p.expect(report, "java", "-cp", ".", "Report")
+	p.expect(`^cleaning up with token \d+\ncounting with token \d+\n(planning with token \d+\n)+$`, "java", "-cp", ".", "Recipes")
+	p.run("java", "-cp", ".", "Forgets")
+	p.expectFree("forgotten")
+}
+
+func TestJavaPackage(t *testing.T) {
+	needsMaven(t)
+	p := newProject(t, t.TempDir())
+	ours, err := os.ReadFile(filepath.Join(root, "sdk", "java", "pom.xml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// With the same plugins, nothing more is downloaded.
+	settings := regexp.MustCompile(`(?s)<properties>.*</properties>|<build>.*</build>`).FindAllString(string(ours), -1)
+	p.write("pom.xml", fmt.Sprintf(`<project><modelVersion>4.0.0</modelVersion><groupId>example</groupId><artifactId>report</artifactId>
+		<version>1</version><dependencies>%s</dependencies>%s</project>`, fromReadme(t, "java", block("xml")), strings.Join(settings, "")))
+	p.write("src/main/java/Report.java", fromReadme(t, "java", block("java")))
+	p.write(".mvn/jvm.config", "-XX:TieredStopAtLevel=1")
+	p.run(append(maven("compile"), "--offline")...)
+	version := fromReadme(t, "java", `<version>(.*)</version>`)
+	jar := filepath.Join(root, ".bin/maven/com/github/raftlock/raftlock", version, "raftlock-"+version+".jar")
+	p.expect(report, "java", "-cp", "target/classes:"+jar, "Report")
+	p.expect(`Client\.java`, "jar", "tf", strings.TrimSuffix(jar, ".jar")+"-sources.jar")
+	p.expect(`Client\.html`, "jar", "tf", strings.TrimSuffix(jar, ".jar")+"-javadoc.jar")
+}
