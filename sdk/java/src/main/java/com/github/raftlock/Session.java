@@ -100,13 +100,10 @@ final class Session {
    * request can be cancelled without its minimum time (duty 7).
    */
   synchronized boolean claim(Lock lock) {
+    long now = clock.millis();
+    expire(lock, now);
     if (lock.offer != 0 && lock.endReason == null && !lock.unlocked && failure == null) {
-      long now = clock.millis();
-      if (now < Math.min(deadline(), lock.frozen)) {
-        lock.begin(now);
-      } else {
-        unlock(lock); // too late to be safe: ask again when it is gone (duty 4)
-      }
+      lock.begin(now);
       if (lock.limit - now < MAX_SLEEP_MS) {
         wake();
       }
@@ -319,12 +316,14 @@ final class Session {
 
   // Loses a hold whose time has passed (duties 3 and 4). Returns when to look again.
   private long expire(Lock hold, long now) {
-    if (hold.token == 0 || hold.unlocked) {
+    if (hold.token == 0 && hold.offer == 0 || hold.unlocked) {
       return Long.MAX_VALUE;
     }
     long end = Math.min(deadline(), Math.min(hold.limit, hold.frozen));
     if (now < end) {
       return end;
+    } else if (hold.token == 0) {
+      // The grant is too late to be safe. The caller asks again when it is gone.
     } else if (end == hold.limit) {
       hold.end("LOST", "holdAtMost has passed");
     } else if (end == hold.frozen) {
@@ -438,7 +437,10 @@ final class Session {
   private void receive(Lock lock, Json message, String reason, String what) {
     switch (message.text("op", "")) {
       case "waiting" -> lock.queued();
-      case "held" -> lock.offered(message.number("token"), (int) message.number("permit"));
+      case "held" -> {
+        lock.offered(message.number("token"), (int) message.number("permit"));
+        expire(lock, clock.millis());
+      }
       case "changed" -> lock.changed(reason, what);
       case "asked" -> lock.announceAsked(message.text("by", "somebody"), message.text("why", ""));
       case "revoked" -> {

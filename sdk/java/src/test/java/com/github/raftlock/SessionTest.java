@@ -138,6 +138,18 @@ class SessionTest {
   }
 
   @Test
+  void grantAfterTheDeadlineIsRefusedEvenIfRenewalFollows() throws Exception {
+    threads.submit(() -> client.lock("a"));
+    accept(2);
+    expect("lock");
+    pass(HOUR.toMillis());
+    say("{'op':'held','id':2,'token':7}\n{'op':'valid','until':7200000}");
+    assertEquals(0, expect("unlock").number("token"));
+    say("{'op':'gone','id':2,'reason':'CANCELLED'}");
+    assertEquals(3, expect("lock").number("id"));
+  }
+
+  @Test
   void idleSessionEndsAndTheNextCallOpensAnother() throws Exception {
     final Future<?> closing = threads.submit(hold(2, new LockOptions())::close);
     expect("unlock");
