@@ -26,7 +26,7 @@ type extras struct {
 	// the new one yet.
 	former uint64
 	// asked is true if the holder was asked to release the lock. by and reason say who asked or
-	// revoked, and why.
+	// revoked, and why. If a plain hold is kept and asked is false, by is the user who took it.
 	asked      bool
 	by, reason string
 	// owner and agent identify the former holder of a lock that stays taken for its minimum hold

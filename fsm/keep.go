@@ -36,7 +36,12 @@ func mustKeep(sess *session, hold *request, why command.Gone) bool {
 // keep replaces an ended hold with a placeholder (stateKept) that occupies the lock until the
 // minimum hold time is over.
 func (s *State) keep(sess *session, hold *request) {
-	kept := hold.withExtras(func(ex *extras) { ex.owner, ex.agent = sess.owner(), sess.agent })
+	kept := hold.withExtras(func(ex *extras) {
+		ex.owner, ex.agent = sess.owner(), sess.agent
+		if sess.plain != nil && s.version >= command.VersionKeptUser {
+			ex.asked, ex.by, ex.reason = false, sess.identity, ""
+		}
+	})
 	kept.session, kept.seq, kept.state = keptBy, hold.token, stateKept
 	kept.acked, kept.revoked, kept.uncancellable = false, false, false
 	kept.details = newDetails(hold.metadata(), nil)

@@ -643,6 +643,9 @@ func (m *model) keep(c *modelClaim, x *modelSession) {
 			seq: c.token, lock: c.lock, token: c.token, terms: c.terms, permit: c.permit, passed: c.passed, ticks: c.ticks, changes: c.changes,
 			asked: c.asked, by: c.by, reason: c.reason, owner: cmp.Or(x.owner, x.identity), agent: x.agent,
 		})
+		if kept := m.claims[len(m.claims)-1]; x.owner != "" && m.version >= 4 {
+			kept.asked, kept.by, kept.reason = false, x.identity, ""
+		}
 	}
 }
 

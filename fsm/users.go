@@ -11,5 +11,8 @@ func (v *View) User(h *command.Holder) string {
 	if h.Agent != "" { // the lock is kept after a client's session, whose owner is its identity
 		return h.Owner
 	}
+	if ex := v.request(keptBy, h.Token).extras(); !ex.asked {
+		return ex.by
+	}
 	return ""
 }

@@ -208,7 +208,11 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 	}
 	limit = min(limit, listMax)
 	scanned, bytes, last := 0, 0, f.After
-	v.locks.Ascend(lock{name: max(f.Prefix, f.After)}, func(l lock) bool {
+	walk := v.locksFrom
+	if f.Contested {
+		walk = v.contestedFrom
+	}
+	walk(max(f.Prefix, f.After), func(l lock) bool {
 		if !strings.HasPrefix(l.name, f.Prefix) {
 			return false
 		}
@@ -230,6 +234,21 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 	return page, next
 }
 
+// locksFrom calls f for the locks from a name on, sorted by name, until f returns false.
+func (v *View) locksFrom(name string, f func(lock) bool) { v.locks.Ascend(lock{name: name}, f) }
+
+// contestedFrom is locksFrom for the locks with waiters. It skips the others at no cost, so that the
+// first page finds a queue among any number of locks.
+func (v *View) contestedFrom(name string, f func(lock) bool) {
+	for more := true; more; {
+		more = false
+		v.queue.Ascend(queueStart(name), func(wait *request) bool {
+			name, more = wait.lock+"\x00", f(v.lock(wait.lock))
+			return false
+		})
+	}
+}
+
 // pageBytes returns an upper estimate of a lock's encoded size in a page. Its size in memory is
 // similar.
 func pageBytes(i LockInfo) int {
@@ -248,7 +267,7 @@ func pageBytes(i LockInfo) int {
 }
 
 func (v *View) matchesFilter(l lock, f Filter) bool {
-	if f.Contested && l.waiters == 0 || f.Pattern != "" && !Matches(f.Pattern, l.name) {
+	if f.Pattern != "" && !Matches(f.Pattern, l.name) {
 		return false
 	}
 	if f.Owner == "" && len(f.Metadata) == 0 {

@@ -16,6 +16,8 @@ const (
 	// VersionLongMinimum is the first cluster version in which a minimum time can be changed, or be
 	// longer than MinimumNanosMaxFirst.
 	VersionLongMinimum = 4
+	// VersionKeptUser is the first version in which a kept lock remembers the user of a plain hold.
+	VersionKeptUser = 4
 
 	// EntryCommandsMax and EntryBytesMax limit one log entry. The state machine skips a larger
 	// entry.

@@ -47,7 +47,7 @@ func Read(from io.Reader) (*Contents, error) {
 	for {
 		page, next := view.List(fsm.Filter{After: after})
 		for _, l := range page {
-			c.Locks = append(c.Locks, lockInfo(l))
+			c.Locks = append(c.Locks, lockInfo(l, view))
 		}
 		if next == "" {
 			return c, nil
@@ -56,9 +56,9 @@ func Read(from io.Reader) (*Contents, error) {
 	}
 }
 
-func lockInfo(l fsm.LockInfo) raftlock.LockInfo {
+func lockInfo(l fsm.LockInfo, view *fsm.View) raftlock.LockInfo {
 	out := raftlock.LockInfo{
-		Name: l.Lock, Held: true, Token: l.Holder.Token, Owner: l.Holder.Owner, Agent: l.Holder.Agent,
+		Name: l.Lock, Held: true, Token: l.Holder.Token, Owner: l.Holder.Owner, Agent: l.Holder.Agent, User: view.User(l.Holder),
 		Waiters: l.Waiters, Revoked: l.Revoked, TTL: time.Duration(l.TTLNanos), Metadata: map[string]string{},
 	}
 	if !l.Plain {
