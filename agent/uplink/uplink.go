@@ -92,7 +92,7 @@ func (r *Requests[T]) Propose(p *linkpb.Propose, note T) {
 // Query sends a read.
 func (r *Requests[T]) Query(q *linkpb.Query, note T) {
 	id := r.add(note)
-	r.Send(&link.Up{Frame: &linkpb.Up_Query{Query: &linkpb.Query{Id: id, Stale: q.Stale, Upkeep: q.Upkeep, Query: q.Query}}})
+	r.Send(&link.Up{Frame: &linkpb.Up_Query{Query: &linkpb.Query{Id: id, Stale: q.Stale, Upkeep: q.Upkeep, Counts: q.Counts, Query: q.Query}}})
 }
 
 func (r *Requests[T]) add(note T) (id uint64) {

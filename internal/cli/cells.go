@@ -1,11 +1,29 @@
 package cli
 
 import (
+	"bufio"
+	"cmp"
+	"io"
 	"strings"
+	"text/tabwriter"
 	"unicode"
 
 	"golang.org/x/text/width"
 )
+
+// longTable is a table with any number of rows. A tabwriter alone makes several writes for each cell.
+type longTable struct {
+	*tabwriter.Writer
+	out *bufio.Writer
+}
+
+func newLongTable(w io.Writer) longTable {
+	out := bufio.NewWriter(w)
+	return longTable{tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), out}
+}
+
+// Flush writes the table.
+func (t longTable) Flush() error { return cmp.Or(t.Writer.Flush(), t.out.Flush()) }
 
 // cells returns the width of text in terminal columns: a wide character such as 漢 takes two, and a
 // combining accent none.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -127,7 +126,7 @@ func printLong(w io.Writer, locks []raftlock.LockInfo) error {
 
 // printLocks prints a table. It ends with the column USER if a holder's name does not tell its user.
 func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newLongTable(w)
 	withUser := slices.ContainsFunc(locks, func(l raftlock.LockInfo) bool { return otherUser(l.Owner, l.User) != "" })
 	row := func(cells ...string) {
 		if !withUser {
@@ -144,7 +143,7 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 		switch {
 		case l.Revoked:
 			state = "revoked"
-		case l.Kept > 0:
+		case isKept(l):
 			state = "kept"
 		case l.Held:
 			state = cmp.Or(severalText(l), state)
@@ -153,6 +152,10 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 	}
 	return t.Flush()
 }
+
+// isKept reports whether a lock is taken only for its minimum time. Stale reads and backups do not
+// have the time that is left, but every holder has a TTL.
+func isKept(l raftlock.LockInfo) bool { return l.Kept > 0 || l.Held && l.Session == "" && l.TTL == 0 }
 
 // severalText returns the number of holders of a shared lock or semaphore as text, and "" for an
 // exclusive lock.

@@ -132,7 +132,7 @@ func holders(l raftlock.LockInfo) []raftlock.Holder {
 		return l.HeldBy
 	}
 	h := raftlock.Holder{Owner: l.Owner, User: l.User, Session: l.Session}
-	if l.Kept > 0 {
+	if isKept(l) {
 		h.Process = "gone"
 	}
 	return []raftlock.Holder{h}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -182,7 +181,7 @@ func kinds(holds []*raftlockv1.MatchingHold) map[string]int {
 
 // printMatching prints up to limit holds, and counts all of them.
 func printMatching(w io.Writer, holds []*raftlockv1.MatchingHold, limit int) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := newLongTable(w)
 	fmt.Fprintln(t, "NAME\tHOLDER\tUSER\tTOKEN\tKIND")
 	for _, h := range holds[:min(limit, len(holds))] {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\n", plain(h.GetLock()), plain(h.GetOwner()), cmp.Or(plain(h.GetUser()), "-"), h.GetToken(), kindOf(h))

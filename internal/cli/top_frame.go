@@ -200,6 +200,9 @@ func heldByText(l raftlock.LockInfo) string {
 	text := severalText(l)
 	if text == "" {
 		text = shortWho(l.Owner, l.Session, l.Agent)
+		if user := otherUser(l.Owner, l.User); user != "" {
+			text += " (" + user + ")"
+		}
 		if program := l.Metadata["command"]; program != "" { // raftlock run sets it
 			text += " (" + program + ")"
 		}

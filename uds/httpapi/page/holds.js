@@ -57,9 +57,11 @@ export class Holds {
     if (!holds.size) this.locks.delete(change.key);
   }
 
-  // Records when a holder acquired a lock, unless that is known already.
-  date(key, holder, since) {
-    for (const hold of this.locks.get(key)?.values() ?? []) if (same(hold, holder)) hold.since ??= since;
+  // Records the user of a holder, and when it acquired a lock, unless that is known already.
+  describe(key, holder, since) {
+    for (const hold of this.locks.get(key)?.values() ?? []) {
+      if (same(hold, holder)) Object.assign(hold, { user: holder.user, since: hold.since ?? since });
+    }
   }
 
   // Returns the holds whose lock, owner or agent contains the text, sorted by lock.

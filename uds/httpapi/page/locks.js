@@ -43,12 +43,12 @@ function drawRows() {
   askSince(first, last);
 }
 
-// Fetches when the visible locks were acquired, once scrolling has stopped.
+// Fetches when and by which user the visible locks were acquired, once scrolling has stopped.
 let asking = 0;
 
 function askSince(first, last) {
   clearTimeout(asking);
-  const unknown = found.slice(first, last).filter((hold) => !hold.since && !hold.asked);
+  const unknown = found.slice(first, last).filter((hold) => (!hold.since || !hold.agent) && !hold.asked);
   if (!unknown.length || $('search').value) return; // search results do not match a page of /locks
   asking = setTimeout(async () => {
     for (const hold of unknown) hold.asked = true;
@@ -57,7 +57,7 @@ function askSince(first, last) {
     if (!answer?.ok) return;
     for (const lock of (await answer.json()).locks) {
       for (const holder of lock.holders ?? []) {
-        if (holder.held_for) holds.date(lock.key, holder, new Date(Date.now() - 1000 * parseFloat(holder.held_for)));
+        holds.describe(lock.key, holder, holder.held_for ? new Date(Date.now() - 1000 * parseFloat(holder.held_for)) : null);
       }
     }
     drawRows();
@@ -94,8 +94,10 @@ function dayOrTime(date) {
   return recent ? clock(date) : date.toLocaleDateString([], { day: 'numeric', month: 'short' });
 }
 
-// Names a holder and its agent. A session's owner name already ends with "@agent".
-export function who({ owner, agent }) {
+// Names a holder and its agent, or its user if it has no session. A session's owner name already
+// ends with "@agent".
+export function who({ owner, agent, user }) {
+  if (user && user !== owner) return `${owner} (${user})`;
   return agent && !owner.endsWith(`@${agent}`) ? `${owner} on ${agent}` : owner;
 }
 
