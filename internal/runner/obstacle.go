@@ -128,6 +128,8 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nobody
+	case errors.Is(err, raftlock.ErrRateLimited):
+		return err.Error()
 	case err != nil:
 		return ""
 	case s.ClusterID == "":
@@ -162,6 +164,8 @@ func (r *run) overdue(err error) error {
 		return errors.New(text + ": no quorum" + next)
 	case errors.Is(err, raftlock.ErrNoLeader):
 		return errors.New(text + ": no leader" + next)
+	case errors.Is(err, raftlock.ErrRateLimited):
+		return fmt.Errorf("%s, so the command was not started: %w", text, err)
 	case errors.Is(err, raftlock.ErrQueueFull):
 		return errors.New(text + ": the agent accepts no new locks now, because it is being drained or is overloaded" + next)
 	}

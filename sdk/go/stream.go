@@ -3,6 +3,7 @@ package raftlock
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -71,6 +72,15 @@ func dialSocket(ctx context.Context, path string) (Stream, error) {
 		return nil, fmt.Errorf("dial %s: %w", path, err)
 	}
 	return &socketStream{RaftLock_SessionClient: stream, cancel: cancel, conn: conn}, nil
+}
+
+// Recv returns an ErrRateLimited if the agent has refused the connection.
+func (s *socketStream) Recv() (*raftlockv1.SessionResponse, error) {
+	resp, err := s.RaftLock_SessionClient.Recv()
+	if told := FromStatus(err); errors.Is(told, ErrRateLimited) {
+		err = told
+	}
+	return resp, err
 }
 
 func (s *socketStream) Close() error {
