@@ -131,6 +131,18 @@ func TestHiddenLeftovers(t *testing.T) {
 	}
 }
 
+// Nobody can tell whether a hidden process has the job's output, so it gets its time.
+func TestHiddenLeftoverIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	_, socket := startAgent(t)
+	p := underHidepid(t, socket, "run", "--stop-timeout", "15s", "a", "--", "setsid", "-w", "sh", "-c", `$HIDDEN/sleep 1 & echo $!`)
+	worker := p.pid()
+	p.exits(0)
+	if said := p.stderr.String(); isRunning(worker) || said != "" {
+		t.Errorf("it runs: %v; stderr: %s", isRunning(worker), said)
+	}
+}
+
 func hasPidfs() bool {
 	pidfd, err := unix.PidfdOpen(os.Getpid(), 0)
 	if err != nil {

@@ -299,30 +299,20 @@ func (h *heldRun) leftoversGone() bool {
 }
 
 // letGo reports whether the lock can be released although these processes, which have all left the
-// login session, still run. Those that have the job's output are waited for like other leftovers, but
-// never stopped. It names all that are not certainly daemons.
+// login session, still run. Those that are not certainly daemons are waited for like other leftovers,
+// but are then named instead of stopped.
 func (h *heldRun) letGo(left []descendant) bool {
-	var writing, unknown []descendant
-	for _, d := range left {
-		switch has, err := d.hasOutput(); {
-		case d.exited && h.killAt == never:
-			return false // it may have forked; reap it and look again
-		case err != nil:
-			unknown = append(unknown, d)
-		case has:
-			writing = append(writing, d)
-		}
+	unseen := len(left) == 0 && h.job.reap()
+	left = slices.DeleteFunc(left, descendant.isDaemon)
+	if len(left) == 0 && !unseen {
+		return true
 	}
-	if len(writing) > 0 {
-		if h.killAt == never {
-			return false
-		}
-		h.printMessage("%q: processes that still have the command's output run on without the lock (%s); make the command wait for them, or redirect the output of a daemon",
-			h.cfg.Lock, idsOf(writing))
+	if h.killAt == never {
+		return false
 	}
-	if len(unknown) > 0 || len(left) == 0 && h.job.reap() {
-		h.printMessage("%q: processes that this user cannot inspect run on without the lock (%s); unless they are daemons, make the command wait for them",
-			h.cfg.Lock, idsOf(unknown))
+	if left = slices.DeleteFunc(left, func(d descendant) bool { return d.exited }); len(left) > 0 || unseen {
+		h.printMessage("%q: processes that still have the command's output, or cannot be inspected, run on without the lock (%s); make the command wait for them, unless they are daemons",
+			h.cfg.Lock, idsOf(left))
 	}
 	return true
 }

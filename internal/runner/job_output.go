@@ -11,19 +11,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hasOutput reports whether a process has this process's standard output or standard error open,
-// which are the job's too. A daemon closes them; a process that only left the login session, as
-// under su, does not. The error means that /proc does not show the process's descriptors.
+// isDaemon reports whether a process has certainly closed the job's standard output and standard
+// error, which are this process's too. One that only left the login session, as under su, has not.
+// A zombie is no daemon either: it may have forked one that has the output.
 //
 // It compares the links in /proc, because stat could hang on a network file system.
-func (d descendant) hasOutput() (bool, error) {
-	if d.hidden {
-		return false, os.ErrPermission
+func (d descendant) isDaemon() bool {
+	if d.hidden || d.exited {
+		return false
 	}
 	dir := "/proc/" + strconv.Itoa(d.pid) + "/fd/"
 	open, err := os.ReadDir(dir)
-	if os.IsPermission(err) {
-		return false, err
+	if err != nil {
+		return false
 	}
 	outputs := map[int]string{}
 	for _, own := range []int{syscall.Stdout, syscall.Stderr} {
@@ -32,7 +32,7 @@ func (d descendant) hasOutput() (bool, error) {
 	for _, entry := range open {
 		target, err := os.Readlink(dir + entry.Name())
 		if os.IsPermission(err) {
-			return false, err
+			return false
 		}
 		fd, _ := strconv.Atoi(entry.Name())
 		if err != nil || fd == syscall.Stdin { // on a terminal, the input is the same file as the output
@@ -40,11 +40,11 @@ func (d descendant) hasOutput() (bool, error) {
 		}
 		for own, output := range outputs {
 			if target == output && d.inherited(fd, own, target) {
-				return true, nil
+				return false
 			}
 		}
 	}
-	return false, nil
+	return true
 }
 
 // inherited reports whether the process's descriptor fd is a copy of this process's descriptor own.
