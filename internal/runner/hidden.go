@@ -35,11 +35,12 @@ func childrenOf(parent int) (pids []int) {
 // addHidden adds the hidden children of parent to its visible ones.
 func (f *family) addHidden(parent int, visible []descendant) []descendant {
 	var pids []int
-	if procIsOurs() { // otherwise the ids in /proc mean nothing to system calls
+	ours := procIsOurs()
+	if ours { // otherwise the ids in /proc mean nothing to system calls
 		pids = childrenOf(parent)
 	}
 	// The command is known even if the kernel lists no children.
-	if parent == f.self.pid && f.command != 0 && (procIsOurs() || len(visible) == 0) {
+	if parent == f.self.pid && f.command != 0 && (ours || len(visible) == 0) {
 		pids = append(pids, f.command)
 	}
 	all := visible
