@@ -79,6 +79,11 @@ const javaThing = "Java "
 
 var javaType = regexp.MustCompile(`^public .*?(class|interface) (\S+)(?: extends (.+?))?(?: implements (.+))? \{$`)
 
+// javaExtends has the supertypes of other projects' types, because javap names only direct ones.
+var javaExtends = map[string]string{
+	"net.javacrumbs.shedlock.core.ExtensibleLockProvider": "net.javacrumbs.shedlock.core.LockProvider",
+}
+
 // javaAPI returns the public types of the Java client with their supertypes and members. "make
 // java-driver" must have compiled them.
 func javaAPI(root string) ([]offer, error) {
@@ -104,7 +109,9 @@ func javaAPI(root string) ([]offer, error) {
 			thing = javaThing + m[2]
 			all = append(all, offer{thing, m[1]})
 			for _, super := range strings.FieldsFunc(m[3]+","+m[4], func(r rune) bool { return r == ',' || r == ' ' }) {
-				all = append(all, offer{thing, "is " + short.Replace(super)})
+				for ; super != ""; super = javaExtends[super] {
+					all = append(all, offer{thing, "is " + short.Replace(super)})
+				}
 			}
 		} else if line == "}" {
 			thing = ""
