@@ -26,6 +26,7 @@ class TestAgent implements AsyncDisposable {
   readonly #lines: AsyncIterator<string>;
   readonly #exited: Promise<string>;
   readonly #clients: Client[] = [];
+  #closing?: Promise<void>;
 
   /** @internal */
   constructor(program: string) {
@@ -79,9 +80,14 @@ class TestAgent implements AsyncDisposable {
   reset = (): Promise<void> => this.#do({ do: 'reset' });
 
   /** Closes the clients that client() has made, and stops the agent. It can be repeated. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
     await this.reconnect().catch(() => {}); // or each close would wait for the cluster
-    await Promise.all(this.#clients.splice(0).map((client) => client.close()));
+    await Promise.all(this.#clients.map((client) => client.close()));
     this.#child.stdin.end();
     await keepAlive(this.#exited);
   }

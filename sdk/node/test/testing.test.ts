@@ -32,7 +32,8 @@ test('a minimum time can last a year', async () => {
   await assert.rejects(client.lock('longer', { holdAtLeastMs: year + 1 }), { reason: 'INVALID' });
 });
 
-test('close closes the clients, leaves nothing behind, and can be repeated', async () => {
+test('close closes the clients, leaves nothing behind, and can be repeated', async (t) => {
+  const warnings = warningsOf(t);
   const agent = await startAgent();
   const lock = await agent.client().lock('a');
   await agent.disconnect();
@@ -41,6 +42,10 @@ test('close closes the clients, leaves nothing behind, and can be repeated', asy
   assert.deepEqual(
     [lock.valid(), fs.existsSync(agent.socket), fs.existsSync(agent.adminSocket)],
     [false, false, false],
+  );
+  assert.deepEqual(
+    warnings.filter((warning) => warning.startsWith('close')),
+    [],
   );
   await assert.rejects(agent.reset(), /has exited/);
   await assert.rejects(agent.lose(lock), /cannot lose Lock\("a".*not held/);
