@@ -1,5 +1,5 @@
 // The client's side of docs/protocol.md. "Duty" refers to the list on that page.
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import net from 'node:net';
 import { CLOCK_STEP_MS, clock, monotonic, suspended } from './clock.js';
 import { defaultSocket } from './options.js';
@@ -19,7 +19,7 @@ const MAX_IDLE = 16;
 const idle = new Map<Session, NodeJS.Timeout>();
 
 type Message =
-  | { op: 'welcome' }
+  | { op: 'welcome'; session?: string }
   | { op: 'valid'; until: number }
   | { op: 'reach' | 'bye'; reason: string; message?: string }
   | { op: 'held'; id: number; token: number; permit?: number }
@@ -30,6 +30,8 @@ type Message =
 export class Session {
   /** Why the agent cannot serve us now, or '' if it can. */
   trouble = NO_ANSWER;
+  /** The id that logs and traces show. An agent of 0.3.0 does not tell it. */
+  id?: string;
   readonly warnings = new Warnings();
   readonly #requests = new Map<number, Request>();
   readonly #unsent = new Set<Request>();
@@ -57,12 +59,6 @@ export class Session {
 
   get path(): string {
     return this.socketOption ?? defaultSocket();
-  }
-
-  /** The id under which the agent shows the session. */
-  get id(): string | undefined {
-    if (!this.#opened) return undefined;
-    return createHash('sha256').update(`raftlock session id\0${this.#key}`).digest('hex').slice(0, 32);
   }
 
   ask(request: Request): void {
@@ -241,6 +237,7 @@ export class Session {
   #receive(message: Message): void {
     if (message.op === 'welcome') {
       this.#opened = this.#ready = true;
+      this.id = message.session;
       this.trouble = '';
       for (const request of this.#unsent) {
         this.#unsent.delete(request);
@@ -321,6 +318,7 @@ export class Session {
     this.#unsent.clear();
     this.#opened = this.#ready = false;
     this.#until = 0;
+    this.id = undefined;
     clearTimeout(this.#timer);
     const expired = reason === 'EXPIRED' || reason === 'SESSION_ENDED';
     for (const request of requests) this.#retryOrFail(request, expired, reason, what);
