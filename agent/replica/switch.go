@@ -179,7 +179,7 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 	}
 	members, voters, err := w.cfg.Members(ctx)
 	if err != nil {
-		w.retry(fmt.Errorf("ask the leader for the members of Raft: %w", err))
+		w.retry(fmt.Errorf("%w: %w", errAskLeader, err))
 		return nil
 	}
 	for _, m := range members {
@@ -224,8 +224,14 @@ func (w *Switch) retry(why error) {
 	w.next = time.Now().Add(w.pause)
 	w.pause = min(2*w.pause, retryAfterMax)
 	w.setProblem("its Raft server cannot start: " + why.Error())
-	w.cfg.Log.Error("the leader has made this agent a member of Raft, but its server cannot start", key.Error, why)
+	log := w.cfg.Log.Error
+	if errors.Is(why, errAskLeader) { // it may just be stopping
+		log = w.cfg.Log.Warn
+	}
+	log("the leader has made this agent a member of Raft, but its server cannot start", key.Error, why)
 }
+
+var errAskLeader = errors.New("ask the leader for the members of Raft")
 
 // succeeded resets the backoff and clears the reported problem.
 func (w *Switch) succeeded() {
