@@ -54,6 +54,7 @@ type readLock struct {
 	LeaseLeft string            `json:"lease_left,omitempty"`
 	Agent     string            `json:"agent,omitempty"`
 	Session   string            `json:"session,omitempty"`
+	User      string            `json:"user,omitempty"`
 	Waiters   uint64            `json:"waiters"`
 	Revoked   bool              `json:"revoked"`
 	Metadata  map[string]string `json:"metadata"`
@@ -63,8 +64,6 @@ type readLock struct {
 	// are set for every lock.
 	Holders []lockHolder `json:"holders,omitempty"`
 	Queue   []waiter     `json:"queue,omitempty"`
-	// User is who took the lock, and on which agent.
-	User string `json:"user,omitempty"`
 }
 
 // lockHolder is a holder in the answer to a read. The fields other than holder and User are set
