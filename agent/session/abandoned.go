@@ -4,12 +4,16 @@ package session
 // for the minimum time (design section 4, I9). The leader's queue may refuse the cancel and accept a
 // later command, so the end of the session waits until the cancel is applied.
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/raftlock/raftlock/fsm/command"
+)
 
 // unusedMayBeKept reports whether e is an acquire that may have a minimum time, and whose grant the
 // application has not been told of.
 func (e *entry) unusedMayBeKept() bool {
-	return e.acquire && !e.reported && !e.lost && (e.cmd == nil || e.cmd.GetTake().GetTerms().GetLeastNanos() > 0)
+	return e.acquire && !e.reported && !e.lost && (e.cmd == nil || command.TermsOf(e.cmd).GetLeastNanos() > 0)
 }
 
 // abandon cancels an acquire whose answer nobody awaits.

@@ -3,7 +3,6 @@ package session
 import (
 	"slices"
 	"testing"
-	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -28,7 +27,7 @@ func (s *side) refuseForLoad(p *linkpb.Propose) {
 // waitsWithMinimumTime returns an application whose request 2 is in a lock's queue.
 func (s *side) waitsWithMinimumTime() *app {
 	a := s.opened(usualTTL)
-	a.take(2, "x", &api.Terms{LeastNanos: uint64(time.Hour)})
+	a.take(2, "x", &api.Terms{LeastNanos: command.MinimumNanosMax})
 	s.applied(s.proposal(), &command.Result{Standings: []*command.Standing{{Seq: 2, Lock: "x", State: command.Standing_STATE_WAITING}}})
 	a.heard()
 	return a
