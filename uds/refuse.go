@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -57,7 +58,13 @@ func refuse(n net.Conn, why error, timeout time.Duration) {
 
 // refuseLines says "reach", and not "bye", on which a client that resumes would drop its locks.
 func refuseLines(w io.Writer, why error) {
-	_ = json.NewEncoder(w).Encode(map[string]string{"op": "reach", "reason": reasonRateLimited, "message": why.Error()})
+	_, _ = fmt.Fprintf(w, `{"op":"reach","reason":%q,"message":%s}`+"\n", reasonRateLimited, jsonText(why))
+}
+
+// jsonText returns an error's message as a JSON string.
+func jsonText(err error) []byte {
+	text, _ := json.Marshal(err.Error()) // a string always can be encoded
+	return text
 }
 
 // refuseHTTP answers as package httpapi would.
@@ -66,14 +73,11 @@ func refuseHTTP(w io.Writer, in *bufio.Reader, why error) {
 	if err != nil {
 		return
 	}
-	var body bytes.Buffer
-	_ = json.NewEncoder(&body).Encode(map[string]any{
-		"success": false, "error": map[string]string{"reason": reasonRateLimited, "message": why.Error(), "applied": "no"},
-	})
+	body := fmt.Sprintf(`{"success":false,"error":{"reason":%q,"message":%s,"applied":"no"}}`+"\n", reasonRateLimited, jsonText(why))
 	response := http.Response{
 		StatusCode: http.StatusTooManyRequests, ProtoMajor: 1, ProtoMinor: 1, Request: request, Close: true,
 		Header:        http.Header{"Content-Type": {"application/json"}, "X-Content-Type-Options": {"nosniff"}, "Retry-After": {"1"}},
-		ContentLength: int64(body.Len()), Body: io.NopCloser(&body),
+		ContentLength: int64(len(body)), Body: io.NopCloser(strings.NewReader(body)),
 	}
 	_ = response.Write(w)
 }

@@ -164,8 +164,6 @@ func (r *run) overdue(err error) error {
 		return errors.New(text + ": no quorum" + next)
 	case errors.Is(err, raftlock.ErrNoLeader):
 		return errors.New(text + ": no leader" + next)
-	case errors.Is(err, raftlock.ErrRateLimited):
-		return fmt.Errorf("%s, so the command was not started: %w", text, err)
 	case errors.Is(err, raftlock.ErrQueueFull):
 		return errors.New(text + ": the agent accepts no new locks now, because it is being drained or is overloaded" + next)
 	}
@@ -173,6 +171,11 @@ func (r *run) overdue(err error) error {
 	defer cancel()
 	info, looking := r.client.Get(ctx, r.cfg.Lock, raftlock.Stale(), raftlock.WithPeople())
 	switch {
+	case errors.Is(err, raftlock.ErrRateLimited): // the agent refuses connections
+		if errors.Is(looking, raftlock.ErrRateLimited) {
+			err = looking // the same reason, without the session's details
+		}
+		return fmt.Errorf("%s, so the command was not started: %w", text, err)
 	case errors.Is(err, raftlock.ErrHeld) && (looking != nil || !info.Held): // only the first try saw the lock held
 		return heldError(fmt.Sprintf("still held after %v; the command was not started", r.cfg.Wait))
 	case looking != nil && errors.Is(looking, context.DeadlineExceeded):
