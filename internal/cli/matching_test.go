@@ -31,6 +31,10 @@ func TestForwarderDoesNotDelayAnUpgrade(t *testing.T) {
 	if got := upgradeState(s); strings.Contains(got, "not finished") {
 		t.Errorf("after finish-upgrade: %s", got)
 	}
+	s.Version = "1"
+	if got := upgradeState(s); !strings.HasPrefix(got, "this forwarder differs") {
+		t.Errorf("on the forwarder: %s", got)
+	}
 	s.ClusterVersion = 3
 	if got := upgradeState(s); got != "not finished" {
 		t.Errorf("before finish-upgrade: %s", got)

@@ -291,6 +291,9 @@ func upgradeState(s raftlock.Status) string {
 	if len(versions) != 1 || s.ClusterVersion < s.ClusterVersionPossible {
 		return "not finished"
 	}
+	if !versions[s.Version] {
+		return "this forwarder differs from the voters"
+	}
 	return "voters and standbys agree, but a forwarder differs"
 }
 
