@@ -54,6 +54,11 @@ tests:
       - {series: 'raftlock_cluster_info{job="two clusters", instance="n2", cluster_id="b"}', values: _x110 1x10}
 
       - {series: 'raftlock_problem{job="disk hangs", instance="n1", problem="disk"}', values: 0x110 1x10}
+      - {series: 'raftlock_voter_slow{job="slow voter", instance="n1", voter="n2"}', values: 0x110 1x10}
+      - {series: 'raftlock_state_bytes{job="disk fills", instance="n1"}', values: 10x110 80x10}
+      - {series: 'raftlock_state_max_bytes{job="disk fills", instance="n1"}', values: 100x120}
+      - {series: 'raftlock_state_bytes{job="disk fills", instance="n2"}', values: 10x110 80x10}
+      - {series: 'raftlock_state_max_bytes{job="disk fills", instance="n2"}', values: 900x120}
       - {series: 'lock_release_total{job="a lock lost", instance="n1", how="lost"}', values: 5x115 6x5}
       - {series: 'lock_acquire_total{job="errors", instance="n1", outcome="error"}', values: 0+1x120}
       - {series: 'raft_term{job="rolling restart", instance="n1"}', values: 0x100 1+1x6 7x13}
@@ -74,6 +79,8 @@ tests:
           - {value: 1, labels: '{job="all drain", alertname="RaftLockAllHostsDrain"}'}
           - {value: 1, labels: '{job="two clusters", alertname="RaftLockTwoClusters"}'}
           - {value: 1, labels: '{job="disk hangs", alertname="RaftLockAgentHasProblem"}'}
+          - {value: 1, labels: '{job="slow voter", alertname="RaftLockVoterSlow"}'}
+          - {value: 1, labels: '{job="disk fills", alertname="RaftLockDiskNearlyFull"}'}
           - {value: 1, labels: '{job="a lock lost", alertname="RaftLockLocksLost"}'}
           - {value: 1, labels: '{job="errors", alertname="RaftLockAcquiresFail"}'}
           - {value: 1, labels: '{job="elections", alertname="RaftLockManyElections"}'}
