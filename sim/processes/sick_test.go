@@ -84,7 +84,7 @@ func takeAndRelease(ctx context.Context, s *raftlock.Session, i int) error {
 }
 
 func longSession(t *testing.T, a *agent) *raftlock.Session {
-	s, err := a.client.NewSession(t.Context(), raftlock.WithTTL(5*time.Minute))
+	s, err := a.client.Session(t.Context(), raftlock.WithTTL(5*time.Minute))
 	must(t, err)
 	return s
 }
