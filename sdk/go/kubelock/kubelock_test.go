@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/kubelock"
+	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
 	"github.com/raftlock/raftlock/tests/devagent"
 )
 
@@ -196,5 +198,29 @@ func TestCandidateWithoutSessionEnds(t *testing.T) {
 	next(t, b.stopped, "the elector ends")
 	if err := context.Cause(b.ctx); !errors.Is(err, raftlock.ErrSessionEnded) {
 		t.Errorf("it ended because of %v", err)
+	}
+}
+
+func TestCandidateOutlivesItsSession(t *testing.T) {
+	t.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar"))
+	agent := raftlocktest.Start(t)
+	client := agent.Client()
+	lock, ctx := kubelock.New(t.Context(), client, nil, "operator", "me")
+	agent.Hold("operator")
+	if _, _, err := lock.Get(ctx); err != nil { // so that Create does not stop to report this leader
+		t.Fatal(err)
+	}
+	elected := make(chan error, 1)
+	go func() { elected <- lock.Create(ctx, resourcelock.LeaderElectionRecord{HolderIdentity: "me"}) }()
+	for waiters := 0; waiters == 0; {
+		info, err := client.Get(ctx, "operator")
+		if err != nil {
+			t.Fatal(err)
+		}
+		waiters = int(info.Waiters)
+	}
+	agent.Expire()
+	if err := <-elected; err != nil || ctx.Err() != nil {
+		t.Errorf("%v; the elector's context: %v", err, context.Cause(ctx))
 	}
 }
