@@ -3,11 +3,13 @@ package com.github.raftlock;
 import java.lang.System.Logger.Level;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiFunction;
 import java.util.function.Consumer;
 
 /** The span of one call, as docs/tracing.md describes it. Without OpenTelemetry, it is not sent. */
 final class Span implements AutoCloseable {
+  private static final AtomicBoolean WARNED = new AtomicBoolean();
   private static final BiFunction<String, Map<String, String>, Consumer<Map<String, Object>>>
       TRACER = load();
 
@@ -16,7 +18,7 @@ final class Span implements AutoCloseable {
 
   private final Map<String, Object> attributes = new HashMap<>();
   private final Session session;
-  private final Consumer<Map<String, Object>> end;
+  private Consumer<Map<String, Object>> end;
 
   Span(String name, Session session, String lock, LockOptions options) {
     this.session = session;
@@ -24,7 +26,11 @@ final class Span implements AutoCloseable {
       context.put("traceparent", options.traceparent);
     }
     set("lock", lock);
-    end = TRACER == null || lock.isEmpty() ? null : TRACER.apply(name, context);
+    try {
+      end = TRACER == null || lock.isEmpty() ? null : TRACER.apply(name, context);
+    } catch (RuntimeException | LinkageError e) {
+      warn(e);
+    }
   }
 
   void set(String attribute, Object value) {
@@ -46,7 +52,18 @@ final class Span implements AutoCloseable {
       if (!session.id.isEmpty()) {
         set("session", session.id);
       }
-      end.accept(attributes);
+      try {
+        end.accept(attributes);
+      } catch (RuntimeException | LinkageError e) {
+        warn(e);
+      }
+    }
+  }
+
+  // A fault in tracing must not keep a lock from its caller, or from being released.
+  private static void warn(Throwable fault) {
+    if (!WARNED.getAndSet(true)) {
+      Session.LOG.log(Level.WARNING, "OpenTelemetry fails, so spans of locks are missing", fault);
     }
   }
 
@@ -59,7 +76,7 @@ final class Span implements AutoCloseable {
     } catch (ClassNotFoundException absent) {
       return null;
     } catch (ReflectiveOperationException | LinkageError e) {
-      Session.LOG.log(Level.WARNING, "locks are not traced, because OpenTelemetry fails", e);
+      warn(e);
       return null;
     }
   }

@@ -2,16 +2,20 @@ package com.github.raftlock.otel;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.github.raftlock.Client;
 import com.github.raftlock.Lock;
 import com.github.raftlock.LockOptions;
 import com.github.raftlock.RaftLockException;
 import io.opentelemetry.api.GlobalOpenTelemetry;
+import io.opentelemetry.api.OpenTelemetry;
 import io.opentelemetry.api.common.AttributeKey;
 import io.opentelemetry.api.trace.Span;
 import io.opentelemetry.api.trace.SpanKind;
+import io.opentelemetry.api.trace.TracerProvider;
 import io.opentelemetry.context.Scope;
+import io.opentelemetry.context.propagation.ContextPropagators;
 import io.opentelemetry.sdk.OpenTelemetrySdk;
 import io.opentelemetry.sdk.testing.exporter.InMemorySpanExporter;
 import io.opentelemetry.sdk.trace.SdkTracerProvider;
@@ -79,6 +83,25 @@ class TracingTest {
       assertEquals(SpanKind.CLIENT, span.getKind());
       assertEquals("traced", span.getAttributes().get(AttributeKey.stringKey("raftlock.lock")));
     }
+  }
+
+  @Test
+  void brokenTracerKeepsNoLock() throws Exception {
+    Lock lock = client.lock("broken tracer");
+    Tracing.use(
+        new OpenTelemetry() {
+          @Override
+          public TracerProvider getTracerProvider() {
+            throw new NoSuchMethodError("two versions on the class path");
+          }
+
+          @Override
+          public ContextPropagators getPropagators() {
+            return ContextPropagators.noop();
+          }
+        });
+    lock.close();
+    assertTrue(client.tryLock("broken tracer").isPresent());
   }
 
   @Test
