@@ -21,11 +21,11 @@ public final class Lock implements AutoCloseable {
   private static final Set<Lock> HOLDS = ConcurrentHashMap.newKeySet();
 
   final String name;
+  final LockOptions options;
   final Map<String, Object> fields = new HashMap<>();
   final Semaphore news = new Semaphore(0); // wakes the waiting caller
   final CountDownLatch gone = new CountDownLatch(1);
   private final Session session;
-  private final LockOptions options;
   private final Thread taker = Thread.currentThread();
   private final Event lost = new Event();
   private final Event revoked = new Event();

@@ -35,6 +35,7 @@ final class Session {
       "the server on the socket is not a RaftLock agent of 0.3.0 or later";
 
   private static final int MAX_LOCKS = 4096;
+  private static final long DAY_MS = 86_400_000;
   private static final long MAX_SLEEP_MS = 1000; // timers stand still during a suspend
   private static final long RECOVERY_PAUSE_MS = 100;
   private static final int RECOVERY_BYTES = 256 << 10;
@@ -340,6 +341,8 @@ final class Session {
     if (lock.name.isEmpty()) {
       pinned = true;
       lock.end("OK", "");
+    } else if (protocol < 2 && lock.options.holdAtLeastMs > DAY_MS) {
+      lock.end("INVALID", "a minimum time above 24 h needs an agent of 0.4.0 or later");
     } else {
       locks.put(++lastId, lock);
       lock.id = lastId;

@@ -17,6 +17,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -26,6 +27,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Collectors;
@@ -195,6 +197,24 @@ class ClientTest {
       assertContains(lock.revoked().get(), "revoked");
       assertTrue(lock.isValid());
     }
+  }
+
+  @Test
+  void revokedLeaderStopsAndCampaignsAgain() throws Exception {
+    BlockingQueue<Long> tokens = new LinkedBlockingQueue<>();
+    Work<RuntimeException> work =
+        term -> {
+          tokens.add(term.token());
+          new CountDownLatch(1).await();
+        };
+    threads.submit(
+        () -> {
+          client.lead("deposed", work);
+          return null;
+        });
+    long first = tokens.take();
+    raftlock("admin force-release deposed --yes");
+    assertTrue(tokens.take() > first);
   }
 
   @Test

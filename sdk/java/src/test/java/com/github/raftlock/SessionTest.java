@@ -195,13 +195,16 @@ class SessionTest {
   }
 
   @Test
-  void oldAgentNeverHearsOfExtensions() throws Exception {
+  void oldAgentIsNotAskedForWhatItLacks() throws Exception {
     Duration minute = Duration.ofMinutes(1);
     Lock lock = hold(0, new LockOptions().holdAtMost(minute).holdAtLeast(minute));
     pass(30_000);
     lock.extend(minute, Duration.ofSeconds(31)); // as KeepAliveLockProvider does
     RaftLockException e = assertThrows(RaftLockException.class, () -> lock.extend(HOUR, HOUR));
     assertEquals("UNSUPPORTED", e.reason());
+    assertTrue(e.getMessage().contains("0.4.0"), e.getMessage());
+    LockOptions weekly = new LockOptions().holdAtLeast(Duration.ofDays(7));
+    e = assertThrows(RaftLockException.class, () -> client.lock("b", weekly));
     assertTrue(e.getMessage().contains("0.4.0"), e.getMessage());
     pass(59_999);
     assertTrue(lock.isValid());
