@@ -16,8 +16,11 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
 // Limits on what it costs to tell clients why they are not served.
@@ -30,10 +33,13 @@ const (
 	refusalBytesMax = 128 << 10
 )
 
+// headerTableBytes is the initial size of HTTP/2's table for header compression.
+const headerTableBytes = 4096
+
 // refuse answers the first request on a connection with RATE_LIMITED, in the client's protocol,
 // and closes the connection within the timeout. That reason tells every client that nothing was
 // applied, and that its session lives on. Errors are ignored: the client then finds the connection
-// closed.
+// closed. See refusalOf for the exception.
 func refuse(n net.Conn, why error, timeout time.Duration) {
 	defer func() { _ = n.Close() }()
 	_ = n.SetDeadline(time.Now().Add(timeout))
@@ -87,6 +93,7 @@ func refuseHTTP(w io.Writer, in *bufio.Reader, why error) {
 func refuseGRPC(w io.Writer, in *bufio.Reader, why error) {
 	frames := http2.NewFramer(w, in)
 	frames.SetMaxReadFrameSize(frameBytesMax)
+	frames.ReadMetaHeaders, frames.MaxHeaderListSize = hpack.NewDecoder(headerTableBytes, nil), refusalBytesMax
 	if _, err := in.Discard(len(http2.ClientPreface)); err != nil || frames.WriteSettings() != nil {
 		return
 	}
@@ -100,12 +107,23 @@ func refuseGRPC(w io.Writer, in *bufio.Reader, why error) {
 			if !f.IsAck() {
 				_ = frames.WriteSettingsAck()
 			}
-		case *http2.HeadersFrame:
-			_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: f.StreamID, BlockFragment: trailers(rateLimited(why)), EndHeaders: true, EndStream: true})
+		case *http2.MetaHeadersFrame:
+			answer := trailers(refusalOf(f.PseudoValue("path"), why))
+			_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: f.StreamID, BlockFragment: answer, EndHeaders: true, EndStream: true})
 			_ = frames.WriteGoAway(f.StreamID, http2.ErrCodeNo, nil)
 			return
 		}
 	}
+}
+
+// refusalOf returns the error for a gRPC method. The SDKs give up a plain request on RATE_LIMITED,
+// which would cost a holder its lock. So a renewal or a release gets the status of a broken
+// connection, after which they try again until their deadline.
+func refusalOf(method string, why error) error {
+	if method == api.RaftLock_Renew_FullMethodName || method == api.RaftLock_Release_FullMethodName {
+		return status.Error(codes.Unavailable, why.Error())
+	}
+	return rateLimited(why)
 }
 
 // trailers encodes a gRPC response that has only an error.

@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
 // crowded returns a server at which this user has all the 6 connections that it may have.
@@ -82,6 +84,18 @@ func TestRefusedClientIsToldWhy(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The SDKs of every release repeat a call only after UNAVAILABLE without a reason.
+func TestRefusedHolderTriesAgain(t *testing.T) {
+	s := crowded(t)
+	_, renewal := api.NewRaftLockClient(dial(t, s)).Renew(within(t), &api.RenewRequest{})
+	_, release := api.NewRaftLockClient(dial(t, s)).Release(within(t), &api.ReleaseRequest{})
+	for _, err := range []error{renewal, release} {
+		if st := status.Convert(err); st.Code() != codes.Unavailable || len(st.Details()) != 0 || !strings.Contains(st.Message(), "which is the limit") {
+			t.Error(err)
+		}
 	}
 }
 
