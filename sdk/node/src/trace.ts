@@ -28,7 +28,11 @@ const STATUS_ERROR = 2;
 const api = () => (globalThis as { [API]?: Api })[API];
 
 /** Returns the trace context of a span, or else of the active one. It is sent even if the trace is not sampled. */
-export function traceContext(span = api()?.context?.active().getValue(ACTIVE_SPAN)): TraceContext {
+export function traceContext(span?: ApiSpan): TraceContext {
+  return guarded(() => contextOf(span ?? api()?.context?.active().getValue(ACTIVE_SPAN))) ?? {};
+}
+
+function contextOf(span: ApiSpan | undefined): TraceContext {
   if (!span) return {};
   const { traceId, spanId, traceFlags, traceState } = span.spanContext();
   const traceparent = `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`;
@@ -47,17 +51,34 @@ export class Span {
   readonly #span?: ApiSpan;
 
   constructor(name: 'acquire' | 'release', attributes: Attributes, given: TraceContext | undefined) {
-    const tracer = given ? undefined : api()?.trace?.getTracer('raftlock');
-    this.#span = tracer?.startSpan(`raftlock.${name}`, { kind: KIND_CLIENT, attributes: prefixed(attributes) });
+    this.#span = guarded(() => {
+      const tracer = given ? undefined : api()?.trace?.getTracer('raftlock');
+      return tracer?.startSpan(`raftlock.${name}`, { kind: KIND_CLIENT, attributes: prefixed(attributes) });
+    });
     this.context = given ?? traceContext(this.#span);
   }
 
   /** The attributes are computed only if there is a span. A fault of the service sets the status Error. */
   end(attributes: () => Attributes, error?: unknown, isFault = true): void {
     const reason = error instanceof RaftLockError ? error.reason : undefined;
-    this.#span?.setAttributes(prefixed({ ...attributes(), reason }));
-    if (error instanceof Error && isFault) this.#span?.setStatus({ code: STATUS_ERROR, message: error.message });
-    this.#span?.end();
+    guarded(() => {
+      this.#span?.setAttributes(prefixed({ ...attributes(), reason }));
+      if (error instanceof Error && isFault) this.#span?.setStatus({ code: STATUS_ERROR, message: error.message });
+      this.#span?.end();
+    });
+  }
+}
+
+let warned = false;
+
+// A fault in the application's tracing must not keep a lock from its caller, or from being released.
+function guarded<T>(call: () => T): T | undefined {
+  try {
+    return call();
+  } catch (error) {
+    if (!warned) process.emitWarning(`OpenTelemetry fails, so spans of locks are missing: ${error}`, 'RaftLockWarning');
+    warned = true;
+    return undefined;
   }
 }
 

@@ -35,7 +35,8 @@ test('with OpenTelemetry', async (t) => {
     '@opentelemetry/sdk-trace-node'
   );
   const exporter = new InMemorySpanExporter();
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+  const processor = new SimpleSpanProcessor(exporter);
+  new NodeTracerProvider({ spanProcessors: [processor] }).register();
   const takeSpans = () => exporter.getFinishedSpans().splice(0);
   await using client = new Client({ ttlMs: HOUR });
 
@@ -91,5 +92,15 @@ test('with OpenTelemetry', async (t) => {
     await client.withLock('given', given, () => {});
     assert.match(sent().join('\n'), new RegExp(`^(00-1{32}-\\w{16}-00 a=b\n){2}${PARENT} a=b\n${PARENT} a=b$`));
     assert.deepEqual(takeSpans(), []);
+  });
+
+  await t.test('a span processor that throws keeps no lock', async (t) => {
+    const warnings = warningsOf(t);
+    for (const hook of ['onEnd', 'onStart'] as const) {
+      t.mock.method(processor, hook, () => assert.fail('broken processor'));
+      assert.equal(await client.withLock('broken tracing', PATIENT, () => 'ran'), 'ran');
+      assert.equal(await client.get('broken tracing', PATIENT), null);
+    }
+    assert.match(warnings.join('\n'), /^OpenTelemetry fails.*broken processor$/);
   });
 });
