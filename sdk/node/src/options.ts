@@ -42,7 +42,9 @@ export interface LeadOptions extends Omit<LockOptions, 'signal' | 'timeoutMs'> {
 
 export function clientOptions(options: ClientOptions | undefined): { socket?: string; ttlMs: number } {
   const rule = 'the options of a client are socket and ttlMs';
-  check(options == null || (typeof options === 'object' && !(Symbol.toStringTag in options)), rule, options);
+  // A Map, a URL or a Promise has a tag, and no keys that could be refused.
+  const isRecord = typeof options === 'object' && (Object(options)[Symbol.toStringTag] ?? 'Module') === 'Module';
+  check(options == null || isRecord, rule, options);
   const { socket: given, ttlMs, ...unknown } = options ?? {};
   check(Object.keys(unknown).length === 0, rule, options);
   const isTTL = ttlMs == null || (Number.isInteger(ttlMs) && ttlMs >= 200 && ttlMs <= 86_400_000);

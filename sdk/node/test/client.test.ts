@@ -291,3 +291,9 @@ test('get waits for the agent, until its timeout, its signal or close', async ()
   fs.unlinkSync(socket);
   await Promise.all([assert.rejects(client.get('a', PATIENT), { reason: 'CLOSED' }), client.close()]);
 });
+
+test('the options of a client can be a module, as from "import * as options"', async () => {
+  const source = 'data:text/javascript,export const ttlMs = 60000';
+  await new Client(await import(source)).close();
+  assert.throws(() => new Client(new Map() as object), /the options of a client are socket and ttlMs/);
+});
