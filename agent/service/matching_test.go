@@ -31,7 +31,7 @@ func mixedLock(mode command.Mode) *linkpb.LockInfo {
 }
 
 func TestFiltersSelectHolds(t *testing.T) {
-	type request = api.ForceReleaseMatchingRequest
+	type request = api.FindHoldsRequest
 	for want, q := range map[string]*request{
 		"[5 6 7 8]": {Pattern: "*"},
 		"[6 8]":     {Owner: "job"},
@@ -40,11 +40,10 @@ func TestFiltersSelectHolds(t *testing.T) {
 		"[6]":       {User: "uid:1@a", Plain: true},
 		"[8]":       {Pattern: "*", Kept: true},
 		"[6 7 8]":   {Pattern: "*", Plain: true, Kept: true},
-		"[5 6]":     {Pattern: "*", Until: 6},
 	} {
 		var tokens []uint64
 		for _, m := range matches(q, mixedLock(command.Mode_MODE_PERMIT)) {
-			tokens = append(tokens, m.reclaim.Token)
+			tokens = append(tokens, m.Token)
 		}
 		if got := fmt.Sprint(tokens); got != want {
 			t.Errorf("%v revokes the tokens %s, want %s", q, got, want)
@@ -54,30 +53,37 @@ func TestFiltersSelectHolds(t *testing.T) {
 
 func TestFilterSparesOtherSharers(t *testing.T) {
 	l := mixedLock(command.Mode_MODE_SHARED)
-	found := matches(&api.ForceReleaseMatchingRequest{User: "uid:2@b"}, l)
-	if len(found) != 1 || !slices.Equal(found[0].reclaim.Holder, l.HeldBy[2].Holder.Session) {
+	found := matches(&api.FindHoldsRequest{User: "uid:2@b"}, l)
+	if len(found) != 1 || !slices.Equal(found[0].Sharer, l.HeldBy[2].Holder.Session) {
 		t.Errorf("%v", found)
 	}
 }
 
-func TestForceReleaseMatching(t *testing.T) {
-	type request = api.ForceReleaseMatchingRequest
+func TestFindAndReleaseHolds(t *testing.T) {
 	for name, c := range map[string]struct {
-		q                *request
+		change           func(*api.ForceReleaseHoldsRequest)
 		answer           command.Code
 		code             codes.Code
 		holds, proposals int
 	}{
-		"a hold":             {&request{User: "uid:2@b"}, command.Code_CODE_OK, codes.OK, 1, 1},
-		"a dry run":          {&request{User: "uid:2@b", Look: true}, command.Code_CODE_OK, codes.OK, 1, 0},
-		"released meanwhile": {&request{User: "uid:2@b"}, command.Code_CODE_STALE_TOKEN, codes.OK, 0, 1},
-		"no filter":          {&request{Plain: true}, command.Code_CODE_OK, codes.InvalidArgument, 0, 0},
-		"a bad reason":       {&request{Pattern: "*", Why: string(make([]byte, 9000)), Look: true}, command.Code_CODE_OK, codes.InvalidArgument, 0, 0},
+		"a hold":             {func(*api.ForceReleaseHoldsRequest) {}, command.Code_CODE_OK, codes.OK, 1, 1},
+		"released meanwhile": {func(*api.ForceReleaseHoldsRequest) {}, command.Code_CODE_STALE_TOKEN, codes.OK, 0, 1},
+		"no token":           {func(q *api.ForceReleaseHoldsRequest) { q.Holds[0].Token = 0 }, command.Code_CODE_OK, codes.InvalidArgument, 0, 0},
+		"a bad reason":       {func(q *api.ForceReleaseHoldsRequest) { q.Why = string(make([]byte, 9000)) }, command.Code_CODE_OK, codes.InvalidArgument, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
 				a.lock, a.answer.Code = mixedLock(command.Mode_MODE_PERMIT), c.answer
-				r, err := d.ForceReleaseMatching(t.Context(), c.q)
+				if _, err := d.FindHolds(t.Context(), &api.FindHoldsRequest{Plain: true}); status.Code(err) != codes.InvalidArgument {
+					t.Errorf("without a filter: %v", err)
+				}
+				found, err := d.FindHolds(t.Context(), &api.FindHoldsRequest{User: "uid:2@b"})
+				if err != nil || len(found.Holds) != 1 {
+					t.Fatal(found, err)
+				}
+				q := &api.ForceReleaseHoldsRequest{Holds: found.Holds}
+				c.change(q)
+				r, err := d.ForceReleaseHolds(t.Context(), q)
 				if status.Code(err) != c.code || len(r.GetHolds()) != c.holds || len(a.proposed) != c.proposals {
 					t.Errorf("%v, %v; proposed %v", r, err, a.proposed)
 				}

@@ -21,6 +21,8 @@ import (
 const (
 	// previewMax is how many holds are shown before the question. --dry-run shows all.
 	previewMax = 10
+	// releasedAtOnce is how many holds one request revokes.
+	releasedAtOnce = 1000
 	// matchingBytesMax fits a page that ends with a lock with the most holders and the longest names.
 	matchingBytesMax = 16 << 20
 )
@@ -28,8 +30,9 @@ const (
 // matchingHolds is force-release with filters instead of a name.
 type matchingHolds struct {
 	admin  *admin
-	req    raftlockv1.ForceReleaseMatchingRequest
+	req    raftlockv1.FindHoldsRequest
 	dryRun bool
+	now    bool
 }
 
 func (m *matchingHolds) addFlags(f *pflag.FlagSet) {
@@ -69,7 +72,7 @@ func (m *matchingHolds) args(cmd *cobra.Command, args []string) error {
 // release shows the matching holds, and revokes them once that is confirmed. how has the flags
 // --now and --why.
 func (m *matchingHolds) release(cmd *cobra.Command, how *raftlockv1.ForceReleaseRequest, yes bool) error {
-	m.req.Now, m.req.Why, m.req.Look = how.GetNow(), how.GetWhy(), true
+	m.now = how.GetNow()
 	holds, err := m.allPages(cmd)
 	if err != nil {
 		return err
@@ -83,31 +86,35 @@ func (m *matchingHolds) release(cmd *cobra.Command, how *raftlockv1.ForceRelease
 			return exit(runner.ExitUsage, errors.New("nothing was done; filters need confirmation: pass --yes, or type yes at a terminal"))
 		}
 	}
-	m.req.Look = false
-	for _, h := range holds {
-		m.req.Until = max(m.req.Until, h.GetToken())
+	var revoked []*raftlockv1.MatchingHold
+	for some := range slices.Chunk(holds, releasedAtOnce) {
+		if err := m.admin.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) error {
+			r, err := c.ForceReleaseHolds(ctx, &raftlockv1.ForceReleaseHoldsRequest{Holds: some, Now: m.now, Why: how.GetWhy()})
+			revoked = append(revoked, r.GetHolds()...)
+			return err
+		}); err != nil {
+			if len(revoked) > 0 {
+				_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: stopped after revoking at least %s; repeat the command for the rest\n", counted(len(revoked), "hold", "holds"))
+			}
+			return err
+		}
 	}
-	if holds, err = m.allPages(cmd); err != nil {
-		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: stopped after revoking at least %s; repeat the command for the rest\n", counted(len(holds), "hold", "holds"))
-		return err
-	}
-	return m.report(cmd, holds)
+	return m.report(cmd, revoked)
 }
 
 func (m *matchingHolds) question() string {
-	if m.req.Now {
+	if m.now {
 		return "Others get these locks at once, while their holders may still be working. Type yes to continue: "
 	}
 	return "Their holders will lose these locks. Type yes to continue: "
 }
 
-// allPages sends the request for one page after another, each within --timeout. With an error it
-// returns the holds of the earlier pages.
+// allPages sends the request for one page after another, each within --timeout.
 func (m *matchingHolds) allPages(cmd *cobra.Command) (holds []*raftlockv1.MatchingHold, err error) {
 	for m.req.After = ""; ; {
-		var page *raftlockv1.ForceReleaseMatchingResponse
+		var page *raftlockv1.FindHoldsResponse
 		err := m.admin.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
-			page, err = c.ForceReleaseMatching(ctx, &m.req, grpc.MaxCallRecvMsgSize(matchingBytesMax))
+			page, err = c.FindHolds(ctx, &m.req, grpc.MaxCallRecvMsgSize(matchingBytesMax))
 			if status.Code(err) == codes.Unimplemented {
 				return exit(runner.ExitNotAcquired, errors.New("filters need an agent of 0.4.0 or later; restart this host's agent if it was upgraded"))
 			}
@@ -142,7 +149,7 @@ func (m *matchingHolds) report(cmd *cobra.Command, holds []*raftlockv1.MatchingH
 	case m.dryRun:
 		err = printMatching(out, holds, len(holds))
 	default:
-		_, err = io.WriteString(out, outcomeText(kinds(holds), m.req.Now))
+		_, err = io.WriteString(out, outcomeText(kinds(holds), m.now))
 	}
 	switch {
 	case err != nil:

@@ -1738,9 +1738,9 @@ func (x *ForceReleaseResponse) GetPlain() bool {
 	return false
 }
 
-// ForceReleaseMatchingRequest selects the holds that match every filter that is set. One of
+// FindHoldsRequest selects the holds that match every filter that is set. One of
 // pattern, owner and user is required.
-type ForceReleaseMatchingRequest struct {
+type FindHoldsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The lock's name: "*" matches any run of characters, "?" one.
 	Pattern string `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
@@ -1750,34 +1750,26 @@ type ForceReleaseMatchingRequest struct {
 	// Only holds without a session; only those that are kept for a minimum time. Both: either kind.
 	Plain bool `protobuf:"varint,4,opt,name=plain,proto3" json:"plain,omitempty"`
 	Kept  bool `protobuf:"varint,5,opt,name=kept,proto3" json:"kept,omitempty"`
-	// Only holds whose token is at most this. The highest token of a dry run spares whoever gets a
-	// lock after it. 0: any token.
-	Until uint64 `protobuf:"varint,6,opt,name=until,proto3" json:"until,omitempty"`
 	// Only locks whose names sort after this one.
-	After string `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`
-	// Dry run: change nothing.
-	Look bool `protobuf:"varint,8,opt,name=look,proto3" json:"look,omitempty"`
-	// As in ForceReleaseRequest.
-	Now           bool   `protobuf:"varint,9,opt,name=now,proto3" json:"now,omitempty"`
-	Why           string `protobuf:"bytes,10,opt,name=why,proto3" json:"why,omitempty"`
+	After         string `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ForceReleaseMatchingRequest) Reset() {
-	*x = ForceReleaseMatchingRequest{}
+func (x *FindHoldsRequest) Reset() {
+	*x = FindHoldsRequest{}
 	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ForceReleaseMatchingRequest) String() string {
+func (x *FindHoldsRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ForceReleaseMatchingRequest) ProtoMessage() {}
+func (*FindHoldsRequest) ProtoMessage() {}
 
-func (x *ForceReleaseMatchingRequest) ProtoReflect() protoreflect.Message {
+func (x *FindHoldsRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1789,84 +1781,56 @@ func (x *ForceReleaseMatchingRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ForceReleaseMatchingRequest.ProtoReflect.Descriptor instead.
-func (*ForceReleaseMatchingRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use FindHoldsRequest.ProtoReflect.Descriptor instead.
+func (*FindHoldsRequest) Descriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
-func (x *ForceReleaseMatchingRequest) GetPattern() string {
+func (x *FindHoldsRequest) GetPattern() string {
 	if x != nil {
 		return x.Pattern
 	}
 	return ""
 }
 
-func (x *ForceReleaseMatchingRequest) GetOwner() string {
+func (x *FindHoldsRequest) GetOwner() string {
 	if x != nil {
 		return x.Owner
 	}
 	return ""
 }
 
-func (x *ForceReleaseMatchingRequest) GetUser() string {
+func (x *FindHoldsRequest) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *ForceReleaseMatchingRequest) GetPlain() bool {
+func (x *FindHoldsRequest) GetPlain() bool {
 	if x != nil {
 		return x.Plain
 	}
 	return false
 }
 
-func (x *ForceReleaseMatchingRequest) GetKept() bool {
+func (x *FindHoldsRequest) GetKept() bool {
 	if x != nil {
 		return x.Kept
 	}
 	return false
 }
 
-func (x *ForceReleaseMatchingRequest) GetUntil() uint64 {
-	if x != nil {
-		return x.Until
-	}
-	return 0
-}
-
-func (x *ForceReleaseMatchingRequest) GetAfter() string {
+func (x *FindHoldsRequest) GetAfter() string {
 	if x != nil {
 		return x.After
 	}
 	return ""
 }
 
-func (x *ForceReleaseMatchingRequest) GetLook() bool {
-	if x != nil {
-		return x.Look
-	}
-	return false
-}
-
-func (x *ForceReleaseMatchingRequest) GetNow() bool {
-	if x != nil {
-		return x.Now
-	}
-	return false
-}
-
-func (x *ForceReleaseMatchingRequest) GetWhy() string {
-	if x != nil {
-		return x.Why
-	}
-	return ""
-}
-
-type ForceReleaseMatchingResponse struct {
+type FindHoldsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The holds that were revoked, or would be. A page can be empty although more follow.
+	// A page can be empty although more follow.
 	Holds []*MatchingHold `protobuf:"bytes,1,rep,name=holds,proto3" json:"holds,omitempty"`
 	// Where the next page starts; empty: this was the last.
 	Next          string `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
@@ -1874,20 +1838,20 @@ type ForceReleaseMatchingResponse struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ForceReleaseMatchingResponse) Reset() {
-	*x = ForceReleaseMatchingResponse{}
+func (x *FindHoldsResponse) Reset() {
+	*x = FindHoldsResponse{}
 	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ForceReleaseMatchingResponse) String() string {
+func (x *FindHoldsResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ForceReleaseMatchingResponse) ProtoMessage() {}
+func (*FindHoldsResponse) ProtoMessage() {}
 
-func (x *ForceReleaseMatchingResponse) ProtoReflect() protoreflect.Message {
+func (x *FindHoldsResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1899,23 +1863,129 @@ func (x *ForceReleaseMatchingResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ForceReleaseMatchingResponse.ProtoReflect.Descriptor instead.
-func (*ForceReleaseMatchingResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use FindHoldsResponse.ProtoReflect.Descriptor instead.
+func (*FindHoldsResponse) Descriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
-func (x *ForceReleaseMatchingResponse) GetHolds() []*MatchingHold {
+func (x *FindHoldsResponse) GetHolds() []*MatchingHold {
 	if x != nil {
 		return x.Holds
 	}
 	return nil
 }
 
-func (x *ForceReleaseMatchingResponse) GetNext() string {
+func (x *FindHoldsResponse) GetNext() string {
 	if x != nil {
 		return x.Next
 	}
 	return ""
+}
+
+type ForceReleaseHoldsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Holds []*MatchingHold        `protobuf:"bytes,1,rep,name=holds,proto3" json:"holds,omitempty"`
+	// As in ForceReleaseRequest.
+	Now           bool   `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	Why           string `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForceReleaseHoldsRequest) Reset() {
+	*x = ForceReleaseHoldsRequest{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForceReleaseHoldsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForceReleaseHoldsRequest) ProtoMessage() {}
+
+func (x *ForceReleaseHoldsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForceReleaseHoldsRequest.ProtoReflect.Descriptor instead.
+func (*ForceReleaseHoldsRequest) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ForceReleaseHoldsRequest) GetHolds() []*MatchingHold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+func (x *ForceReleaseHoldsRequest) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
+}
+
+func (x *ForceReleaseHoldsRequest) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+type ForceReleaseHoldsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The holds that were revoked. The others had ended.
+	Holds         []*MatchingHold `protobuf:"bytes,1,rep,name=holds,proto3" json:"holds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForceReleaseHoldsResponse) Reset() {
+	*x = ForceReleaseHoldsResponse{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForceReleaseHoldsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForceReleaseHoldsResponse) ProtoMessage() {}
+
+func (x *ForceReleaseHoldsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForceReleaseHoldsResponse.ProtoReflect.Descriptor instead.
+func (*ForceReleaseHoldsResponse) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ForceReleaseHoldsResponse) GetHolds() []*MatchingHold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
 }
 
 type MatchingHold struct {
@@ -1926,15 +1996,17 @@ type MatchingHold struct {
 	User  string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
 	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	// At most one is set: it is held without a session; it is only kept for its minimum time.
-	Plain         bool `protobuf:"varint,5,opt,name=plain,proto3" json:"plain,omitempty"`
-	Kept          bool `protobuf:"varint,6,opt,name=kept,proto3" json:"kept,omitempty"`
+	Plain bool `protobuf:"varint,5,opt,name=plain,proto3" json:"plain,omitempty"`
+	Kept  bool `protobuf:"varint,6,opt,name=kept,proto3" json:"kept,omitempty"`
+	// For a shared lock, whose holders have the same token: the holder's session.
+	Sharer        []byte `protobuf:"bytes,7,opt,name=sharer,proto3" json:"sharer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MatchingHold) Reset() {
 	*x = MatchingHold{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2018,7 @@ func (x *MatchingHold) String() string {
 func (*MatchingHold) ProtoMessage() {}
 
 func (x *MatchingHold) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2031,7 @@ func (x *MatchingHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MatchingHold.ProtoReflect.Descriptor instead.
 func (*MatchingHold) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MatchingHold) GetLock() string {
@@ -2004,6 +2076,13 @@ func (x *MatchingHold) GetKept() bool {
 	return false
 }
 
+func (x *MatchingHold) GetSharer() []byte {
+	if x != nil {
+		return x.Sharer
+	}
+	return nil
+}
+
 type ForgetFounderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of the cluster that is being bootstrapped, as Status reports it. It guards against
@@ -2015,7 +2094,7 @@ type ForgetFounderRequest struct {
 
 func (x *ForgetFounderRequest) Reset() {
 	*x = ForgetFounderRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2106,7 @@ func (x *ForgetFounderRequest) String() string {
 func (*ForgetFounderRequest) ProtoMessage() {}
 
 func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2119,7 @@ func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderRequest.ProtoReflect.Descriptor instead.
 func (*ForgetFounderRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ForgetFounderRequest) GetClusterId() string {
@@ -2058,7 +2137,7 @@ type ForgetFounderResponse struct {
 
 func (x *ForgetFounderResponse) Reset() {
 	*x = ForgetFounderResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2149,7 @@ func (x *ForgetFounderResponse) String() string {
 func (*ForgetFounderResponse) ProtoMessage() {}
 
 func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2162,7 @@ func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderResponse.ProtoReflect.Descriptor instead.
 func (*ForgetFounderResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 var File_api_raftlock_v1_admin_proto protoreflect.FileDescriptor
@@ -2212,36 +2291,39 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x18\n" +
 	"\aholders\x18\x03 \x01(\x04R\aholders\x12\x16\n" +
 	"\x06unused\x18\x04 \x01(\bR\x06unused\x12\x14\n" +
-	"\x05plain\x18\x05 \x01(\bR\x05plain\"\xef\x01\n" +
-	"\x1bForceReleaseMatchingRequest\x12\x18\n" +
+	"\x05plain\x18\x05 \x01(\bR\x05plain\"\x96\x01\n" +
+	"\x10FindHoldsRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
 	"\x05plain\x18\x04 \x01(\bR\x05plain\x12\x12\n" +
 	"\x04kept\x18\x05 \x01(\bR\x04kept\x12\x14\n" +
-	"\x05until\x18\x06 \x01(\x04R\x05until\x12\x14\n" +
-	"\x05after\x18\a \x01(\tR\x05after\x12\x12\n" +
-	"\x04look\x18\b \x01(\bR\x04look\x12\x10\n" +
-	"\x03now\x18\t \x01(\bR\x03now\x12\x10\n" +
-	"\x03why\x18\n" +
-	" \x01(\tR\x03why\"c\n" +
-	"\x1cForceReleaseMatchingResponse\x12/\n" +
+	"\x05after\x18\x06 \x01(\tR\x05after\"X\n" +
+	"\x11FindHoldsResponse\x12/\n" +
 	"\x05holds\x18\x01 \x03(\v2\x19.raftlock.v1.MatchingHoldR\x05holds\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\tR\x04next\"\x8c\x01\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\"o\n" +
+	"\x18ForceReleaseHoldsRequest\x12/\n" +
+	"\x05holds\x18\x01 \x03(\v2\x19.raftlock.v1.MatchingHoldR\x05holds\x12\x10\n" +
+	"\x03now\x18\x02 \x01(\bR\x03now\x12\x10\n" +
+	"\x03why\x18\x03 \x01(\tR\x03why\"L\n" +
+	"\x19ForceReleaseHoldsResponse\x12/\n" +
+	"\x05holds\x18\x01 \x03(\v2\x19.raftlock.v1.MatchingHoldR\x05holds\"\xa4\x01\n" +
 	"\fMatchingHold\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05plain\x18\x05 \x01(\bR\x05plain\x12\x12\n" +
-	"\x04kept\x18\x06 \x01(\bR\x04kept\"5\n" +
+	"\x04kept\x18\x06 \x01(\bR\x04kept\x12\x16\n" +
+	"\x06sharer\x18\a \x01(\fR\x06sharer\"5\n" +
 	"\x14ForgetFounderRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x17\n" +
-	"\x15ForgetFounderResponse2\xea\b\n" +
+	"\x15ForgetFounderResponse2\xad\t\n" +
 	"\x05Admin\x12S\n" +
-	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12k\n" +
-	"\x14ForceReleaseMatching\x12(.raftlock.v1.ForceReleaseMatchingRequest\x1a).raftlock.v1.ForceReleaseMatchingResponse\x128\n" +
+	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12J\n" +
+	"\tFindHolds\x12\x1d.raftlock.v1.FindHoldsRequest\x1a\x1e.raftlock.v1.FindHoldsResponse\x12b\n" +
+	"\x11ForceReleaseHolds\x12%.raftlock.v1.ForceReleaseHoldsRequest\x1a&.raftlock.v1.ForceReleaseHoldsResponse\x128\n" +
 	"\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12V\n" +
 	"\rForgetFounder\x12!.raftlock.v1.ForgetFounderRequest\x1a\".raftlock.v1.ForgetFounderResponse\x12J\n" +
 	"\tSetVoters\x12\x1d.raftlock.v1.SetVotersRequest\x1a\x1e.raftlock.v1.SetVotersResponse\x12S\n" +
@@ -2267,80 +2349,86 @@ func file_api_raftlock_v1_admin_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_admin_proto_rawDescData
 }
 
-var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_api_raftlock_v1_admin_proto_goTypes = []any{
-	(*MayRequest)(nil),                   // 0: raftlock.v1.MayRequest
-	(*MayResponse)(nil),                  // 1: raftlock.v1.MayResponse
-	(*RecoverRequest)(nil),               // 2: raftlock.v1.RecoverRequest
-	(*RecoverResponse)(nil),              // 3: raftlock.v1.RecoverResponse
-	(*Survivor)(nil),                     // 4: raftlock.v1.Survivor
-	(*FollowRequest)(nil),                // 5: raftlock.v1.FollowRequest
-	(*FollowResponse)(nil),               // 6: raftlock.v1.FollowResponse
-	(*DisownRequest)(nil),                // 7: raftlock.v1.DisownRequest
-	(*DisownResponse)(nil),               // 8: raftlock.v1.DisownResponse
-	(*SetVotersRequest)(nil),             // 9: raftlock.v1.SetVotersRequest
-	(*SetVotersResponse)(nil),            // 10: raftlock.v1.SetVotersResponse
-	(*RemoveServerRequest)(nil),          // 11: raftlock.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),         // 12: raftlock.v1.RemoveServerResponse
-	(*DrainRequest)(nil),                 // 13: raftlock.v1.DrainRequest
-	(*DrainResponse)(nil),                // 14: raftlock.v1.DrainResponse
-	(*LocalHold)(nil),                    // 15: raftlock.v1.LocalHold
-	(*TransferLeaderRequest)(nil),        // 16: raftlock.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 17: raftlock.v1.TransferLeaderResponse
-	(*FinishUpgradeRequest)(nil),         // 18: raftlock.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 19: raftlock.v1.FinishUpgradeResponse
-	(*SaveSnapshotRequest)(nil),          // 20: raftlock.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 21: raftlock.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),       // 22: raftlock.v1.RestoreSnapshotRequest
-	(*ForceReleaseRequest)(nil),          // 23: raftlock.v1.ForceReleaseRequest
-	(*AskReleaseRequest)(nil),            // 24: raftlock.v1.AskReleaseRequest
-	(*AskReleaseResponse)(nil),           // 25: raftlock.v1.AskReleaseResponse
-	(*ForceReleaseResponse)(nil),         // 26: raftlock.v1.ForceReleaseResponse
-	(*ForceReleaseMatchingRequest)(nil),  // 27: raftlock.v1.ForceReleaseMatchingRequest
-	(*ForceReleaseMatchingResponse)(nil), // 28: raftlock.v1.ForceReleaseMatchingResponse
-	(*MatchingHold)(nil),                 // 29: raftlock.v1.MatchingHold
-	(*ForgetFounderRequest)(nil),         // 30: raftlock.v1.ForgetFounderRequest
-	(*ForgetFounderResponse)(nil),        // 31: raftlock.v1.ForgetFounderResponse
-	nil,                                  // 32: raftlock.v1.RecoverResponse.LeftBehindEntry
+	(*MayRequest)(nil),                // 0: raftlock.v1.MayRequest
+	(*MayResponse)(nil),               // 1: raftlock.v1.MayResponse
+	(*RecoverRequest)(nil),            // 2: raftlock.v1.RecoverRequest
+	(*RecoverResponse)(nil),           // 3: raftlock.v1.RecoverResponse
+	(*Survivor)(nil),                  // 4: raftlock.v1.Survivor
+	(*FollowRequest)(nil),             // 5: raftlock.v1.FollowRequest
+	(*FollowResponse)(nil),            // 6: raftlock.v1.FollowResponse
+	(*DisownRequest)(nil),             // 7: raftlock.v1.DisownRequest
+	(*DisownResponse)(nil),            // 8: raftlock.v1.DisownResponse
+	(*SetVotersRequest)(nil),          // 9: raftlock.v1.SetVotersRequest
+	(*SetVotersResponse)(nil),         // 10: raftlock.v1.SetVotersResponse
+	(*RemoveServerRequest)(nil),       // 11: raftlock.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),      // 12: raftlock.v1.RemoveServerResponse
+	(*DrainRequest)(nil),              // 13: raftlock.v1.DrainRequest
+	(*DrainResponse)(nil),             // 14: raftlock.v1.DrainResponse
+	(*LocalHold)(nil),                 // 15: raftlock.v1.LocalHold
+	(*TransferLeaderRequest)(nil),     // 16: raftlock.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),    // 17: raftlock.v1.TransferLeaderResponse
+	(*FinishUpgradeRequest)(nil),      // 18: raftlock.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),     // 19: raftlock.v1.FinishUpgradeResponse
+	(*SaveSnapshotRequest)(nil),       // 20: raftlock.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),      // 21: raftlock.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),    // 22: raftlock.v1.RestoreSnapshotRequest
+	(*ForceReleaseRequest)(nil),       // 23: raftlock.v1.ForceReleaseRequest
+	(*AskReleaseRequest)(nil),         // 24: raftlock.v1.AskReleaseRequest
+	(*AskReleaseResponse)(nil),        // 25: raftlock.v1.AskReleaseResponse
+	(*ForceReleaseResponse)(nil),      // 26: raftlock.v1.ForceReleaseResponse
+	(*FindHoldsRequest)(nil),          // 27: raftlock.v1.FindHoldsRequest
+	(*FindHoldsResponse)(nil),         // 28: raftlock.v1.FindHoldsResponse
+	(*ForceReleaseHoldsRequest)(nil),  // 29: raftlock.v1.ForceReleaseHoldsRequest
+	(*ForceReleaseHoldsResponse)(nil), // 30: raftlock.v1.ForceReleaseHoldsResponse
+	(*MatchingHold)(nil),              // 31: raftlock.v1.MatchingHold
+	(*ForgetFounderRequest)(nil),      // 32: raftlock.v1.ForgetFounderRequest
+	(*ForgetFounderResponse)(nil),     // 33: raftlock.v1.ForgetFounderResponse
+	nil,                               // 34: raftlock.v1.RecoverResponse.LeftBehindEntry
 }
 var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
 	4,  // 0: raftlock.v1.RecoverResponse.survivors:type_name -> raftlock.v1.Survivor
-	32, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
+	34, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
 	15, // 2: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
-	29, // 3: raftlock.v1.ForceReleaseMatchingResponse.holds:type_name -> raftlock.v1.MatchingHold
-	23, // 4: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
-	27, // 5: raftlock.v1.Admin.ForceReleaseMatching:input_type -> raftlock.v1.ForceReleaseMatchingRequest
-	0,  // 6: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	30, // 7: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
-	9,  // 8: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
-	11, // 9: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
-	13, // 10: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 11: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
-	18, // 12: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	20, // 13: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	22, // 14: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 15: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 16: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 17: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	26, // 18: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
-	28, // 19: raftlock.v1.Admin.ForceReleaseMatching:output_type -> raftlock.v1.ForceReleaseMatchingResponse
-	1,  // 20: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	31, // 21: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 22: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 23: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 24: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 25: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
-	19, // 26: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	21, // 27: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 28: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 29: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 30: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 31: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	18, // [18:32] is the sub-list for method output_type
-	4,  // [4:18] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	31, // 3: raftlock.v1.FindHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
+	31, // 4: raftlock.v1.ForceReleaseHoldsRequest.holds:type_name -> raftlock.v1.MatchingHold
+	31, // 5: raftlock.v1.ForceReleaseHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
+	23, // 6: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
+	27, // 7: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
+	29, // 8: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
+	0,  // 9: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
+	32, // 10: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	9,  // 11: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
+	11, // 12: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
+	13, // 13: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
+	16, // 14: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
+	18, // 15: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	20, // 16: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	22, // 17: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 18: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	5,  // 19: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	7,  // 20: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	26, // 21: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
+	28, // 22: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
+	30, // 23: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
+	1,  // 24: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
+	33, // 25: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	10, // 26: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	12, // 27: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	14, // 28: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	17, // 29: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
+	19, // 30: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	21, // 31: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 32: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 33: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	6,  // 34: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	8,  // 35: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	21, // [21:36] is the sub-list for method output_type
+	6,  // [6:21] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_admin_proto_init() }
@@ -2354,7 +2442,7 @@ func file_api_raftlock_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_admin_proto_rawDesc), len(file_api_raftlock_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

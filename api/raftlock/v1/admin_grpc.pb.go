@@ -21,20 +21,21 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Admin_ForceRelease_FullMethodName         = "/raftlock.v1.Admin/ForceRelease"
-	Admin_ForceReleaseMatching_FullMethodName = "/raftlock.v1.Admin/ForceReleaseMatching"
-	Admin_May_FullMethodName                  = "/raftlock.v1.Admin/May"
-	Admin_ForgetFounder_FullMethodName        = "/raftlock.v1.Admin/ForgetFounder"
-	Admin_SetVoters_FullMethodName            = "/raftlock.v1.Admin/SetVoters"
-	Admin_RemoveServer_FullMethodName         = "/raftlock.v1.Admin/RemoveServer"
-	Admin_Drain_FullMethodName                = "/raftlock.v1.Admin/Drain"
-	Admin_TransferLeader_FullMethodName       = "/raftlock.v1.Admin/TransferLeader"
-	Admin_FinishUpgrade_FullMethodName        = "/raftlock.v1.Admin/FinishUpgrade"
-	Admin_SaveSnapshot_FullMethodName         = "/raftlock.v1.Admin/SaveSnapshot"
-	Admin_RestoreSnapshot_FullMethodName      = "/raftlock.v1.Admin/RestoreSnapshot"
-	Admin_Recover_FullMethodName              = "/raftlock.v1.Admin/Recover"
-	Admin_Follow_FullMethodName               = "/raftlock.v1.Admin/Follow"
-	Admin_Disown_FullMethodName               = "/raftlock.v1.Admin/Disown"
+	Admin_ForceRelease_FullMethodName      = "/raftlock.v1.Admin/ForceRelease"
+	Admin_FindHolds_FullMethodName         = "/raftlock.v1.Admin/FindHolds"
+	Admin_ForceReleaseHolds_FullMethodName = "/raftlock.v1.Admin/ForceReleaseHolds"
+	Admin_May_FullMethodName               = "/raftlock.v1.Admin/May"
+	Admin_ForgetFounder_FullMethodName     = "/raftlock.v1.Admin/ForgetFounder"
+	Admin_SetVoters_FullMethodName         = "/raftlock.v1.Admin/SetVoters"
+	Admin_RemoveServer_FullMethodName      = "/raftlock.v1.Admin/RemoveServer"
+	Admin_Drain_FullMethodName             = "/raftlock.v1.Admin/Drain"
+	Admin_TransferLeader_FullMethodName    = "/raftlock.v1.Admin/TransferLeader"
+	Admin_FinishUpgrade_FullMethodName     = "/raftlock.v1.Admin/FinishUpgrade"
+	Admin_SaveSnapshot_FullMethodName      = "/raftlock.v1.Admin/SaveSnapshot"
+	Admin_RestoreSnapshot_FullMethodName   = "/raftlock.v1.Admin/RestoreSnapshot"
+	Admin_Recover_FullMethodName           = "/raftlock.v1.Admin/Recover"
+	Admin_Follow_FullMethodName            = "/raftlock.v1.Admin/Follow"
+	Admin_Disown_FullMethodName            = "/raftlock.v1.Admin/Disown"
 )
 
 // AdminClient is the client API for Admin service.
@@ -44,9 +45,11 @@ type AdminClient interface {
 	// ForceRelease revokes a lock. It is safe to repeat with a token. Without one, a retry may revoke
 	// the next holder's lock.
 	ForceRelease(ctx context.Context, in *ForceReleaseRequest, opts ...grpc.CallOption) (*ForceReleaseResponse, error)
-	// ForceReleaseMatching revokes the holds that match a filter, one page of locks in each call. It
-	// is safe to repeat with until. After an error, some holds of the page may have been revoked.
-	ForceReleaseMatching(ctx context.Context, in *ForceReleaseMatchingRequest, opts ...grpc.CallOption) (*ForceReleaseMatchingResponse, error)
+	// FindHolds returns the holds that match a filter, one page of locks in each call. Safe to repeat.
+	FindHolds(ctx context.Context, in *FindHoldsRequest, opts ...grpc.CallOption) (*FindHoldsResponse, error)
+	// ForceReleaseHolds revokes holds that FindHolds has returned, and no later ones. After an error,
+	// some may have been revoked. Safe to repeat.
+	ForceReleaseHolds(ctx context.Context, in *ForceReleaseHoldsRequest, opts ...grpc.CallOption) (*ForceReleaseHoldsResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(ctx context.Context, in *MayRequest, opts ...grpc.CallOption) (*MayResponse, error)
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
@@ -104,10 +107,20 @@ func (c *adminClient) ForceRelease(ctx context.Context, in *ForceReleaseRequest,
 	return out, nil
 }
 
-func (c *adminClient) ForceReleaseMatching(ctx context.Context, in *ForceReleaseMatchingRequest, opts ...grpc.CallOption) (*ForceReleaseMatchingResponse, error) {
+func (c *adminClient) FindHolds(ctx context.Context, in *FindHoldsRequest, opts ...grpc.CallOption) (*FindHoldsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ForceReleaseMatchingResponse)
-	err := c.cc.Invoke(ctx, Admin_ForceReleaseMatching_FullMethodName, in, out, cOpts...)
+	out := new(FindHoldsResponse)
+	err := c.cc.Invoke(ctx, Admin_FindHolds_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ForceReleaseHolds(ctx context.Context, in *ForceReleaseHoldsRequest, opts ...grpc.CallOption) (*ForceReleaseHoldsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ForceReleaseHoldsResponse)
+	err := c.cc.Invoke(ctx, Admin_ForceReleaseHolds_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -253,9 +266,11 @@ type AdminServer interface {
 	// ForceRelease revokes a lock. It is safe to repeat with a token. Without one, a retry may revoke
 	// the next holder's lock.
 	ForceRelease(context.Context, *ForceReleaseRequest) (*ForceReleaseResponse, error)
-	// ForceReleaseMatching revokes the holds that match a filter, one page of locks in each call. It
-	// is safe to repeat with until. After an error, some holds of the page may have been revoked.
-	ForceReleaseMatching(context.Context, *ForceReleaseMatchingRequest) (*ForceReleaseMatchingResponse, error)
+	// FindHolds returns the holds that match a filter, one page of locks in each call. Safe to repeat.
+	FindHolds(context.Context, *FindHoldsRequest) (*FindHoldsResponse, error)
+	// ForceReleaseHolds revokes holds that FindHolds has returned, and no later ones. After an error,
+	// some may have been revoked. Safe to repeat.
+	ForceReleaseHolds(context.Context, *ForceReleaseHoldsRequest) (*ForceReleaseHoldsResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(context.Context, *MayRequest) (*MayResponse, error)
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
@@ -306,8 +321,11 @@ type UnimplementedAdminServer struct{}
 func (UnimplementedAdminServer) ForceRelease(context.Context, *ForceReleaseRequest) (*ForceReleaseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForceRelease not implemented")
 }
-func (UnimplementedAdminServer) ForceReleaseMatching(context.Context, *ForceReleaseMatchingRequest) (*ForceReleaseMatchingResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ForceReleaseMatching not implemented")
+func (UnimplementedAdminServer) FindHolds(context.Context, *FindHoldsRequest) (*FindHoldsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindHolds not implemented")
+}
+func (UnimplementedAdminServer) ForceReleaseHolds(context.Context, *ForceReleaseHoldsRequest) (*ForceReleaseHoldsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ForceReleaseHolds not implemented")
 }
 func (UnimplementedAdminServer) May(context.Context, *MayRequest) (*MayResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method May not implemented")
@@ -384,20 +402,38 @@ func _Admin_ForceRelease_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Admin_ForceReleaseMatching_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ForceReleaseMatchingRequest)
+func _Admin_FindHolds_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindHoldsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(AdminServer).ForceReleaseMatching(ctx, in)
+		return srv.(AdminServer).FindHolds(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: Admin_ForceReleaseMatching_FullMethodName,
+		FullMethod: Admin_FindHolds_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AdminServer).ForceReleaseMatching(ctx, req.(*ForceReleaseMatchingRequest))
+		return srv.(AdminServer).FindHolds(ctx, req.(*FindHoldsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ForceReleaseHolds_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ForceReleaseHoldsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ForceReleaseHolds(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ForceReleaseHolds_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ForceReleaseHolds(ctx, req.(*ForceReleaseHoldsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -612,8 +648,12 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Admin_ForceRelease_Handler,
 		},
 		{
-			MethodName: "ForceReleaseMatching",
-			Handler:    _Admin_ForceReleaseMatching_Handler,
+			MethodName: "FindHolds",
+			Handler:    _Admin_FindHolds_Handler,
+		},
+		{
+			MethodName: "ForceReleaseHolds",
+			Handler:    _Admin_ForceReleaseHolds_Handler,
 		},
 		{
 			MethodName: "May",

@@ -57,6 +57,30 @@ class DrainResponse(_message.Message):
     waits_for_turn: bool
     def __init__(self, ready: bool = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., held: _Optional[_Iterable[_Union[LocalHold, _Mapping]]] = ..., votes: bool = ..., leads: bool = ..., outlook: _Optional[_Iterable[str]] = ..., waits_for_turn: bool = ...) -> None: ...
 
+class FindHoldsRequest(_message.Message):
+    __slots__ = ["after", "kept", "owner", "pattern", "plain", "user"]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    PATTERN_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    after: str
+    kept: bool
+    owner: str
+    pattern: str
+    plain: bool
+    user: str
+    def __init__(self, pattern: _Optional[str] = ..., owner: _Optional[str] = ..., user: _Optional[str] = ..., plain: bool = ..., kept: bool = ..., after: _Optional[str] = ...) -> None: ...
+
+class FindHoldsResponse(_message.Message):
+    __slots__ = ["holds", "next"]
+    HOLDS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
+    holds: _containers.RepeatedCompositeFieldContainer[MatchingHold]
+    next: str
+    def __init__(self, holds: _Optional[_Iterable[_Union[MatchingHold, _Mapping]]] = ..., next: _Optional[str] = ...) -> None: ...
+
 class FinishUpgradeRequest(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
@@ -83,37 +107,21 @@ class FollowResponse(_message.Message):
     cluster_id: str
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
-class ForceReleaseMatchingRequest(_message.Message):
-    __slots__ = ["after", "kept", "look", "now", "owner", "pattern", "plain", "until", "user", "why"]
-    AFTER_FIELD_NUMBER: _ClassVar[int]
-    KEPT_FIELD_NUMBER: _ClassVar[int]
-    LOOK_FIELD_NUMBER: _ClassVar[int]
-    NOW_FIELD_NUMBER: _ClassVar[int]
-    OWNER_FIELD_NUMBER: _ClassVar[int]
-    PATTERN_FIELD_NUMBER: _ClassVar[int]
-    PLAIN_FIELD_NUMBER: _ClassVar[int]
-    UNTIL_FIELD_NUMBER: _ClassVar[int]
-    USER_FIELD_NUMBER: _ClassVar[int]
-    WHY_FIELD_NUMBER: _ClassVar[int]
-    after: str
-    kept: bool
-    look: bool
-    now: bool
-    owner: str
-    pattern: str
-    plain: bool
-    until: int
-    user: str
-    why: str
-    def __init__(self, pattern: _Optional[str] = ..., owner: _Optional[str] = ..., user: _Optional[str] = ..., plain: bool = ..., kept: bool = ..., until: _Optional[int] = ..., after: _Optional[str] = ..., look: bool = ..., now: bool = ..., why: _Optional[str] = ...) -> None: ...
-
-class ForceReleaseMatchingResponse(_message.Message):
-    __slots__ = ["holds", "next"]
+class ForceReleaseHoldsRequest(_message.Message):
+    __slots__ = ["holds", "now", "why"]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
-    NEXT_FIELD_NUMBER: _ClassVar[int]
+    NOW_FIELD_NUMBER: _ClassVar[int]
+    WHY_FIELD_NUMBER: _ClassVar[int]
     holds: _containers.RepeatedCompositeFieldContainer[MatchingHold]
-    next: str
-    def __init__(self, holds: _Optional[_Iterable[_Union[MatchingHold, _Mapping]]] = ..., next: _Optional[str] = ...) -> None: ...
+    now: bool
+    why: str
+    def __init__(self, holds: _Optional[_Iterable[_Union[MatchingHold, _Mapping]]] = ..., now: bool = ..., why: _Optional[str] = ...) -> None: ...
+
+class ForceReleaseHoldsResponse(_message.Message):
+    __slots__ = ["holds"]
+    HOLDS_FIELD_NUMBER: _ClassVar[int]
+    holds: _containers.RepeatedCompositeFieldContainer[MatchingHold]
+    def __init__(self, holds: _Optional[_Iterable[_Union[MatchingHold, _Mapping]]] = ...) -> None: ...
 
 class ForceReleaseRequest(_message.Message):
     __slots__ = ["holder", "lock", "now", "one", "token", "why"]
@@ -170,20 +178,22 @@ class LocalHold(_message.Message):
     def __init__(self, lock: _Optional[str] = ..., token: _Optional[int] = ..., owner: _Optional[str] = ..., pid: _Optional[int] = ..., revoked: bool = ...) -> None: ...
 
 class MatchingHold(_message.Message):
-    __slots__ = ["kept", "lock", "owner", "plain", "token", "user"]
+    __slots__ = ["kept", "lock", "owner", "plain", "sharer", "token", "user"]
     KEPT_FIELD_NUMBER: _ClassVar[int]
     LOCK_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     PLAIN_FIELD_NUMBER: _ClassVar[int]
+    SHARER_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     kept: bool
     lock: str
     owner: str
     plain: bool
+    sharer: bytes
     token: int
     user: str
-    def __init__(self, lock: _Optional[str] = ..., owner: _Optional[str] = ..., user: _Optional[str] = ..., token: _Optional[int] = ..., plain: bool = ..., kept: bool = ...) -> None: ...
+    def __init__(self, lock: _Optional[str] = ..., owner: _Optional[str] = ..., user: _Optional[str] = ..., token: _Optional[int] = ..., plain: bool = ..., kept: bool = ..., sharer: _Optional[bytes] = ...) -> None: ...
 
 class MayRequest(_message.Message):
     __slots__ = ["groups", "http", "lock", "pod", "uid", "unit", "verb"]
