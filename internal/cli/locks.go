@@ -73,9 +73,6 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "lock:     %s\nstate:    %s\n", plain(l.Name), plain(state))
-	if user := otherUser(l.Owner, l.User); user != "" && l.Holders <= 1 {
-		fmt.Fprintf(&b, "user:     %s\n", plain(user))
-	}
 	if l.Held {
 		fmt.Fprintf(&b, "token:    %d\nttl:      %v\n", l.Token, l.TTL)
 	}
@@ -105,6 +102,9 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	for _, k := range sortedKeys(l.Metadata) {
 		fmt.Fprintf(&b, "metadata: %s=%s\n", plain(k), plain(l.Metadata[k]))
 	}
+	if user := otherUser(l.Owner, l.User); user != "" && l.Holders <= 1 {
+		fmt.Fprintf(&b, "user:     %s\n", plain(user))
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -124,10 +124,11 @@ func printLong(w io.Writer, locks []raftlock.LockInfo) error {
 	return nil
 }
 
-// printLocks prints a table. It ends with the column USER if a holder's name does not tell its user.
+// printLocks prints a table. At a terminal it ends with the column USER, if a holder's name does not
+// tell its user. Scripts always get the same columns.
 func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 	t := newLongTable(w)
-	withUser := slices.ContainsFunc(locks, func(l raftlock.LockInfo) bool { return otherUser(l.Owner, l.User) != "" })
+	withUser := isTerminal(w) && slices.ContainsFunc(locks, func(l raftlock.LockInfo) bool { return otherUser(l.Owner, l.User) != "" })
 	row := func(cells ...string) {
 		if !withUser {
 			cells = cells[:len(cells)-1]
@@ -138,7 +139,7 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 	for _, l := range locks {
 		owner, token, agent, ttl, state := "-", "-", "-", "-", "free"
 		if l.Held {
-			owner, token, agent, ttl, state = plain(who(l.Owner, l.Session, "")), strconv.FormatUint(l.Token, 10), cmp.Or(plain(l.Agent), "-"), l.TTL.String(), "held"
+			owner, token, agent, ttl, state = plain(who(l.Owner, l.Session, "")), strconv.FormatUint(l.Token, 10), cmp.Or(plain(agentOf(l)), "-"), l.TTL.String(), "held"
 		}
 		switch {
 		case l.Revoked:
@@ -151,6 +152,12 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 		row(plain(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, cmp.Or(plain(l.User), "-"))
 	}
 	return t.Flush()
+}
+
+// agentOf returns the agent of a lock's holder. For a plain lock, that is where it was taken.
+func agentOf(l raftlock.LockInfo) string {
+	_, takenAt, _ := strings.Cut(l.User, "@")
+	return cmp.Or(l.Agent, takenAt)
 }
 
 // isKept reports whether a lock is taken only for its minimum time. Stale reads and backups do not
