@@ -11,19 +11,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isDaemon reports whether a process has certainly closed the job's standard output and standard
+// isDaemon reports whether a process has closed the job's standard output and standard
 // error, which are this process's too. One that only left the login session, as under su, has not.
-// A zombie is no daemon either: it may have forked one that has the output.
+// A zombie is no daemon either: it may have forked one that has the output. If /proc does not show
+// the descriptors, as for ssh-agent, only a process that leads its own session is one.
 //
 // It compares the links in /proc, because stat could hang on a network file system.
 func (d descendant) isDaemon() bool {
 	if d.hidden || d.exited {
 		return false
 	}
+	leads := d.session == d.pid
 	dir := "/proc/" + strconv.Itoa(d.pid) + "/fd/"
 	open, err := os.ReadDir(dir)
 	if err != nil {
-		return false
+		return os.IsPermission(err) && leads
 	}
 	outputs := map[int]string{}
 	for _, own := range []int{syscall.Stdout, syscall.Stderr} {
@@ -32,7 +34,7 @@ func (d descendant) isDaemon() bool {
 	for _, entry := range open {
 		target, err := os.Readlink(dir + entry.Name())
 		if os.IsPermission(err) {
-			return false
+			return leads
 		}
 		fd, _ := strconv.Atoi(entry.Name())
 		if err != nil || fd == syscall.Stdin { // on a terminal, the input is the same file as the output
