@@ -17,30 +17,30 @@ import (
 
 // These stories have hosts that answer, but are slow or short of disk space.
 
-// status returns what raftlock status gets from an agent.
-func (c *Cluster) status(m *Member) *api.StatusResponse {
+// service returns the services of an agent, as far as status and administration need them.
+func (c *Cluster) service(m *Member) *service.API {
 	seen := func() (all []service.Seen) {
 		for _, m := range c.Members() {
-			a := m.Agent()
-			all = append(all, service.Seen{Name: a.Name(), ServerID: a.ServerID(), ClusterID: a.ClusterID(), Alive: m.Host.Up()})
+			if a := m.Agent(); a != nil {
+				all = append(all, service.Seen{Name: a.Name(), ServerID: a.ServerID(), ClusterID: a.ClusterID(), Alive: m.Host.Up()})
+			}
 		}
 		return all
 	}
-	s, err := service.New(m.Agent(), service.Config{Seen: seen, Log: c.logger(m.Host)}).Status(context.Background(), &api.StatusRequest{})
-	c.must("status", err)
-	return s
+	return service.New(m.Agent(), service.Config{Seen: seen, Log: c.logger(m.Host)})
 }
 
 // statusSays ends the story unless the status at a forwarder has this verdict and this text.
 func (c *Cluster) statusSays(want health.Condition, text string) {
-	s := c.status(c.Forwarders[0])
+	s, err := c.service(c.Forwarders[0]).Status(context.Background(), &api.StatusRequest{})
+	c.must("status", err)
 	if got := health.Of(s); got.Worst() != want || !strings.Contains(strings.Join(s.Outlook, "\n"), text) {
 		c.Fatal("the status is %q with the outlook %q, want %q and %q", got, s.Outlook, want, text)
 	}
 }
 
 func (c *Cluster) transferLeader(at *Member, name string) (*api.TransferLeaderResponse, error) {
-	admin := service.NewAdmin(service.New(at.Agent(), service.Config{Log: c.logger(at.Host)}))
+	admin := service.NewAdmin(c.service(at))
 	return admin.TransferLeader(context.Background(), &api.TransferLeaderRequest{Name: name})
 }
 

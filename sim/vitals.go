@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -18,7 +19,7 @@ func (d *Disk) SetFree(bytes int64) {
 func (h *Host) vitals() vitals.Host {
 	d, v := h.Disk, h.Disk.current()
 	return vitals.Host{
-		CPUDelay: h.CPUDelay,
+		CPUDelay: func(context.Context) time.Duration { return h.CPUDelay() },
 		Write: func() {
 			h.w.mu.Lock()
 			due := h.w.Now() + time.Duration(max(1, d.slower))*(writeMin+writeMax)/2 + d.delay + h.cpuDelay

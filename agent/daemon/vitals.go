@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -9,15 +10,20 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
-// cpuSample is the CPU time that cpuDelay asks for. It is more than a process with a small quota gets
-// in one period of the kernel's scheduler.
-const cpuSample = 5 * time.Millisecond
+const (
+	// cpuSample is the CPU time that cpuDelay asks for. It is more than a process with a small quota gets
+	// in one period of the kernel's scheduler.
+	cpuSample = 5 * time.Millisecond
+	// Short naps catch the pauses of a process that a single timer would miss.
+	nap  = 200 * time.Millisecond
+	naps = 7
+)
 
 // host returns the measurements of this host.
 func (d *Daemon) host() vitals.Host {
 	h := vitals.Host{Write: d.data.touch, Space: func() (hraft.Space, bool) { return hraft.SpaceOf(d.data.raft()) }}
 	if !d.opt.Dev { // it has nobody to compare itself with
-		h.CPUDelay = func() time.Duration { return cpuDelay(cpuTime) }
+		h.CPUDelay = func(ctx context.Context) time.Duration { return cpuDelay(ctx, cpuTime) }
 	}
 	return h
 }
@@ -29,23 +35,31 @@ func (d *dataDir) touch() {
 	_ = d.lock.Sync()
 }
 
-// cpuDelay returns how long this process waits while it gets cpuSample of CPU time. The time of all
-// its threads counts, so a process that is only busy has no delay, and an idle one that would be
-// starved has.
-func cpuDelay(used func() (time.Duration, bool)) time.Duration {
-	began := time.Now()
-	before, ok := used()
-	for ok {
-		var now time.Duration
-		if now, ok = used(); now-before >= cpuSample {
-			share := float64(cpuSample) / float64(now-before)
-			return max(time.Duration(float64(time.Since(began))*share)-cpuSample, 0)
-		}
-		if waited := time.Since(began); waited > time.Second {
-			return waited
-		}
+// cpuDelay returns the longest time that this process waits for cpuSample of CPU time, in about 1.5 s.
+// It asks for the CPU at the end of each nap, and then by spinning. The time of all threads counts,
+// so a process that is only busy has no delay, and an idle one that would be starved has.
+func cpuDelay(ctx context.Context, used func() (time.Duration, bool)) (longest time.Duration) {
+	note := func(waited, got time.Duration) {
+		longest = max(longest, time.Duration(float64(waited)*float64(cpuSample)/float64(max(got, cpuSample))))
 	}
-	return 0
+	before, ok := used()
+	for range naps {
+		due := time.Now().Add(nap)
+		select {
+		case <-time.After(nap):
+		case <-ctx.Done():
+			return longest
+		}
+		now, _ := used()
+		note(time.Since(due), now-before)
+		before = now
+	}
+	began, now := time.Now(), before
+	for ok && now-before < cpuSample && time.Since(began) < time.Second {
+		now, ok = used()
+	}
+	note(time.Since(began)-(now-before), now-before)
+	return longest
 }
 
 // cpuTime returns the CPU time that this process has used.

@@ -7,23 +7,39 @@ import (
 )
 
 func TestCPUDelay(t *testing.T) {
-	for name, c := range map[string]struct{ gets, of, want time.Duration }{
-		"a CPU of its own":   {time.Millisecond, time.Millisecond, 0},
-		"busy on eight CPUs": {800 * time.Millisecond, 100 * time.Millisecond, 0},
-		"busy on half a CPU": {50 * time.Millisecond, 100 * time.Millisecond, 5 * time.Millisecond},
-		"2% of a CPU":        {2 * time.Millisecond, 100 * time.Millisecond, 245 * time.Millisecond},
+	const ms = time.Millisecond
+	// Each reading of the CPU time stands for a step in which the process gets some, and waits.
+	for name, c := range map[string]struct {
+		gets, waits func(step int) time.Duration
+		want        time.Duration
+	}{
+		"a CPU of its own":  {always(ms), always(0), 0},
+		"busy with a quota": {always(100 * ms), always(400 * ms), 20 * ms},
+		"2% of a CPU":       {always(2 * ms), always(100 * ms), 245 * ms},
+		"idle, and paused":  {always(ms), once(3, 300*ms), 300 * ms},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			calls := time.Duration(0)
-			got := cpuDelay(func() (time.Duration, bool) {
-				if calls++; calls > 1 {
-					time.Sleep(c.of)
-				}
-				return calls * c.gets, true
+			step, used := 0, time.Duration(0)
+			got := cpuDelay(t.Context(), func() (time.Duration, bool) {
+				time.Sleep(c.waits(step))
+				used += c.gets(step)
+				step++
+				return used, true
 			})
-			if got.Round(time.Millisecond) != c.want {
+			if got.Round(ms) != c.want {
 				t.Errorf("%s: %v, want %v", name, got, c.want)
 			}
 		})
+	}
+}
+
+func always(d time.Duration) func(int) time.Duration { return func(int) time.Duration { return d } }
+
+func once(at int, d time.Duration) func(int) time.Duration {
+	return func(step int) time.Duration {
+		if step == at {
+			return d
+		}
+		return 0
 	}
 }

@@ -48,7 +48,7 @@ func (s *Server) transferOnOrder(ctx context.Context, l *leading, id string) (re
 		case m.Leaving:
 			return name + " is being drained; name another voter, or none"
 		case behind(l.leadership.Node().LastIndex(), l.leadership.Contact(to.ID).Has) > 0:
-			return name + " is catching up; try again when raftlock status on that host says so no more"
+			return name + " is catching up; try again when it has caught up, or name another voter"
 		}
 		if err := l.transfers.to(ctx, to, why); err != nil {
 			return fmt.Sprintf("%s did not take over (%v); try again, or name another voter", name, err)

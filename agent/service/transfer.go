@@ -24,6 +24,9 @@ func (d *Admin) TransferLeader(ctx context.Context, q *api.TransferLeaderRequest
 	if err != nil {
 		return nil, err
 	}
+	if to != "" && slices.ContainsFunc(d.s.cfg.Seen(), func(a Seen) bool { return a.ServerID == to && !a.Alive }) {
+		return nil, notNow(q.Name + " does not answer, or is stopping; name another voter, or none")
+	}
 	now := from
 	if to != from {
 		refusal := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Transfer{Transfer: &linkpb.Transfer{To: to, Term: term}}})

@@ -35,8 +35,8 @@ type Host struct {
 	Write func()
 	// Space measures the disk of Raft's stores.
 	Space func() (s hraft.Space, ok bool)
-	// CPUDelay returns how long this process has to wait for a CPU now.
-	CPUDelay func() time.Duration
+	// CPUDelay returns how long this process has to wait for a CPU. It may take up to 2 s for that.
+	CPUDelay func(context.Context) time.Duration
 }
 
 // Meter takes the measurements. Its methods are safe for concurrent use.
@@ -68,14 +68,13 @@ func (d delays) median() uint64 {
 
 // Run measures while member returns true, until ctx ends. Forwarders do not need their disk.
 func (m *Meter) Run(ctx context.Context, member func() bool) error {
-	for hung := false; ; {
-		var due time.Time
+	for hung, next := false, chore.After(interval); ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case due = <-chore.After(interval):
+		case <-next:
+			next = chore.After(interval)
 		}
-		late := time.Since(due)
 		switch hangs := m.DiskHangs(); {
 		case hangs && !hung:
 			hung = true
@@ -85,17 +84,17 @@ func (m *Meter) Run(ctx context.Context, member func() bool) error {
 			m.log.Info("the disk works again")
 		}
 		if member() {
-			m.measureCPU(late)
 			m.beginWrite()
+			m.measureCPU(ctx)
 		}
 	}
 }
 
-func (m *Meter) measureCPU(late time.Duration) {
+func (m *Meter) measureCPU(ctx context.Context) {
 	if m.host.CPUDelay == nil {
 		return
 	}
-	delay := late + m.host.CPUDelay()
+	delay := m.host.CPUDelay(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cpu.add(delay)

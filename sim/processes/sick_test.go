@@ -17,6 +17,7 @@ import (
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // smallDisks returns three voters that are not started yet. Each has a file system of its own.
@@ -190,7 +191,7 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 	for _, what := range []string{"disk", "CPU"} {
 		t.Run(what, func(t *testing.T) {
 			if what == "disk" && !cageable {
-				return
+				needs.LeaveOut(t, "an amd64 CPU")
 			}
 			c := newCluster(t, plan{agents: 3, expect: 3})
 			for _, a := range c.agents {
