@@ -962,7 +962,7 @@ func (m *model) plainAcquire(p *command.PlainAcquire, terms *command.Terms) *com
 		}
 	}
 	if x == nil {
-		x = &modelSession{id: id, owner: p.Owner, lock: p.Lock, ttl: p.TtlNanos}
+		x = &modelSession{id: id, owner: p.Owner, lock: p.Lock, identity: p.Identity, ttl: p.TtlNanos}
 		m.sessions[id] = x
 		m.tell(x, Event{Kind: EventOpened, TTLNanos: x.ttl})
 	} else {

@@ -31,7 +31,7 @@ var userFull = fmt.Sprintf("this user has %d sessions and plain locks on this ho
 // waiters.
 var QueueFull = fmt.Sprintf("%d requests wait for the lock already, which is the limit: try again later", command.WaitersMax)
 
-const upgradeUnfinished = "the cluster's upgrade is not finished, so newer features are refused, such as a minimum time that is changed or above 24 h: " +
+const upgradeUnfinished = "the cluster's upgrade is not finished, so it refuses newer features, such as minimum times above 24 h and changing a minimum time: " +
 	"upgrade all agents, then run raftlock admin finish-upgrade"
 
 // Detail returns the message for a result. If the result names no limit, as from a leader of an

@@ -32,7 +32,7 @@ func TestRun(t *testing.T) {
 		{"TERM", `raftlock run $x -- sh -c 'sleep 60 & kill $PPID; wait'`, 143, "", ""},
 		{"TERM while waiting", `raftlock run $x -- sh -c 'RAFTLOCK_RUNS= raftlock run $x -- echo started &
 			until [ "$(raftlock ls --contested $x | grep -c $x)" != 0 ]; do sleep 0.05; done; kill $!; wait $!'`, 143, "", ""},
-		{"single child", `raftlock run --single-child $x -- sh -c 'trap "echo master" HUP; (sleep 0.5; echo worker) & kill -HUP $PPID; wait; wait'`, 0, "", "master\nworker\n"},
+		{"single child", `raftlock run --single-child $x -- sh -c 'cd $(mktemp -d); trap "echo master; touch hup" HUP; (until [ -e hup ]; do sleep 0.05; done; rm -r $PWD; echo worker) & kill -HUP $PPID; wait; wait'`, 0, "", "master\nworker\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

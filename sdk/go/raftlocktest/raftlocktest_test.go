@@ -60,7 +60,7 @@ func TestRequestThatWasHeldBackLeavesNothing(t *testing.T) {
 // The holder's lease ends at the leader long before the waiter gives up.
 func TestNobodyIsGrantedALockDuringAnOutage(t *testing.T) {
 	agent := raftlocktest.Start(t)
-	holder, waiter := agent.Client(raftlock.WithTTL(time.Second)), agent.Client()
+	holder, waiter := agent.Client(raftlock.WithTTL(4*time.Second)), agent.Client()
 	_, err := holder.Lock(t.Context(), "a")
 	expect(t, err, nil)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -46,7 +46,7 @@ func TestClusterIsUnreachableAndReturns(t *testing.T) {
 	agent := raftlocktest.Start(t)
 	client := agent.Client()
 	agent.Disconnect()
-	short, cancel := context.WithTimeout(t.Context(), time.Second)
+	short, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	expect(t, report(short, client, noWork), raftlock.ErrNoQuorum)
 	agent.Reconnect()

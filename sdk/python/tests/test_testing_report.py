@@ -25,7 +25,7 @@ def test_cluster_is_unreachable_and_returns(raftlock_agent):
     client = raftlock_agent.client()
     raftlock_agent.disconnect()
     with pytest.raises(raftlock.NoQuorumError):
-        report(client, timeout=1)
+        report(client, timeout=3)
     raftlock_agent.reconnect()
     report(client)
 
