@@ -45,7 +45,9 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	out.QuorumSize = quorum(c.members.GetServers())
 	out.Outlook, out.VotersWanted = c.members.GetOutlook(), c.members.GetVoters()
 	out.ClusterVersion, out.ClusterVersionPossible = c.members.GetVersion(), c.members.GetVersionPossible()
-	out.StateBytes, out.StateMaxBytes = c.members.StateBytes, c.members.StateMaxBytes
+	if m := c.members; m != nil {
+		out.StateBytes, out.StateMaxBytes = m.StateBytes, m.StateMaxBytes
+	}
 	seen := s.cfg.Seen()
 	out.Nodes = nodes(seen, c.members, out.ClusterId, out.LeaderId)
 	if s.cfg.Security != nil {
