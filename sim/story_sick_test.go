@@ -276,6 +276,25 @@ func TestStoryDisksAreFull(t *testing.T) {
 	}, asShipped(3))
 }
 
+// A full cluster stays full while the leadership moves.
+func TestStoryNewLeaderOfAFullCluster(t *testing.T) {
+	story(t, func(c *Cluster) {
+		_, _, others := c.settledLeader()
+		for _, m := range c.Voters {
+			roomFor(m, 20<<10)
+		}
+		time.Sleep(5 * time.Second)
+		held, _ := c.fill(100)
+		for _, to := range others {
+			_, err := c.transferLeader(to, to.Host.Name)
+			c.must("transfer-leader", err)
+			if now, _ := c.fill(100); len(now) > len(held) {
+				c.Fatal("a new leader has granted %d more locks", len(now)-len(held))
+			}
+		}
+	}, asShipped(3))
+}
+
 // One small disk refuses nothing. If it is the leader's, another voter leads.
 func TestStoryOneDiskIsFull(t *testing.T) {
 	story(t, func(c *Cluster) {

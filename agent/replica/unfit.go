@@ -19,8 +19,9 @@ const unfitFor = 10 * time.Second
 // watchVitals acts on the voters' reports until ctx ends. It limits the state to what their disks
 // can hold, and hands over if this host is much slower than the others, or has too little space.
 func (s *Server) watchVitals(ctx context.Context, l *leading) {
+	s.awaitReports(ctx, l)
 	fit, tries := s.cfg.Clock(), 0
-	for next := time.After(linkWithin); ; next = chore.After(time.Second) {
+	for next := time.After(0); ; next = chore.After(time.Second) {
 		select {
 		case <-next:
 		case <-ctx.Done():
@@ -41,6 +42,20 @@ func (s *Server) watchVitals(ctx context.Context, l *leading) {
 		tries++
 		if err := l.transfers.to(ctx, consensus.Server{ID: consensus.ServerID(to.ServerId), Address: to.Address}, why); err != nil && ctx.Err() == nil {
 			s.cfg.Consensus.Log.Warn("could not hand the leadership over: this agent goes on leading", key.Reason, why, key.Error, err)
+		}
+	}
+}
+
+// awaitReports gives the voters time to report to a new leader. Meanwhile its own disk limits the
+// state: otherwise a full cluster would grow at each election.
+func (s *Server) awaitReports(ctx context.Context, l *leading) {
+	if space, ok := s.cfg.Space(); ok {
+		l.LimitState(space.StateMax())
+	}
+	unreported := func(m *linkpb.RaftServer) bool { return m.Voter && m.Vitals == nil }
+	for range linkSilentAfter / useCheckEvery {
+		if !slices.ContainsFunc(s.Members().Servers, unreported) || !sleep(ctx, useCheckEvery) {
+			return
 		}
 	}
 }
