@@ -77,6 +77,24 @@ func TestLogIsCutByBytes(t *testing.T) {
 	})
 }
 
+// Other files fill the disk after the start. The log is then kept shorter.
+func TestLogFitsADiskThatFillsUp(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var free atomic.Int64
+		free.Store(1 << 30)
+		c := newCluster(t, 1, 0, func(cfg *Config) {
+			cfg.Space = func() (hraft.Space, bool) { return hraft.Space{Free: free.Load()}, true }
+		})
+		defer c.close()
+		m, l := c.leader()
+		free.Store(5 << 20)
+		churn(t, l, 400, func() { time.Sleep(time.Millisecond) })
+		if bytes := logBytes(m); bytes > 1<<20 {
+			t.Errorf("the log has %d bytes", bytes)
+		}
+	})
+}
+
 // slowSnapshots takes a while for each snapshot.
 type slowSnapshots struct {
 	raft.SnapshotStore

@@ -140,9 +140,8 @@ func (s *Server) start(clusterID string, added bool, record func() error) error 
 	cfg.ClusterID, cfg.Added, cfg.Led, cfg.Outgrown = clusterID, added, record != nil, s.outgrown
 	cfg.Transport, cfg.Logs, cfg.Stable, cfg.Snapshots = s.cfg.Transport(cfg.ServerID), stores.Logs, stores.Stable, stores.Snapshots
 	cfg.Asker, cfg.Lead, cfg.LeaderApplied, cfg.Changes = s, s.lead, s.cfg.Link.LeaderApplied, s.changes
-	if space, ok := s.cfg.Space(); ok {
-		cfg.SnapshotBytes = min(cfg.SnapshotBytes, space.SnapshotBytes())
-	}
+	cfg.Space = s.cfg.Space
+	s.cfg.Space() // the first heartbeat reports it
 	node, err := consensus.Open(cfg)
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", errors.Join(err, stores.Close()))

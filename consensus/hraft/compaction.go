@@ -40,10 +40,11 @@ var errLogFull = errors.New("the log accepts no entries until the snapshot is wr
 
 // compaction knows the sizes of the log's entries and of the newest snapshot.
 type compaction struct {
-	base int64         // Config.SnapshotBytes
-	wake chan struct{} // capacity 1: a snapshot or a cut may be due
+	wake  chan struct{} // capacity 1: a snapshot or a cut may be due
+	grown chan struct{} // capacity 1: the log has grown by snapshotBytesMin
 
-	mu sync.Mutex // guards the rest
+	mu   sync.Mutex // guards the rest
+	base int64      // Config.SnapshotBytes, or less on a small disk
 	// starts[i] is where entry first+i begins, in bytes. Its last element is where the log ends.
 	first  uint64
 	starts []int64
@@ -88,10 +89,18 @@ func (c *compaction) stored(entries []*raft.Log) {
 		}
 		i := l.Index - c.first
 		c.starts = append(c.starts[:i+1], c.starts[i]+sizeOf(l))
+		if c.starts[i+1]/snapshotBytesMin > c.starts[i]/snapshotBytesMin {
+			signal(c.grown)
+		}
 	}
-	if c.bytesFrom(c.snapshotIndex+1) >= c.interval() {
-		c.signal()
-	}
+	c.wakeIfDue()
+}
+
+func (c *compaction) setBase(bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.base = bytes
+	c.wakeIfDue()
 }
 
 // deleted notes that the entries up to high were cut from the head of the log.
@@ -111,19 +120,25 @@ func (c *compaction) snapshotted(index uint64, bytes int64) {
 	if index >= c.snapshotIndex {
 		c.snapshotIndex, c.snapshotBytes = index, bytes
 	}
-	c.signal()
+	signal(c.wake)
 }
 
-func (c *compaction) signal() {
+func signal(to chan<- struct{}) {
 	select {
-	case c.wake <- struct{}{}:
+	case to <- struct{}{}:
 	default:
 	}
 }
 
 func sizeOf(l *raft.Log) int64 { return int64(len(l.Data)) + entryOverhead }
 
-// interval and bytesFrom need mu.
+// wakeIfDue, interval and bytesFrom need mu.
+
+func (c *compaction) wakeIfDue() {
+	if c.bytesFrom(c.snapshotIndex+1) >= c.interval() {
+		signal(c.wake)
+	}
+}
 
 func (c *compaction) interval() int64 { return c.base + c.snapshotBytes/4 }
 
@@ -182,6 +197,9 @@ func (r *Raft) compact() {
 	for {
 		select {
 		case <-r.compaction.wake:
+		case <-r.compaction.grown:
+			r.fitToDisk()
+			continue
 		case <-r.hooks.Closing:
 			return
 		}
@@ -196,6 +214,16 @@ func (r *Raft) compact() {
 			case <-r.hooks.Closing:
 			}
 		}
+	}
+}
+
+// fitToDisk adapts the interval to the disk, which other files may fill at any time.
+func (r *Raft) fitToDisk() {
+	if r.cfg.Space == nil {
+		return
+	}
+	if space, ok := r.cfg.Space(); ok {
+		r.compaction.setBase(min(r.cfg.SnapshotBytes, space.snapshotBytes()))
 	}
 }
 

@@ -50,6 +50,8 @@ type Config struct {
 	TrailingLogs      uint64
 	// SnapshotBytes limits the log in bytes as well (compaction.go); default 8 MiB.
 	SnapshotBytes int64
+	// Space measures the disk of the stores. On a small one the log is kept shorter. It may be nil.
+	Space func() (s Space, ok bool)
 }
 
 // DefaultConfig returns a Config with the defaults that are named at its fields.

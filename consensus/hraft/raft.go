@@ -75,7 +75,7 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 func newRaft(cfg Config, hooks Hooks) *Raft {
 	r := &Raft{cfg: cfg, hooks: hooks, writes: failStop{fatal: hooks.Fatal}}
 	r.votes = votesLog{log: hooks.Log, of: r}
-	r.compaction.base, r.compaction.wake = cfg.SnapshotBytes, make(chan struct{}, 1)
+	r.compaction.base, r.compaction.wake, r.compaction.grown = cfg.SnapshotBytes, make(chan struct{}, 1), make(chan struct{}, 1)
 	return r
 }
 

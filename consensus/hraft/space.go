@@ -17,6 +17,8 @@ const (
 	stateFactor = 6
 	// snapshotBytesDefault is the default of Config.SnapshotBytes.
 	snapshotBytesDefault = 8 << 20
+	// snapshotBytesMin replaces it on the smallest disks.
+	snapshotBytesMin = 256 << 10
 	// freeMin is the free space that releases need, besides room for the next snapshot.
 	freeMin = 4 << 20
 )
@@ -49,8 +51,7 @@ func (s Space) StateMax() int64 {
 	return max(0, min((all-min(fixedBytes, all/2))/stateFactor, s.Free-freeMin))
 }
 
-// SnapshotBytes returns the value of Config.SnapshotBytes for this disk. On a small one, the log
-// gets a quarter.
-func (s Space) SnapshotBytes() int64 {
-	return min(snapshotBytesDefault, max((s.Free+s.Used)/(4*2*intervalsMax), 256<<10))
+// snapshotBytes returns the most that Config.SnapshotBytes can be on this disk: the log gets a quarter.
+func (s Space) snapshotBytes() int64 {
+	return max((s.Free+s.Used)/(4*2*intervalsMax), snapshotBytesMin)
 }
