@@ -98,12 +98,13 @@ func TestLogFitsADiskThatFillsUp(t *testing.T) {
 // slowSnapshots takes a while for each snapshot.
 type slowSnapshots struct {
 	raft.SnapshotStore
-	slow *atomic.Bool
+	slow  *atomic.Bool
+	takes time.Duration
 }
 
 func (s slowSnapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	if s.slow.Load() {
-		time.Sleep(700 * time.Millisecond)
+		time.Sleep(s.takes)
 	}
 	return s.SnapshotStore.Create(v, index, term, c, at, t)
 }
@@ -115,7 +116,7 @@ func TestLogWaitsForASlowSnapshot(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				slow := map[ServerID]*atomic.Bool{"s0": {}, "s1": {}, "s2": {}}
 				c := newCluster(t, 3, 0, func(cfg *Config) {
-					cfg.SnapshotBytes, cfg.Snapshots = testInterval, slowSnapshots{cfg.Snapshots, slow[cfg.ServerID]}
+					cfg.SnapshotBytes, cfg.Snapshots = testInterval, slowSnapshots{cfg.Snapshots, slow[cfg.ServerID], 700 * time.Millisecond}
 				})
 				defer c.close()
 				m, l := c.leader()
@@ -129,8 +130,30 @@ func TestLogWaitsForASlowSnapshot(t *testing.T) {
 						t.Fatalf("the log has %d bytes", bytes)
 					}
 				})
+				slow[m.id].Store(false) // the test network would not wait so long for an installation
 				mustPropose(t, l, "after")
 				until(t, "it has caught up", func() bool { return has(t, m, "after") })
+			})
+		})
+	}
+}
+
+// Every voter's snapshot takes longer than a commit may. Commits go on, and the leader stays.
+func TestVerySlowSnapshotStopsNobody(t *testing.T) {
+	for _, voters := range []int{1, 3} {
+		t.Run(fmt.Sprint(voters), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				var slow atomic.Bool
+				c := newCluster(t, voters, 0, func(cfg *Config) {
+					cfg.SnapshotBytes, cfg.Snapshots = testInterval, slowSnapshots{cfg.Snapshots, &slow, 3 * cfg.ApplyTimeout}
+				})
+				defer c.close()
+				m, l := c.leader()
+				slow.Store(true)
+				churn(t, l, 100, func() { time.Sleep(time.Millisecond) })
+				slow.Store(false)
+				time.Sleep(3 * m.node.cfg.ApplyTimeout)
+				mustPropose(t, l, "after")
 			})
 		})
 	}

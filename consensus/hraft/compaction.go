@@ -18,8 +18,8 @@ import (
 //
 //   - A snapshot is taken when one interval of entries has been applied since the last one.
 //   - After each snapshot, the log keeps one interval, for followers that lag.
-//   - If the log reaches three intervals while a snapshot is written, it accepts no entry until
-//     that is done. A follower refuses the entries, and gets them again later. A leader waits.
+//   - If the log reaches three intervals while a snapshot is written, it accepts only one entry a
+//     second until that is done. A follower refuses the others, and gets them again later. A leader waits.
 //
 // space.go has the disk space that follows from this.
 //
@@ -28,15 +28,18 @@ import (
 const (
 	// entryOverhead is what a store needs for an entry besides its data, in bytes.
 	entryOverhead = 128
-	// intervalsMax is the size at which the log accepts no entries while a snapshot is written.
+	// intervalsMax is the size at which the log is full while a snapshot is written.
 	intervalsMax = 3
+	// fullPause is the time between two entries of a full log. If it accepted none, a slow snapshot
+	// would look like a hung disk: the leader would step down, and the only voter would stop.
+	fullPause = time.Second
 	// appendBytesMax limits the entries of one message, which a follower stores all or none of.
 	appendBytesMax = 2 << 20
 	// snapshotRetry is the pause after the library has declined to take a snapshot.
 	snapshotRetry = 100 * time.Millisecond
 )
 
-var errLogFull = errors.New("the log accepts no entries until the snapshot is written")
+var errLogFull = errors.New("the log is full until the snapshot is written")
 
 // compaction knows the sizes of the log's entries and of the newest snapshot.
 type compaction struct {
@@ -46,8 +49,9 @@ type compaction struct {
 	mu   sync.Mutex // guards the rest
 	base int64      // Config.SnapshotBytes, or less on a small disk
 	// starts[i] is where entry first+i begins, in bytes. Its last element is where the log ends.
-	first  uint64
-	starts []int64
+	first    uint64
+	starts   []int64
+	storedAt time.Time // of the last entry
 	// snapshotIndex and snapshotBytes describe the newest snapshot.
 	snapshotIndex uint64
 	snapshotBytes int64
@@ -93,6 +97,7 @@ func (c *compaction) stored(entries []*raft.Log) {
 			signal(c.grown)
 		}
 	}
+	c.storedAt = time.Now()
 	c.wakeIfDue()
 }
 
@@ -182,14 +187,14 @@ func (c *compaction) keepFrom() uint64 {
 }
 
 // full returns nil if the log accepts entries, and otherwise a channel that is closed when it may
-// accept them again.
-func (c *compaction) full() <-chan struct{} {
+// accept them again. After pause it accepts one anyway.
+func (c *compaction) full() (room <-chan struct{}, pause time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.bytesFrom(0) < intervalsMax*c.interval() {
-		return nil
+		return nil, 0
 	}
-	return c.working
+	return c.working, fullPause - time.Since(c.storedAt)
 }
 
 // compact takes the snapshots that are due and cuts the log, until the server closes.
@@ -244,12 +249,13 @@ func (r *Raft) cutLog() {
 	}
 }
 
-// AwaitRoom returns when the log accepts entries, or when stop is closed. A leader must call it
+// AwaitRoom returns when the log accepts an entry, or when stop is closed. A leader must call it
 // before it adds an entry.
 func (r *Raft) AwaitRoom(stop <-chan struct{}) {
-	if room := r.compaction.full(); room != nil {
+	if room, pause := r.compaction.full(); room != nil {
 		select {
 		case <-room:
+		case <-time.After(pause):
 		case <-stop:
 		}
 	}
@@ -258,8 +264,11 @@ func (r *Raft) AwaitRoom(stop <-chan struct{}) {
 // refusesEntries reports whether this follower's log is full. Entries that follow a truncation are
 // never refused: the library would then be wrong about where its log ends.
 func (r *Raft) refusesEntries(entries []*raft.Log) bool {
+	if room, pause := r.compaction.full(); room == nil || pause <= 0 && len(entries) == 1 {
+		return false
+	}
 	now := r.running.Load()
-	return r.compaction.full() != nil && now.State() == raft.Follower && entries[0].Index == now.LastIndex()+1
+	return now.State() == raft.Follower && entries[0].Index == now.LastIndex()+1
 }
 
 // firstEntries returns as many of the entries as fit into one message, and at least one.
