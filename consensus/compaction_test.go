@@ -138,6 +138,23 @@ func TestLogWaitsForASlowSnapshot(t *testing.T) {
 	}
 }
 
+// The quorum needs a follower whose log is full, and the logs keep only a few entries. The follower gets
+// the entries that it has refused, and not an outdated snapshot.
+func TestRefusedEntriesAreSentAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		slow := map[ServerID]*atomic.Bool{"s0": {}, "s1": {}, "s2": {}}
+		c := newCluster(t, 3, 0, func(cfg *Config) {
+			cfg.SnapshotBytes, cfg.Snapshots = 2*largeEntry, slowSnapshots{cfg.Snapshots, slow[cfg.ServerID], 300 * time.Millisecond}
+		})
+		defer c.close()
+		m, l := c.leader()
+		followers := c.followers(m)
+		c.stop(followers[0])
+		slow[followers[1].id].Store(true)
+		churn(t, l, 100, func() { time.Sleep(time.Millisecond) })
+	})
+}
+
 // Every voter's snapshot takes longer than a commit may. Commits go on, and the leader stays.
 func TestVerySlowSnapshotStopsNobody(t *testing.T) {
 	for _, voters := range []int{1, 3} {

@@ -52,6 +52,8 @@ type compaction struct {
 	first    uint64
 	starts   []int64
 	storedAt time.Time // of the last entry
+	// resendAfter is the entry before the last message. If its answer is lost, the leader sends it again.
+	resendAfter uint64
 	// snapshotIndex and snapshotBytes describe the newest snapshot.
 	snapshotIndex uint64
 	snapshotBytes int64
@@ -91,6 +93,7 @@ func (c *compaction) stored(entries []*raft.Log) {
 		if l.Index < c.first || l.Index >= c.first+uint64(len(c.starts)) { // the log begins anew
 			c.first, c.starts = l.Index, []int64{0}
 		}
+		c.resendAfter = entries[0].Index - 1
 		i := l.Index - c.first
 		c.starts = append(c.starts[:i+1], c.starts[i]+sizeOf(l))
 		if c.starts[i+1]/snapshotBytesMin > c.starts[i]/snapshotBytesMin {
@@ -183,7 +186,7 @@ func (c *compaction) keepFrom() uint64 {
 		return 0
 	}
 	i, _ := slices.BinarySearch(c.starts, c.starts[len(c.starts)-1]-c.interval())
-	return min(c.first+uint64(i), c.snapshotIndex)
+	return min(c.first+uint64(i), c.snapshotIndex, c.resendAfter)
 }
 
 // full returns nil if the log accepts entries, and otherwise a channel that is closed when it may
@@ -269,6 +272,13 @@ func (r *Raft) refusesEntries(entries []*raft.Log) bool {
 	}
 	now := r.running.Load()
 	return now.State() == raft.Follower && entries[0].Index == now.LastIndex()+1
+}
+
+// refusedAsFull reports whether a follower has refused entries that fit the end of its log. The
+// library must not learn that. It would go back by one entry for each refusal, until either log lacks
+// that entry, and then send a snapshot again and again that the follower refuses as outdated.
+func refusedAsFull(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) bool {
+	return !a.Success && !a.NoRetryBackoff && a.Term == q.Term && a.LastLog == q.PrevLogEntry && len(q.Entries) > 0
 }
 
 // firstEntries returns as many of the entries as fit into one message, and at least one.

@@ -42,7 +42,7 @@ func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 func (t transport) sendUntilAnswered(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	for {
 		err := t.preVoting.AppendEntries(id, to, q, a)
-		if err == nil || !t.of.mustResend(id, to, q.Term) {
+		if err == nil && !refusedAsFull(q, a) || !t.of.mustResend(id, to, q.Term) {
 			return err
 		}
 	}

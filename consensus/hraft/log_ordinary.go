@@ -21,6 +21,8 @@ func ordinary(msg string, args []any) bool {
 		return errors.Is(err, raft.ErrLogNotFound)
 	case "failed to decode incoming command", "failed to flush response":
 		return wasClosed(err) || errors.Is(err, raft.ErrTransportShutdown)
+	case "failed to append to logs":
+		return errors.Is(err, errLogFull)
 	case "failed to accept connection":
 		return errors.Is(err, net.ErrClosed)
 	case "failed to take snapshot":
