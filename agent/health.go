@@ -28,11 +28,9 @@ func (a *Agent) Started() bool {
 	if a.wasReady.Load() {
 		return true
 	}
-	v := health.Of(a.OwnStatus())
-	if v.Ready() {
+	v, node := health.Of(a.OwnStatus()), a.Node()
+	if v.Ready() || v.Has(health.NoQuorum) && node != nil && node.HasState() && a.cfg.Clock()-a.startedAt >= survivorAfter {
 		a.wasReady.Store(true)
-		return true
 	}
-	node := a.Node()
-	return v.Has(health.NoQuorum) && node != nil && node.HasState() && a.cfg.Clock()-a.startedAt >= survivorAfter
+	return a.wasReady.Load()
 }

@@ -328,5 +328,15 @@ func TestStorySurvivorCountsAsStarted(t *testing.T) {
 			c.Fatal("an agent counts as started at once")
 		}
 		c.Wait(time.Minute, "started survivor", survivor.Agent().Started)
+		for _, m := range others {
+			m.Host.Restart()
+		}
+		c.Wait(time.Minute, "ready survivor", func() bool {
+			v := health.Of(survivor.Agent().OwnStatus())
+			if !survivor.Agent().Started() {
+				c.Fatal("the survivor does not count as started when the others return: %v", v)
+			}
+			return v.Ready()
+		})
 	}, asShipped(3))
 }
