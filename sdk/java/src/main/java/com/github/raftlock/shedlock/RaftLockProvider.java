@@ -10,7 +10,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
-import net.javacrumbs.shedlock.core.AbstractSimpleLock;
+import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -47,7 +47,7 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
         new LockOptions().holdAtLeast(task.getLockAtLeastFor()).holdAtMost(atMost(task));
     Client client = clients.computeIfAbsent(ttlFor(task.getLockAtMostFor()), template::withTtl);
     try {
-      return client.tryLock(task.getName(), options).map(lock -> new TaskLock(task, lock));
+      return client.tryLock(task.getName(), options).map(TaskLock::new);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return Optional.empty();
@@ -70,17 +70,21 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
     return time.compareTo(min) < 0 ? min : time.compareTo(max) > 0 ? max : time;
   }
 
-  private static final class TaskLock extends AbstractSimpleLock {
+  // Unlike ShedLock's AbstractSimpleLock, it can be unlocked twice, and after a failed extension.
+  private static final class TaskLock implements SimpleLock {
     private final Lock lock;
+    private volatile boolean unlocked;
+    private volatile boolean extended;
 
-    TaskLock(LockConfiguration task, Lock lock) {
-      super(task);
+    TaskLock(Lock lock) {
       this.lock = lock;
     }
 
     // ShedLock unlocks in a finally block, where an exception would hide the task's own result.
     @Override
-    protected void doUnlock() {
+    public void unlock() {
+      refuseIf(extended, "extended: use the lock that extend returned");
+      unlocked = true;
       try {
         lock.close();
       } catch (RaftLockException lost) {
@@ -89,15 +93,26 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
     }
 
     @Override
-    protected Optional<SimpleLock> doExtend(LockConfiguration task) {
+    public Optional<SimpleLock> extend(Duration lockAtMostFor, Duration lockAtLeastFor) {
+      refuseIf(extended, "extended: use the lock that extend returned");
+      refuseIf(unlocked, "unlocked");
+      LockConfiguration task =
+          new LockConfiguration(ClockProvider.now(), lock.name(), lockAtMostFor, lockAtLeastFor);
       try {
         lock.extend(atMost(task), task.getLockAtLeastFor());
-        return Optional.of(new TaskLock(task, lock));
+        extended = true;
+        return Optional.of(new TaskLock(lock));
       } catch (RaftLockException e) {
         if (e.reason().equals("LOST") || e.reason().equals("NOT_HELD")) {
           return Optional.empty();
         }
         throw e;
+      }
+    }
+
+    private void refuseIf(boolean used, String how) {
+      if (used) {
+        throw new IllegalStateException(lock + " was already " + how);
       }
     }
   }

@@ -71,6 +71,17 @@ class RaftLockProviderTest {
   }
 
   @Test
+  void secondUnlockDoesNothing() {
+    LockConfiguration task = task("unlocked twice", HOUR, ZERO);
+    SimpleLock first = other.lock(task).orElseThrow();
+    first.unlock();
+    assertTrue(other.lock(task).isPresent());
+    first.unlock();
+    assertTrue(other.lock(task).isEmpty());
+    assertThrows(IllegalStateException.class, () -> first.extend(HOUR, ZERO));
+  }
+
+  @Test
   void lockAtLeastForOutlastsTheTaskAndTheClient() throws Throwable {
     LockConfiguration task = task("hourly", HOUR, HOUR);
     assertTrue(executor.executeWithLock(() -> 1, task).wasExecuted());
@@ -129,6 +140,7 @@ class RaftLockProviderTest {
     SimpleLock brief = weekly.extend(Duration.ofSeconds(2), ZERO).orElseThrow();
     there.lock("weekly");
     assertTrue(brief.extend(HOUR, ZERO).isEmpty());
+    brief.unlock(); // ShedLock does this in a finally block
   }
 
   @Test
