@@ -1,12 +1,20 @@
 package com.github.raftlock;
 
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.regex.Pattern;
 
 /** How to take a lock. Each method changes this object and returns it. The agent checks values. */
 public final class LockOptions {
   static final Duration LONGEST = Duration.ofDays(36_500);
+
+  // It limits the length too, because a line that is far too long would end the session.
+  private static final Pattern TRACEPARENT =
+      Pattern.compile("[\\da-f]{2}-[\\da-f]{32}-[\\da-f]{16}-[\\da-f]{2}(-.{0,456})?");
+  private static final AtomicBoolean WARNED = new AtomicBoolean();
 
   final Map<String, Object> fields = new HashMap<>();
   long timeoutMs; // 0: the default
@@ -57,11 +65,17 @@ public final class LockOptions {
     return with("metadata", metadata == null ? Map.of() : Map.copyOf(metadata));
   }
 
-  /** The W3C trace context, in place of OpenTelemetry's current span. Null means none. */
+  /**
+   * The W3C trace context, in place of OpenTelemetry's current span. Null means none. So does a
+   * wrong one, which often comes from a request's header; the first is logged.
+   */
   public LockOptions traceparent(String traceparent) {
-    String rule = "traceparent must have at most 512 characters";
-    require(traceparent == null || traceparent.length() <= 512, rule, traceparent);
-    this.traceparent = traceparent;
+    boolean given = traceparent != null && !traceparent.isEmpty();
+    this.traceparent = given && TRACEPARENT.matcher(traceparent).matches() ? traceparent : null;
+    if (given && this.traceparent == null && !WARNED.getAndSet(true)) {
+      String text = "the trace context is ignored: traceparent must have the W3C format, got %.80s";
+      Session.LOG.log(Level.WARNING, String.format(text, Json.encode(traceparent)));
+    }
     return this;
   }
 

@@ -90,6 +90,14 @@ class ClientTest {
   }
 
   @Test
+  void wrongTraceparentIsLoggedAndFailsNoCall() throws Exception {
+    try (Log log = new Log()) {
+      client.lock("wrong trace", options().traceparent("x".repeat(100_000))).close();
+      log.await("traceparent must have the W3C format, got \"xxx");
+    }
+  }
+
+  @Test
   void closedHandleNeverTouchesTheNextHold() throws Exception {
     Lock old = client.lock("twice");
     for (Future<?> closing : List.of(threads.submit(old::close), threads.submit(old::close))) {
