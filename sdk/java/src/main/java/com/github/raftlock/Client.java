@@ -42,6 +42,7 @@ public final class Client implements AutoCloseable {
    * Creates a client.
    *
    * @param socket null for RAFTLOCK_SOCKET, else /run/raftlock.sock or /run/raftlock/raftlock.sock
+   *     (on a Mac, the socket of "make run")
    * @param ttl how long locks outlive a process that hangs or is cut off
    */
   public Client(String socket, Duration ttl) {

@@ -51,6 +51,10 @@ final class Connection implements AutoCloseable {
   static String path(String socket) {
     if (!socket.isEmpty()) {
       return socket;
+    } else if (System.getProperty("os.name", "").startsWith("Mac")) { // it has no /run
+      String given = System.getenv().getOrDefault("XDG_STATE_HOME", "");
+      String state = given.isEmpty() ? System.getProperty("user.home") + "/.local/state" : given;
+      return state + "/raftlock-dev/raftlock.sock";
     }
     return !new File(HOST_SOCKET).exists() && new File(POD_SOCKET).exists()
         ? POD_SOCKET
