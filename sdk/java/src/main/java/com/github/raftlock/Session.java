@@ -41,6 +41,13 @@ final class Session {
   private static final int RECOVERY_BYTES = 256 << 10;
   private static final String NO_ANSWER = "the agent has not answered";
   private static final Set<String> EXPIRY = Set.of("EXPIRED", "SESSION_ENDED");
+  private static final String REVOKED = "an administrator revoked it";
+  private static final Map<String, String> CAUSES = // for messages that have only a reason
+      Map.of(
+          "REVOKED", REVOKED,
+          "LOST", "it was not renewed in time",
+          "EXPIRED", "the session was not renewed in time",
+          "SESSION_ENDED", "the session has ended");
   private static final AtomicLong THREADS = new AtomicLong();
 
   final String socket; // empty: the default
@@ -328,7 +335,7 @@ final class Session {
     } else if (end == hold.limit) {
       hold.end("LOST", "holdAtMost has passed");
     } else if (end == hold.frozen) {
-      hold.end("LOST", "an administrator revoked it");
+      hold.end("LOST", REVOKED);
     } else {
       String why = trouble.isEmpty() ? "the process or the agent was paused or too slow" : trouble;
       hold.end("LOST", "it was not renewed within the TTL of " + ttlMs + " ms: " + why);
@@ -405,7 +412,7 @@ final class Session {
 
   private void receive(Json message) {
     String reason = message.text("reason", "");
-    String what = message.text("message", reason);
+    String what = message.text("message", CAUSES.getOrDefault(reason, reason));
     Lock lock = locks.get(message.number("id"));
     switch (message.text("op", "")) {
       case "welcome" -> {

@@ -226,6 +226,13 @@ class ClientTest {
   }
 
   @Test
+  void lockThatIsTakenAwayAtOnceSaysWhy() throws Exception {
+    Lock lock = client.lock("taken");
+    raftlock("admin force-release taken --yes --now");
+    assertContains(lock.lost().get(), "an administrator revoked it");
+  }
+
+  @Test
   void oneListenerCannotSpoilAnother() throws Exception {
     Lock lock = client.lock("listeners");
     final CompletableFuture<String> first = lock.lost();
