@@ -70,13 +70,15 @@ func (c *Client) take(ctx context.Context, call lockCall, name string, opts []Lo
 // inOwnSession makes a lock call in the client's session, and repeats it whenever that session ends.
 func inOwnSession[T any](ctx context.Context, c *Client, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
 	var taken T
-	for {
+	for repeated := false; ; repeated = true {
 		s, err := c.openOwnSession(ctx, names, opts)
 		ended := errors.Is(err, ErrNotFound) // it expired while it was opened
 		if err == nil {
 			taken, err = call(s)
 		}
-		if !ended && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
+		// All waiting calls come back at once, and may be more than a session can have unanswered.
+		crowded := repeated && errors.Is(err, ErrQueueFull)
+		if !ended && !crowded && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
 			return taken, err
 		}
 		select {

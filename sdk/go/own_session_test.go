@@ -94,6 +94,33 @@ func TestClientWaitsOnInAnotherSession(t *testing.T) {
 	})
 }
 
+func TestThousandsWaitOnInAnotherSession(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		a.current.Load().strangerTakes("a")
+		var callers sync.WaitGroup
+		for range unansweredMax + 2 {
+			callers.Go(func() {
+				if l, err := c.Lock(t.Context(), "a"); err != nil {
+					t.Error(err)
+				} else {
+					_ = l.Unlock(t.Context())
+				}
+			})
+			synctest.Wait()
+		}
+		next := a.expire()
+		synctest.Wait()
+		if _, err := c.Lock(t.Context(), "opens the session"); err != nil {
+			t.Fatal(err)
+		}
+		next.with(func() { next.deaf = true })
+		time.Sleep(3 * reopenPause)
+		next.with(func() { next.deaf = false })
+		next.breakStream() // all requests are sent again
+		callers.Wait()
+	})
+}
+
 // The agent comes late. Callers with short deadlines share one opening, which outlives them.
 func TestClientOpensOneSession(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
