@@ -9,7 +9,7 @@ import type { Warnings } from './warnings.js';
 /** Campaigns start at least this far apart, so that a failing one does not spin. */
 const CAMPAIGN_MS = 1000;
 /** No later campaign would get another answer. */
-const PERMANENT = ['INVALID', 'DENIED', 'UNSUPPORTED', 'CLOSED'];
+const PERMANENT = ['INVALID', 'DENIED', 'CLOSED'];
 
 /** Runs the work, and then unlocks. The work's own error wins over that of a loss. */
 export async function runAndUnlock<T>(lock: Lock, work: (lock: Lock) => T): Promise<Awaited<T>> {

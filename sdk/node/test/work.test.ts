@@ -1,5 +1,6 @@
 // withLock, tryWithLock and lead.
 import assert from 'node:assert/strict';
+import net from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as work } from 'node:timers/promises';
 import { Client, type Lock } from 'raftlock';
@@ -115,4 +116,19 @@ test('lead repeats a campaign that failed for a passing reason', async (t) => {
   stop.abort();
   await assert.rejects(leading, isDeclined);
   assert.match(`${warnings[0]}`, /^campaigning again after LIMIT/);
+});
+
+test('lead outlasts an agent that has yet to be upgraded', async (t) => {
+  const warnings = warningsOf(t);
+  const socket = `/tmp/raftlock-old-${process.pid}.sock`;
+  const old = net.createServer((peer) => peer.on('error', () => {}).end('HTTP/1.1 400 Bad Request\n')).listen(socket);
+  t.after(() => old.close());
+  const client = new Client({ socket });
+  const leading = assert.rejects(
+    client.lead('upgrade', () => {}),
+    { reason: 'CLOSED' },
+  );
+  await Promise.race([until(() => warnings.length), leading]);
+  await Promise.all([client.close(), leading]);
+  assert.match(`${warnings[0]}`, /^campaigning again after UNSUPPORTED/);
 });
