@@ -137,7 +137,7 @@ final class Session {
 
   synchronized boolean isValid(Lock hold) {
     if (failure != null) {
-      hold.end("LOST", "the client met " + failure);
+      hold.end("LOST", "the client failed with " + failure);
     } else {
       expire(hold, clock.millis());
     }
@@ -214,7 +214,7 @@ final class Session {
     Throwable cause = failure;
     for (Lock lock : locks.values()) {
       if (lock.token != 0) {
-        lock.end("LOST", "the client met " + cause);
+        lock.end("LOST", "the client failed with " + cause);
       }
       // Work that counts on holdAtMost, such as a task of ShedLock, cannot be stopped. Its lock
       // stays taken as if the client hung.
@@ -222,8 +222,8 @@ final class Session {
       lock.frozen = Math.min(lock.frozen, deadline());
     }
     unsent.removeIf(lock -> lock.id != 0 || lock.unlocked);
-    hangUp("the client met " + cause);
-    Event.run(() -> LOG.log(Level.WARNING, "the client met an error, and connects again", cause));
+    hangUp("the client failed with " + cause);
+    Event.run(() -> LOG.log(Level.WARNING, "the client failed, and connects again", cause));
     failure = null;
   }
 
