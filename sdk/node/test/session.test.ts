@@ -19,7 +19,9 @@ for (const connection of ['open', 'broken']) {
     const call = assert.rejects(client.tryLock(name, { holdAtLeastMs: HOUR, metadata: { a: 'granted' } }), {
       reason: 'CLOSED',
     });
-    while (!raftlock('ls', '--json').includes(name)); // the event loop does not read the grant
+    // The event loop does not run, so it does not read the grant.
+    const end = Date.now() + PATIENT.timeoutMs;
+    while (!raftlock('ls', '--json').includes(name)) assert.ok(Date.now() < end, 'the lock was not granted');
     if (connection === 'broken') sockets()[0]?.destroy();
     await Promise.all([client.close(), call]);
     await using other = new Client({ ttlMs: HOUR });

@@ -121,7 +121,7 @@ class RaftLockProviderTest {
     assertTrue(other.lock(task).isEmpty());
     Process get = new ProcessBuilder("raftlock", "get", "shutdown", "--json").start();
     String shown = new String(get.getInputStream().readAllBytes(), UTF_8);
-    assertTrue(shown.contains("768"), shown);
+    assertTrue(shown.contains("\"768s\""), shown);
     running.unlock();
     assertTrue(other.lock(task).isPresent());
   }
@@ -137,7 +137,7 @@ class RaftLockProviderTest {
     assertTrue(there.get("extended").orElseThrow().kept());
 
     SimpleLock weekly = other.lock(task("weekly", WEEK, WEEK)).orElseThrow();
-    SimpleLock brief = weekly.extend(Duration.ofSeconds(2), ZERO).orElseThrow();
+    SimpleLock brief = weekly.extend(Duration.ofSeconds(6), ZERO).orElseThrow();
     there.lock("weekly");
     assertTrue(brief.extend(HOUR, ZERO).isEmpty());
     brief.unlock(); // ShedLock does this in a finally block
