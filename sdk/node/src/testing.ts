@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { Client, type ClientOptions, type Lock } from './index.js';
+import { Client, type ClientOptions, type Lock, type RaftLockError } from './index.js';
 import { check, checkNoMore } from './options.js';
 import { keepAlive, pause } from './wait.js';
 
@@ -59,9 +59,10 @@ class TestAgent implements AsyncDisposable {
     return client;
   }
 
-  /** Takes a lock from its holders, and resolves when this handle knows. */
+  /** Takes a lock from its holders, and resolves when this handle knows. A handle that is lost already stays so. */
   async lose(lock: Lock): Promise<void> {
     check(typeof lock?.valid === 'function', 'lose takes a lock that a client has granted', lock);
+    if (isLost(lock)) return;
     if (!lock.valid()) throw new Error(`cannot lose ${lock}: it is not held`);
     await this.#do({ do: 'lose', lock: lock.name });
     // In lead, the signal aborts at a revocation, which is before the loss.
@@ -110,6 +111,14 @@ class TestAgent implements AsyncDisposable {
 }
 
 export type { TestAgent };
+
+function isLost(lock: Lock): boolean {
+  try {
+    return !lock.token;
+  } catch (error) {
+    return (error as RaftLockError).reason === 'LOST';
+  }
+}
 
 function findSidecar(): string {
   if (process.env.RAFTLOCK_SIDECAR) return process.env.RAFTLOCK_SIDECAR;

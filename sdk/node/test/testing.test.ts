@@ -11,7 +11,7 @@ test('a leader leads again after each fault', async (t) => {
   await using agent = await startAgent();
   const stop = new AbortController();
   const causes: string[] = [];
-  const leading = agent.client({ ttlMs: 2000 }).lead('leader', { signal: stop.signal }, async (lock) => {
+  const leading = agent.client({ ttlMs: 6000 }).lead('leader', { signal: stop.signal }, async (lock) => {
     const term = causes.length + 1;
     if (term === 1) await agent.lose(lock);
     if (term === 2) await agent.expire();
@@ -48,8 +48,20 @@ test('close closes the clients, leaves nothing behind, and can be repeated', asy
     [],
   );
   await assert.rejects(agent.reset(), /has exited/);
-  await assert.rejects(agent.lose(lock), /cannot lose Lock\("a".*not held/);
+});
+
+test('lose of a handle that has ended never touches the next hold', async (t) => {
+  warningsOf(t);
+  await using agent = await startAgent();
+  const client = agent.client({ ttlMs: HOUR });
+  const unlocked = await client.withLock('a', (lock) => lock);
+  const lost = await client.lock('a');
+  await agent.lose(lost);
+  const next = await client.lock('a');
+  await agent.lose(lost);
+  await assert.rejects(agent.lose(unlocked), /cannot lose Lock\("a".*not held/);
   await assert.rejects(agent.lose('a' as never), /lose takes a lock/);
+  assert.equal((await client.get('a', PATIENT))?.token, next.token);
 });
 
 test('an agent that nobody closes ends with its process', async () => {

@@ -49,8 +49,11 @@ public final class TestAgent implements AutoCloseable {
     return client;
   }
 
-  /** Takes the lock away, and returns when this handle knows that it is lost. */
+  /** Takes the lock away, and returns when this handle knows. One that is lost stays so. */
   public void lose(Lock lock) {
+    if (!lock.isValid() && lock.endReason.equals("LOST")) {
+      return;
+    }
     lock.token(); // a handle that has ended must not cost the next holder its lock
     CompletableFuture<String> lost = lock.lost();
     command(Map.of("do", "lose", "lock", lock.name()));

@@ -233,6 +233,18 @@ class ClientTest {
   }
 
   @Test
+  void testAgentLosesNoLaterHoldThroughAnOldHandle() throws Exception {
+    try (TestAgent agent = new TestAgent()) {
+      Client own = agent.client();
+      Lock lost = own.lock("a");
+      agent.lose(lost);
+      Lock next = own.lock("a");
+      agent.lose(lost);
+      assertEquals(next.token(), own.get("a").orElseThrow().token());
+    }
+  }
+
+  @Test
   void oneListenerCannotSpoilAnother() throws Exception {
     Lock lock = client.lock("listeners");
     final CompletableFuture<String> first = lock.lost();
