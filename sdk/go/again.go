@@ -13,7 +13,7 @@ type heldKey struct{ name string }
 
 // LockAgain is a reentrant Lock, for functions that call each other under the same lock. If ctx
 // comes from Lock.Context of a lock with this name and of this session, LockAgain does not wait: it
-// returns another handle for the same hold, with the same token, and only checks the options. The lock
+// returns another handle for the same hold, with the same token, and ignores the options. The lock
 // is released when all of its handles are unlocked. Unlocking a handle twice is harmless.
 // Without such a context, LockAgain is Lock.
 //
@@ -28,9 +28,6 @@ func (s *Session) LockAgain(ctx context.Context, name string, opts ...LockOption
 	h, ok := ctx.Value(heldKey{name}).(*Lock)
 	if !ok || h.session != s {
 		return s.Lock(ctx, name, opts...)
-	}
-	if err := newLockRequest(&raftlockv1.Acquire{Lock: name}, opts).err; err != nil {
-		return nil, fmt.Errorf("lock %q again: %w", name, err)
 	}
 	l, err := h.enter(ctx)
 	if err != nil {
