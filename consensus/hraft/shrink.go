@@ -62,6 +62,9 @@ func Shrink(dir string, machine func() Machine, committedKey string, log *slog.L
 	if err := trimTail(path); err != nil {
 		return err
 	}
+	if err := releaseFreePages(path); err != nil { // the snapshot needs some room
+		return err
+	}
 	s := shrinking{dir: dir, path: path, files: files, machine: machine, committedKey: committedKey}
 	if err = s.pass(false); err != nil { // perhaps an earlier, smaller state fits
 		if err = cmp.Or(removeUnfinished(dir), s.pass(true)); err == nil {
