@@ -253,7 +253,7 @@ export class Session {
       const socket = this.#socket;
       this.#tick(); // for a hold whose deadline has passed, that is the cause
       this.#dialLater();
-      this.trouble = message.message || `the session ended (${message.reason})`;
+      this.trouble = (message.reason !== 'SESSION_ENDED' && message.message) || `the session ended (${message.reason})`;
       this.#end(message.reason, this.trouble);
       socket?.destroy();
     } else if ('id' in message) {
