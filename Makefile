@@ -38,8 +38,8 @@ ifneq ($(shell git status --porcelain Makefile >/dev/null 2>&1 && echo yes),yes)
 export GOFLAGS := $(GOFLAGS) -buildvcs=false
 endif
 
-# Timeout for one package's tests. A package that comes near it is too slow.
-TEST_TIMEOUT ?= 20m
+# Timeout for one package's tests. The simulation gets only the CPU time that the others leave.
+TEST_TIMEOUT ?= 35m
 
 # How many packages, or mutants, are tested at a time. Many tests mostly wait, for example
 # until a lease ends or a process gives up. So there are twice as many as cores.

@@ -27,6 +27,7 @@ func TestScrapesShareACount(t *testing.T) {
 			readings++ // each count reads the clock twice: for the sessions, and for the plain holds
 			return 0
 		})
+		readings = 0
 		for range 10 {
 			for range 100 {
 				a.observed()

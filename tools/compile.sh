@@ -9,7 +9,7 @@ set -euo pipefail
 
 GO=${GO:-go}
 
-total=$("$GO" list -deps "$@" | grep -c .) # the wc of macOS pads its number
+total=$("$GO" list -deps "$@" | wc -l) && total=$((total)) # the wc of macOS pads its number
 compiled=0 next=0
 # -v prints the path of each package that is compiled; a line with a space in it is
 # something else, such as an error. "go build -v" would also link every program.

@@ -18,7 +18,7 @@ const ourModule = "github.com/raftlock/raftlock"
 // These lists say what may come with the SDK: of this module only these packages, of
 // other modules any package.
 var (
-	ownWithSDK = []string{"api/raftlock/v1", "sdk/go", "sdk/go/guard"}
+	ownWithSDK = []string{"api/raftlock/v1", "api/health", "sdk/go", "sdk/go/guard"}
 	// othersWithSDK has gRPC, the API of OpenTelemetry (not its SDK), and their
 	// dependencies.
 	othersWithSDK = []string{"golang.org/x/net", "golang.org/x/sys", "golang.org/x/text",
@@ -70,7 +70,7 @@ func TestConsumersModule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("GOFLAGS", "-mod=mod")
+	t.Setenv("GOFLAGS", "-mod=mod -trimpath") // as the Makefile compiles, so the cache has the libraries
 	t.Setenv("GOWORK", "off")
 	in(t, dir, "go", "mod", "edit", "-require", ourModule+"@v0.0.0", "-replace", ourModule+"="+root) // as the quickstart says
 	in(t, dir, "go", "mod", "tidy")
@@ -124,7 +124,7 @@ func TestConsumerWithRaftBoltdb(t *testing.T) {
 
 // The guard is also for programs that do not want gRPC.
 func TestGuardBringsNothing(t *testing.T) {
-	t.Setenv("GOFLAGS", "-mod=readonly") // this test must not change the go.mod of this tree
+	t.Setenv("GOFLAGS", "-mod=readonly -trimpath") // this test must not change the go.mod of this tree
 	deps := in(t, ".", "go", "list", "-deps", "-f", "{{if .Module}}{{.Module.Path}} {{.ImportPath}}{{end}}", "./guard")
 	for line := range strings.Lines(deps) {
 		line = strings.TrimSpace(line)

@@ -130,18 +130,18 @@ func TestReadsAsJSON(t *testing.T) {
 		{"page", Page{Locks: []LockInfo{}, Index: 4}, `{"locks":[],"next":"","stale":false,"index":4}`},
 		{"status", newStatus(&raftlockv1.StatusResponse{Agent: "n1", Reach: noQuorum, Term: 3, Nodes: []*raftlockv1.Node{
 			{Name: "n1", Role: raftlockv1.Node_ROLE_VOTER, Alive: true}, {Name: "n2"}}}),
-			`{"agent":"n1","version":"","server_id":"","cluster_id":"","doing":"","reach":"NO_QUORUM","leader_id":"",` +
+			`{"agent":"n1","version":"","server_id":"","cluster_id":"","doing":"","conditions":["no_cluster","no_quorum"],"reach":"NO_QUORUM","leader_id":"",` +
 				`"leader_name":"","term":3,"quorum_size":0,"has_quorum":false,"sessions":0,"holds":0,"waits":0,"nodes":[` +
 				`{"name":"n1","server_id":"","address":"","role":"voter","leader":false,"alive":true,"zone":"","version":""},` +
 				`{"name":"n2","server_id":"","address":"","role":"unknown","leader":false,"alive":false,"zone":"","version":""}],"behind":0,` +
-				`"draining":false,"outlook":[],"cluster_version":0,"cluster_version_possible":0,"voters_wanted":0,"keys":[],"plaintext":false}`},
+				`"draining":false,"outlook":[],"cluster_version":0,"cluster_version_possible":0,"voters_wanted":0,"keys":[],"plaintext":false,"state_bytes":0}`},
 		{"keys", newStatus(&raftlockv1.StatusResponse{Plaintext: true, CertificateExpiresUnixNanos: 1_800_000_000e9,
 			Keys: []*raftlockv1.Key{{Id: "0a9b8c7d"}, {Id: "1f2e3d4c", Missing: []string{"n2"}}}}),
-			`{"agent":"","version":"","server_id":"","cluster_id":"","doing":"","reach":"","leader_id":"",` +
+			`{"agent":"","version":"","server_id":"","cluster_id":"","doing":"","conditions":["no_cluster","no_leader"],"reach":"","leader_id":"",` +
 				`"leader_name":"","term":0,"quorum_size":0,"has_quorum":false,"sessions":0,"holds":0,"waits":0,"nodes":[],"behind":0,` +
 				`"draining":false,"outlook":[],"cluster_version":0,"cluster_version_possible":0,"voters_wanted":0,` +
 				`"keys":[{"id":"0a9b8c7d","missing":[]},{"id":"1f2e3d4c","missing":["n2"]}],"plaintext":true,` +
-				`"certificate_expires":"2027-01-15T08:00:00Z"}`},
+				`"certificate_expires":"2027-01-15T08:00:00Z","state_bytes":0}`},
 	} {
 		text, err := json.Marshal(c.of)
 		if err != nil || string(text) != c.want {

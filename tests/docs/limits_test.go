@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/uds"
@@ -39,7 +40,7 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"time to wait for a lock": source("agent/service/plain.go", "plainWaitMax = time.Duration(command.TTLNanosMax)", "24 h"),
 		"locks that one session holds or waits for":                          grouped(command.WaitsAndHoldsMax),
 		"holders of one lock":                                                grouped(command.HoldersMax),
-		"minimum time of a hold":                                             source("fsm/command/valid.go", "t.GetLeastNanos() > TTLNanosMax", "24 h"),
+		"minimum time of a hold":                                             strconv.Itoa(int(time.Duration(command.MinimumNanosMax)/(24*time.Hour))) + " days",
 		"requests that wait for one lock":                                    grouped(command.WaitersMax),
 		"requests of one owner that wait for one lock, without a session":    grouped(command.PlainRequestsMax),
 		"sessions of one user on one host; each lock held or waited for":     grouped(command.SessionsMax),
@@ -62,7 +63,7 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"locks that a session of":                                            source("agent/lines/requests.go", "locksMax = 4096", "4,096"),
 		"line of":                                                            source("agent/lines/conn.go", "lineBytesMax = 8 << 20", "8 MiB") + source("agent/lines/messages.go", "requestBytesMax = 64 << 10", " for `hello`, otherwise 64 KiB"),
 		"JSON lines that the client has not read":                            source("agent/lines/conn.go", "unsentBytesMax = 4 << 20", "4 MiB"),
-		"path of a socket":                                                   source("uds/path.go", "pathBytesMax = 107", "107 bytes"),
+		"path of a socket":                                                   source("uds/os_native.go", "pathBytesMax = 107", "107 bytes"),
 	}
 	page := rows(read(t, limitsPage))
 	for name, number := range want {

@@ -85,7 +85,8 @@ var flagName = regexp.MustCompile("(?:^|[\\s`(/])--([a-z][a-z-]+)")
 // others are flags of programs that do not belong to RaftLock.
 var others = []string{
 	"unix-socket", "fail-with-body", "silent", "no-progress-meter", "data", "header", "max-time", // curl
-	"detach", "env", "input", // docker
+	"detach", "env", "input", "init", // docker
+	"max-surge", "max-unavailable", "no-index", // gcloud, pip
 	"append", "groups", // usermod
 	"global",                       // git config
 	"now", "strict", "build", "rm", // systemctl, mypy, docker
@@ -258,7 +259,7 @@ func TestMetricsExist(t *testing.T) {
 		known[m.Name] = true
 		known[m.Name+"_bucket"] = m.Kind == telemetry.Histogram
 	}
-	notMetrics := []string{"raftlock_tokens", "lock_all"} // a table of the Python guard, a method of the Python SDK
+	notMetrics := []string{"raftlock_tokens", "lock_all", "raftlock_agent"} // Python has such a table, method and fixture
 	for _, page := range pages(t) {
 		for _, name := range metricName.FindAllString(read(t, page), -1) {
 			if !known[name] && !slices.Contains(notMetrics, name) {

@@ -182,14 +182,16 @@ func commands(root string) ([]offer, error) {
 	return all, nil
 }
 
-// variables returns the environment variables that the CLI and the SDKs
-// use. Those of the agent's flags are listed with the flags.
+// variables returns the environment variables that the programs and the SDKs use.
 func variables(root string) ([]offer, error) {
 	name := regexp.MustCompile(`\bRAFTLOCK_[A-Z_]*[A-Z]\b`)
 	var all []offer
-	for _, dir := range []string{"internal/cli", "internal/runner", "internal/demo", "sdk"} {
+	for _, dir := range []string{"internal/cli", "internal/runner", "internal/demo", "internal/sidecar", "sdk"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(path string, entry os.DirEntry, err error) error {
 			isTest := strings.HasSuffix(path, "_test.go") || strings.Contains(path, "/tests/")
+			if os.IsNotExist(err) { // in an older release
+				return nil
+			}
 			if err != nil || isTest || !strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, ".py") {
 				return err
 			}

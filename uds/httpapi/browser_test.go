@@ -235,8 +235,8 @@ func TestHoldsOfSharedLocks(t *testing.T) {
 		for (const session of ["ann", "ann", "ben"]) tell("taken", session, { shared: true });
 		tell("current");
 		tell("freed", "ann");
-		holds.date("a", { session: "ann", version: 7 }, "9:00");
-		holds.date("a", { session: "ben", version: 7 }, "10:00");
+		holds.describe("a", { session: "ann", version: 7 }, "9:00");
+		holds.describe("a", { session: "ben", version: 7 }, "10:00");
 		out.push(seen());
 		tell("freed", "ann");
 		out.push(seen());
