@@ -86,7 +86,7 @@ var flagName = regexp.MustCompile("(?:^|[\\s`(/])--([a-z][a-z-]+)")
 var others = []string{
 	"unix-socket", "fail-with-body", "silent", "no-progress-meter", "data", "header", "max-time", // curl
 	"detach", "env", "input", "init", // docker
-	"max-surge", "max-unavailable", "no-index", // gcloud, pip
+	"max-surge", "max-unavailable", "no-index", "find-links", "save-dev", // gcloud, pip, npm
 	"append", "groups", // usermod
 	"global",                       // git config
 	"now", "strict", "build", "rm", // systemctl, mypy, docker
