@@ -1,7 +1,6 @@
 package hraft
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -21,10 +20,16 @@ import (
 // was full. Shrink gives that space back. Its steps are in an order that needs hardly any free
 // space, and a crash after any of them loses nothing.
 //
-// Tests: TestShrink in package consensus, and TestFullDisks in package sim/processes.
+// Tests: TestShrink in package consensus, and TestDisksThatTheLogHasFilled in package sim/processes.
 
-// shrinkMin is the size of raft.db below which it is left alone.
-const shrinkMin = 4 << 20
+const (
+	// shrinkMin is the size of raft.db below which it is left alone.
+	shrinkMin = 4 << 20
+	// deletionBytes is the free space that bbolt needs to delete whole pages of entries.
+	deletionBytes = 64 << 10
+	// largeEntriesPerPage is the most that bbolt puts into one page, however large they are.
+	largeEntriesPerPage = 4
+)
 
 // Machine is a state machine that knows about how large its snapshot would be.
 type Machine interface {
@@ -59,15 +64,12 @@ func Shrink(dir string, machine func() Machine, committedKey string, log *slog.L
 	if !oversized(dir, info.Size(), files) {
 		return nil
 	}
-	if err := trimTail(path); err != nil {
-		return err
-	}
-	if err := releaseFreePages(path); err != nil { // the snapshot needs some room
+	if err := makeRoom(path); err != nil {
 		return err
 	}
 	s := shrinking{dir: dir, path: path, files: files, machine: machine, committedKey: committedKey}
 	if err = s.pass(false); err != nil { // perhaps an earlier, smaller state fits
-		if err = cmp.Or(removeUnfinished(dir), s.pass(true)); err == nil {
+		if err = s.pass(true); err == nil {
 			err = s.pass(false)
 		}
 	}
@@ -101,15 +103,30 @@ func removeUnfinished(dir string) error {
 	return errors.Join(err, os.RemoveAll(filepath.Join(dir, "raft.db.tmp")))
 }
 
-// trimTail cuts off what lies behind the database's last page, such as half of a transaction that
-// met a full disk.
-func trimTail(path string) error {
+// makeRoom returns the database's unused space to the file system: what lies behind its last page, such
+// as half of a transaction that met a full disk, and its free pages.
+func makeRoom(path string) error {
 	if info, err := os.Stat(path); err != nil {
 		return err
 	} else if err := readBolt(path, info.Size()); err != nil {
 		return err
 	}
-	return viewBolt(path, func(tx *bbolt.Tx) error { return os.Truncate(path, tx.Size()) })
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	return viewBolt(path, func(tx *bbolt.Tx) error {
+		size := int64(tx.DB().Info().PageSize)
+		err := f.Truncate(tx.Size())
+		for id := int64(0); id < tx.Size()/size && err == nil; id++ {
+			page, failed := tx.Page(int(id))
+			if err = failed; err == nil && page.Type == "free" {
+				punchHole(f, id*size, size)
+			}
+		}
+		return err
+	})
 }
 
 func viewBolt(path string, f func(*bbolt.Tx) error) error {
@@ -132,18 +149,33 @@ type shrinking struct {
 // The snapshot has the last committed state. If smallest is true, it has the smallest state in the
 // log's second half instead.
 func (s shrinking) pass(smallest bool) error {
+	if space, ok := SpaceOf(s.dir); ok { // the snapshot must leave this much for the deletion
+		_ = os.WriteFile(s.path+".tmp", make([]byte, min(space.Free/2, deletionBytes)), 0o600)
+	}
+	var index uint64
+	err := s.withDB(func(db *raftboltdb.BoltStore) (err error) {
+		index, err = s.snapshot(db, smallest)
+		return err
+	})
+	if err = errors.Join(err, removeUnfinished(s.dir)); err != nil {
+		return err
+	}
+	// A deletion that ends within a page rewrites the rest of it, and large entries make large pages.
+	for back := range min(index, uint64(largeEntriesPerPage)) {
+		err = s.withDB(func(db *raftboltdb.BoltStore) error { return db.DeleteRange(0, index-1-back) })
+		if err = errors.Join(err, makeRoom(s.path)); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+func (s shrinking) withDB(f func(*raftboltdb.BoltStore) error) error {
 	db, err := openBolt(s.path, boltOptions())
 	if err != nil {
 		return err
 	}
-	index, err := s.snapshot(db, smallest)
-	if first, _ := db.FirstIndex(); err == nil && first > 0 && first < index {
-		err = db.DeleteRange(first, index-1)
-	}
-	if err = errors.Join(err, db.Close()); err != nil {
-		return err
-	}
-	return releaseFreePages(s.path)
+	return errors.Join(f(db), db.Close())
 }
 
 // snapshot applies the committed part of the log to the newest snapshot, and stores the result. It
@@ -206,27 +238,6 @@ func restoreNewest(files raft.SnapshotStore, machine raft.FSM) (raft.SnapshotMet
 		err = machine.Restore(content)
 	}
 	return *kept[0], err
-}
-
-// releaseFreePages returns the database's unused pages to the file system, where that can make holes
-// in a file.
-func releaseFreePages(path string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }()
-	return viewBolt(path, func(tx *bbolt.Tx) error {
-		size := int64(tx.DB().Info().PageSize)
-		for id := range tx.Size() / size {
-			if page, err := tx.Page(int(id)); err != nil {
-				return err
-			} else if page.Type == "free" {
-				punchHole(f, id*size, size)
-			}
-		}
-		return nil
-	})
 }
 
 // rewrite replaces the database by a copy without unused pages.
