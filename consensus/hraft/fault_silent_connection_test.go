@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -67,6 +68,7 @@ func TestForgottenConnections(t *testing.T) {
 	for name, want := range map[string]time.Duration{"library alone": messageTimeout, "ours": silentAfter} {
 		t.Run(name, func(t *testing.T) {
 			testAppends(t, func(x *appendsTest) {
+				synctest.Wait() // the transport's goroutines have read the streams
 				library, appends := &forgetful{Stream: x.library.Stream}, &forgetful{Stream: x.appends.Stream}
 				x.library.Stream, x.appends.Stream = library, appends
 				defer x.follower(x.appendsNet.listen("follower"), func(m raft.RPC) {
@@ -111,6 +113,7 @@ func TestForgottenConnections(t *testing.T) {
 func TestSlowServerGetsFewConnections(t *testing.T) {
 	for handshake, most := range map[time.Duration]int32{0: 7, time.Second: 1} {
 		testAppends(t, func(x *appendsTest) {
+			synctest.Wait() // the transport's goroutines have read the streams
 			x.library.Stream = &forgetful{Stream: x.library.Stream, handshake: handshake}
 			x.appends.Stream = &forgetful{Stream: x.appends.Stream}
 			defer x.follower(x.appendsNet.listen("follower"), func(m raft.RPC) {
