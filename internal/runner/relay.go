@@ -69,8 +69,11 @@ func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *li
 			warden.send(order{Forward: s, SentToGroup: toGroup})
 			// After Ctrl-Z, suspend this process too, because the shell waits for it to stop. Skip
 			// that if SIGCONT ("fg") has already arrived.
-			if s == syscall.SIGTSTP && toGroup && w.saw(s).After(w.saw(syscall.SIGCONT)) {
-				raise(s)
+			if s == syscall.SIGTSTP && toGroup {
+				suspend(func() bool {
+					w.catchUp()
+					return !w.saw(s).After(w.saw(syscall.SIGCONT))
+				})
 			}
 		}
 	}

@@ -47,12 +47,24 @@ func sigaction(s syscall.Signal, next *action) (old action) {
 	return old
 }
 
-// raise delivers s to this process with its default action, which os/signal cannot restore after
-// catching s. For SIGTSTP, raise returns when the process is continued.
-func raise(s syscall.Signal) {
+// suspend stops this process as SIGTSTP does by default, which os/signal cannot restore after catching
+// it. It returns when the process is continued, or at once if continued returns true.
+//
+// The signal is pending while continued runs, and a SIGCONT discards it. So one that arrives after
+// that check cannot leave this process stopped.
+func suspend(continued func() bool) {
+	const s = syscall.SIGTSTP
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	caught := sigaction(s, new(action))
-	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), s) // a thread can always signal itself
+	var blocked, before unix.Sigset_t
+	blocked.Val[0] = 1 << (s - 1)
+	_ = unix.PthreadSigmask(unix.SIG_BLOCK, &blocked, &before) // it fails only for wrong arguments
+	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), s)             // a thread can always signal itself
+	var next action
+	if continued() {
+		next[0] = ignoreAction // discards the pending signal
+	}
+	caught := sigaction(s, &next)
+	_ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil)
 	sigaction(s, &caught)
 }
