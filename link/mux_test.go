@@ -190,10 +190,11 @@ func TestMuxSecures(t *testing.T) {
 		began := time.Now()
 		for _, wrong := range []string{"", "?"} { // without one, the protocol's first byte is wrong
 			conn, err := DialRaft(t.Context(), dial(wrong), RaftLibrary, "a", "s")
-			if err != nil {
+			early := errors.Is(err, io.ErrClosedPipe) // closed before the dialler had written everything
+			if err != nil && !early {
 				t.Fatal(err)
 			}
-			if !closedByPeer(conn) || time.Since(began) != 0 {
+			if !early && !closedByPeer(conn) || time.Since(began) != 0 {
 				t.Errorf("%q: open after %v", wrong, time.Since(began))
 			}
 		}
