@@ -136,6 +136,15 @@ race: export CGO_ENABLED := 1
 race: host-race $(PYTHON_DEV)/$(MADE) ## run the tests of packages with goroutines under the race detector, with -short
 	RAFTLOCK_SEED=1 RAPID_SEED=1 $(GO) test -race -short -skip '^TestSpeedOfAgents$$' -timeout $(TEST_TIMEOUT) $(RACE_PACKAGES) # it measures speed
 
+# The simulator's other stories take a quarter of an hour under the race detector.
+RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader)
+
+.PHONY: race-soon
+race-soon: export CGO_ENABLED := 1
+race-soon: ## make race with only a few of the simulator's stories
+	$(MAKE) race RACE_DIRS='$(filter-out sim,$(RACE_DIRS))'
+	RAFTLOCK_SEED=1 $(GO) test -race -short -run '^($(RACE_STORIES))$$' -timeout $(TEST_TIMEOUT) ./sim
+
 .PHONY: host-race
 host-race:
 	@$(HOST) go cc
