@@ -477,7 +477,7 @@ search: programs $(PYTHON_DEV)/$(MADE) ## look for unknown bugs with fresh seeds
 	RAFTLOCK_SEED=$$seed $(PYTHON_DEV)/$(PYTEST)/test_chaos.py sdk/python/tests/test_hostile.py >$(BIN)/search.log 2>&1 & python=$$!; \
 	RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|$(DRAWING)' \
-		./agent/roles ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
+		./agent/cluster/roles ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
 # FIRE is the duration, and SEED=n selects the faults. The files of a failed run stay in .bin/fire

@@ -1,18 +1,18 @@
 // Package agent builds RaftLock on one host. It creates, starts and stops the parts, and dispatches
 // requests on the peer port to them. An [Agent] has these parts:
-//   - agent/membership joins or creates the agent's cluster, remembers the addresses of other
+//   - agent/cluster/membership joins or creates the agent's cluster, remembers the addresses of other
 //     agents, and looks for agents that run on a copy of this agent's data.
-//   - agent/replica runs the Raft server, if the agent is a member of the cluster's Raft group.
-//     While that server leads, agent/leader does the leader's work.
-//   - agent/route finds the leader and keeps one link to it.
-//   - agent/session has the sessions of the processes on this host.
-//   - agent/plain sends requests that belong to no session, and reads. It shares the link with
-//     agent/session by means of agent/uplink.
-//   - agent/orphans ends the sessions of processes that ended while no agent watched them.
-//   - agent/query answers reads from a replica, and agent/watch streams lock changes.
-//   - agent/recovery makes a new cluster when most voters are lost.
+//   - agent/cluster/replica runs the Raft server, if the agent is a member of the cluster's Raft group.
+//     While that server leads, agent/cluster/leader does the leader's work.
+//   - agent/local/route finds the leader and keeps one link to it.
+//   - agent/local/session has the sessions of the processes on this host.
+//   - agent/local/plain sends requests that belong to no session, and reads. It shares the link with
+//     agent/local/session by means of agent/local/uplink.
+//   - agent/local/orphans ends the sessions of processes that ended while no agent watched them.
+//   - agent/cluster/query answers reads from a replica, and agent/local/watch streams lock changes.
+//   - agent/cluster/recovery makes a new cluster when most voters are lost.
 //
-// Two packages build on this one: agent/service serves the sockets, and agent/daemon runs one agent
+// Two packages build on this one: agent/local/service serves the sockets, and agent/daemon runs one agent
 // on a real host.
 //
 // Network, disk, clocks and randomness are all injected, so the same agent runs on a real host and

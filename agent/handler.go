@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/membership"
-	"github.com/raftlock/raftlock/agent/plain"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )

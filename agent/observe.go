@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/session"
+	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/telemetry"
 )

@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/agent/membership"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 

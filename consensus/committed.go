@@ -11,7 +11,7 @@ import (
 )
 
 // This file finds the state that is known to be committed, for recovery from a permanent loss of
-// quorum (package agent/recovery). Without a leader, a surviving server does not know which of its
+// quorum (package agent/cluster/recovery). Without a leader, a surviving server does not know which of its
 // last entries were committed, and after a restart it has applied only its last snapshot.
 
 // Committed returns the last entry that this server knows to be committed. Within a cluster, a

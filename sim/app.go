@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent"
-	"github.com/raftlock/raftlock/agent/session"
+	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/lease"

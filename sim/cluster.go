@@ -18,8 +18,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/raftlock/raftlock/agent"
-	"github.com/raftlock/raftlock/agent/membership"
-	"github.com/raftlock/raftlock/agent/recovery"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/telemetry/key"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/raftlock/raftlock/agent/recovery"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	agentlines "github.com/raftlock/raftlock/agent/lines"
+	agentlines "github.com/raftlock/raftlock/agent/local/lines"
 )
 
 // lineClient is an App's session over the JSON-lines protocol. It implements exactly the duties of

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	agentlines "github.com/raftlock/raftlock/agent/lines"
+	agentlines "github.com/raftlock/raftlock/agent/local/lines"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/raftlock/raftlock/agent/membership"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 )
 
 // Pool replaces the agents' gossip. Every agent sees all agents that are up, at once,

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/recovery"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/service"
+	"github.com/raftlock/raftlock/agent/local/service"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/raftlock/raftlock/agent/recovery"
-	"github.com/raftlock/raftlock/agent/service"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/agent/local/service"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/vitals"
+	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/agent"
-	"github.com/raftlock/raftlock/agent/membership"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/link"

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftlock/raftlock/agent"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/faults"
-	"github.com/raftlock/raftlock/agent/membership"
-	"github.com/raftlock/raftlock/agent/recovery"
-	"github.com/raftlock/raftlock/agent/service"
+	"github.com/raftlock/raftlock/agent/local/service"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/agent/membership"
-	"github.com/raftlock/raftlock/agent/recovery"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
 )
 
 // ErrInUse: another agent runs on the data directory.

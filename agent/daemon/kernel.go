@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/audit"
-	"github.com/raftlock/raftlock/agent/session"
+	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/uds"
 )

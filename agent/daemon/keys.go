@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/service"
+	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/trust"

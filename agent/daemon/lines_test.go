@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/audit"
+	"github.com/raftlock/raftlock/agent/local/audit"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/telemetry"
 	"github.com/raftlock/raftlock/tests/needs"

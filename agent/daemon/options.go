@@ -15,8 +15,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/raftlock/raftlock/agent/audit"
-	"github.com/raftlock/raftlock/agent/membership"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/telemetry"
 	"github.com/raftlock/raftlock/uds"

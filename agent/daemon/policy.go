@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/policy"
-	"github.com/raftlock/raftlock/agent/session"
+	"github.com/raftlock/raftlock/agent/local/policy"
+	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/uds"
 )
 

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/policy"
+	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/uds"
 )

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/policy"
+	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/internal/filewatch"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/raftlock/raftlock/agent/membership"
-	"github.com/raftlock/raftlock/agent/service"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/trust"
 )

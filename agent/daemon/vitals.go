@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/agent/vitals"
+	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/agent/audit"
+	"github.com/raftlock/raftlock/agent/local/audit"
 )
 
 // logrotate renames the audit log and sends SIGHUP. What happens later is in a new file.

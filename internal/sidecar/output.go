@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/agent/audit"
+	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/internal/output"
 )
 

@@ -6,8 +6,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/raftlock/raftlock/agent/audit"
 	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/telemetry"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/agent/audit"
+	"github.com/raftlock/raftlock/agent/local/audit"
 )
 
 // docs/audit.md names every event and every field of the audit log, and nothing else.

@@ -227,7 +227,7 @@ func TestJSONBoundsAreTheCode(t *testing.T) {
 		{"decode", `versionLimit     = 1 << 53`, "below 2^53"},
 		{"reads", `limitMax = 1000`, "1 to 1000"},
 		{"handler", `bodyBytesMax = 64 << 10`, "413: the body has more than 64 KiB"},
-		{"../../agent/replica/state", `behindMax = 1000`, "more than 1000"},
+		{"../../agent/cluster/replica/state", `behindMax = 1000`, "more than 1000"},
 	} {
 		if !strings.Contains(read(t, filepath.Join(jsonCode, c.file+".go")), c.code) {
 			t.Errorf("%s.go does not say %q: mend %s and this test", c.file, c.code, jsonPage)

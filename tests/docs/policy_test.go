@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/agent/policy"
+	"github.com/raftlock/raftlock/agent/local/policy"
 )
 
 // The example of docs/policy.md is a valid policy, and decides as the page says.

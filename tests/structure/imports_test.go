@@ -40,45 +40,45 @@ var table = []row{
 		"adapters and repairs of the Raft library know nothing of locks, and do not need our rules"},
 	{[]string{"consensus/..."}, []string{"consensus/...", "lease/...", "fsm/...", "api/...", "telemetry/tracing", "telemetry/key"},
 		"edges do not know each other: agent introduces them"},
-	{[]string{"agent/translate"}, []string{"fsm/command", "api/...", "telemetry/measure"},
+	{[]string{"agent/local/translate"}, []string{"fsm/command", "api/...", "telemetry/measure"},
 		"it gives names to answers, for the other parts of the agent"},
-	{[]string{"agent/policy"}, []string{"fsm", "fsm/command", "internal/typed"},
+	{[]string{"agent/local/policy"}, []string{"fsm", "fsm/command", "internal/typed"},
 		"it answers questions about a file, and does not know who asks or why"},
-	{[]string{"agent/uplink"}, []string{"fsm/command", "link", "link/linkpb", "telemetry/tracing"},
+	{[]string{"agent/local/uplink"}, []string{"fsm/command", "link", "link/linkpb", "telemetry/tracing"},
 		"it carries requests, and does not know who sends them"},
-	{[]string{"agent/audit"}, []string{"telemetry/key", "internal/chore"},
+	{[]string{"agent/local/audit"}, []string{"telemetry/key", "internal/chore"},
 		"it writes what it is given, and does not know who asks for locks"},
-	{[]string{"agent/session", "agent/plain"}, []string{"agent/policy", "agent/audit", "agent/uplink", "agent/translate", "lease", "fsm", "fsm/command", "link", "link/linkpb", "api/...", "telemetry/measure", "telemetry/tracing", "telemetry/key"},
+	{[]string{"agent/local/session", "agent/local/plain"}, []string{"agent/local/policy", "agent/local/audit", "agent/local/uplink", "agent/local/translate", "lease", "fsm", "fsm/command", "link", "link/linkpb", "api/...", "telemetry/measure", "telemetry/tracing", "telemetry/key"},
 		"both use the link to the leader, and do not know each other"},
-	{[]string{"agent/membership"}, []string{"agent/membership", "lease", "fsm", "fsm/command", "link", "link/linkpb", "api/...", "telemetry/tracing", "telemetry/key", "internal/chore"},
+	{[]string{"agent/cluster/membership"}, []string{"agent/cluster/membership", "lease", "fsm", "fsm/command", "link", "link/linkpb", "api/...", "telemetry/tracing", "telemetry/key", "internal/chore"},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/query"}, []string{"consensus", "fsm", "fsm/command", "link/linkpb"},
+	{[]string{"agent/cluster/query"}, []string{"consensus", "fsm", "fsm/command", "link/linkpb"},
 		"it translates between the state and the frames, for whoever has a replica"},
-	{[]string{"agent/watch"}, []string{"fsm", "fsm/command", "link/linkpb"},
+	{[]string{"agent/local/watch"}, []string{"fsm", "fsm/command", "link/linkpb"},
 		"it keeps changes, and does not know where they come from or who reads them"},
-	{[]string{"agent/lines"}, []string{"agent/session", "lease", "fsm/command", "api/..."},
+	{[]string{"agent/local/lines"}, []string{"agent/local/session", "lease", "fsm/command", "api/..."},
 		"it translates for a session.Host, and knows neither the socket nor the cluster"},
-	{[]string{"agent/orphans"}, []string{"agent/session", "agent/plain", "fsm", "fsm/command", "link/linkpb", "telemetry/key", "internal/chore"},
+	{[]string{"agent/local/orphans"}, []string{"agent/local/session", "agent/local/plain", "fsm", "fsm/command", "link/linkpb", "telemetry/key", "internal/chore"},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/route"}, []string{"agent/membership", "agent/uplink", "consensus", "link", "link/linkpb", "api/..."},
+	{[]string{"agent/local/route"}, []string{"agent/cluster/membership", "agent/local/uplink", "consensus", "link", "link/linkpb", "api/..."},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/leader"}, []string{"agent/query", "agent/watch", "consensus", "internal/typed", "lease", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/tracing", "telemetry/key"},
+	{[]string{"agent/cluster/leader"}, []string{"agent/cluster/query", "agent/local/watch", "consensus", "internal/typed", "lease", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/tracing", "telemetry/key"},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/roles"}, []string{"agent/leader", "consensus", "fsm", "fsm/command", "link/linkpb", "telemetry/key"},
+	{[]string{"agent/cluster/roles"}, []string{"agent/cluster/leader", "consensus", "fsm", "fsm/command", "link/linkpb", "telemetry/key"},
 		"it decides for the leader, and does not know how the agent's Raft server starts and stops"},
-	{[]string{"agent/vitals"}, []string{"consensus/hraft", "link/linkpb", "internal/chore"},
+	{[]string{"agent/cluster/vitals"}, []string{"consensus/hraft", "link/linkpb", "internal/chore"},
 		"it only measures and compares"},
-	{[]string{"agent/replica"}, []string{"agent/leader", "agent/vitals", "internal/chore", "agent/watch", "agent/membership", "agent/roles", "consensus", "consensus/hraft", "fsm", "fsm/command", "link/linkpb", "telemetry", "telemetry/key"},
+	{[]string{"agent/cluster/replica"}, []string{"agent/cluster/leader", "agent/cluster/vitals", "internal/chore", "agent/local/watch", "agent/cluster/membership", "agent/cluster/roles", "consensus", "consensus/hraft", "fsm", "fsm/command", "link/linkpb", "telemetry", "telemetry/key"},
 		"the Raft server starts and stops without the agent's other parts"},
-	{[]string{"agent/recovery"}, []string{"agent/membership", "consensus", "consensus/hraft", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/key", "internal/chore"},
+	{[]string{"agent/cluster/recovery"}, []string{"agent/cluster/membership", "consensus", "consensus/hraft", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/key", "internal/chore"},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/service"}, []string{"agent/lines", "agent/policy", "agent/watch", "fsm", "agent/audit", "agent/membership", "agent/recovery", "agent/session", "agent/plain", "agent/translate", "fsm/command", "lease", "link/linkpb", "api/...", "telemetry", "telemetry/measure"},
+	{[]string{"agent/local/service"}, []string{"agent/local/lines", "agent/local/policy", "agent/local/watch", "fsm", "agent/local/audit", "agent/cluster/membership", "agent/cluster/recovery", "agent/local/session", "agent/local/plain", "agent/local/translate", "fsm/command", "lease", "link/linkpb", "api/...", "telemetry", "telemetry/measure"},
 		"the services ask the agent through an interface of their own"},
 	{[]string{"agent/..."}, []string{"agent/...", "uds/...", "link/...", "gossip/...", "trust/...", "consensus/...", "lease/...", "fsm/...", "api/...", "telemetry/...", "internal/undecided", "internal/typed", "internal/filewatch", "internal/chore"},
 		"agent composes the edges; SDKs are clients of the socket like any application"},
 	{[]string{"cmd/..."}, []string{"internal/cli", "internal/sidecar"},
 		"a command is one call"},
-	{[]string{"internal/sidecar"}, []string{"internal/version", "agent/audit", "agent/daemon", "trust", "telemetry", "internal/completion", "internal/output", "internal/typed"},
+	{[]string{"internal/sidecar"}, []string{"internal/version", "agent/local/audit", "agent/daemon", "trust", "telemetry", "internal/completion", "internal/output", "internal/typed"},
 		"the daemon's main has flags and signals, no logic"},
 	{[]string{"internal/backup"}, []string{"fsm", "sdk/go"},
 		"a backup is a snapshot of the state machine, and can be inspected without an agent; the rest of the CLI knows only the sockets"},
@@ -256,11 +256,11 @@ func fits(dep, banned string) bool {
 	return dep == banned || strings.Contains(banned, ".") && strings.HasPrefix(dep, banned+"/")
 }
 
-// Packages agent and agent/replica may import the Raft library too. They hand the stores and
+// Packages agent and agent/cluster/replica may import the Raft library too. They hand the stores and
 // the transport to consensus, and so have to name their types. They call nothing in the
 // library that concerns the log.
 func TestRaftStaysBehindConsensus(t *testing.T) {
-	may := []string{"consensus/...", "agent", "agent/replica", "agent/daemon", "sim/..."}
+	may := []string{"consensus/...", "agent", "agent/cluster/replica", "agent/daemon", "sim/..."}
 	for _, f := range mustGoFiles(t) {
 		if f.test || matchesAny(f.dir, may) {
 			continue

@@ -1,0 +1,152 @@
+package leader
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/raftlock/raftlock/agent/local/watch"
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/lease"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/key"
+)
+
+// Config is what Start needs. All fields are required, except Tracer.
+type Config struct {
+	Leadership *consensus.Leadership
+	// Clock reads the host's CLOCK_BOOTTIME.
+	Clock func() time.Duration
+	// Changes has the newest changes of locks.
+	Changes *watch.Replica
+	Log     *slog.Logger
+	// Tracer makes the spans of commits. If it is nil, none are made.
+	Tracer trace.Tracer
+}
+
+// Leader does the work of the leader during one leadership. See the package comment.
+type Leader struct {
+	leadership *consensus.Leadership
+	replica    *consensus.Node // this agent's copy of the replicated state
+	clock      func() time.Duration
+	changes    *watch.Replica
+	log        *slog.Logger
+	tracer     trace.Tracer // nil: no spans are made
+
+	ctx     context.Context // ends with the leadership
+	cancel  context.CancelFunc
+	running sync.WaitGroup // the goroutines of the leadership
+
+	room room
+
+	mu       sync.Mutex // guards the rest; lock after the state machine's mutex and before a link's
+	closed   bool
+	leases   *lease.Table
+	lastLook time.Duration        // the clock's value when it was last compared with deadlines
+	links    map[uint64]*downlink // key: the agent's incarnation
+	// waits maps a plain session to the links of the agents that have a request waiting in it.
+	waits  map[fsm.ID]map[*downlink]struct{}
+	timed  timedHolds
+	ticker ticker
+	holds  holdTimes
+	// arrivals says when waits began.
+	arrivals arrivals
+	// releases has the plain releases that are in the queue of proposals. See admitRelease.
+	releases map[*command.Command]*linkpb.Propose
+	traces   *holderTraces // the traces of the requests that hold a lock or wait for one
+	// members and mark are set by Announce. members is nil before its first call.
+	members map[string]bool
+	mark    uint32
+}
+
+// Start starts the leader's work for a new leadership. s is the replicated state at its beginning.
+// The caller must call Close.
+func Start(cfg Config, s *fsm.State) *Leader {
+	l := newLeader(cfg)
+	l.adopt(s)
+	l.running.Go(l.sweep)
+	return l
+}
+
+func newLeader(cfg Config) *Leader {
+	ctx, cancel := context.WithCancel(context.Background()) // Close cancels it
+	l := &Leader{
+		leadership: cfg.Leadership, replica: cfg.Leadership.Node(), clock: cfg.Clock, changes: cfg.Changes, tracer: cfg.Tracer,
+		log: cfg.Log.With(key.Term, cfg.Leadership.Term()),
+		ctx: ctx, cancel: cancel,
+		leases: lease.New(), links: make(map[uint64]*downlink), waits: make(map[fsm.ID]map[*downlink]struct{}),
+		releases: make(map[*command.Command]*linkpb.Propose),
+		traces:   newHolderTraces(), timed: newTimedHolds(), holds: newHoldTimes(),
+		room: room{fullAt: -1},
+	}
+	l.LimitState(math.MaxInt64)
+	return l
+}
+
+// adopt gives every session a full lease, except that plain sessions keep the age recorded by the
+// log's tick entries. It also starts the timers of revoked holds and minimum hold times.
+func (l *Leader) adopt(s *fsm.State) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.clock()
+	l.ticker = ticker{allowed: s.Version() >= command.VersionTicks, due: now + tickInterval}
+	l.lastLook = now
+	s.Sessions(func(i fsm.SessionInfo) bool {
+		base := now - time.Duration(s.LeaseAgeNanos(i.ID))
+		l.leases.Open(i.ID, i.Attachment, i.Incarnation, time.Duration(i.TTLNanos), base)
+		return true
+	})
+	s.Revoked(func(i fsm.HoldInfo) bool {
+		l.leases.Revoke(lease.Hold{Session: i.Session, Seq: i.Seq, Token: i.Token}, time.Duration(i.TTLNanos), now)
+		return true
+	})
+	l.adoptTimed(s)
+}
+
+// Close ends every link, because the leadership has ended. It does not wait until the
+// goroutines have ended; Wait does.
+func (l *Leader) Close() {
+	l.cancel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	for _, d := range l.links {
+		d.Close()
+	}
+}
+
+// Wait returns when the leadership's goroutines have ended. Call Close first.
+func (l *Leader) Wait() { l.running.Wait() }
+
+// Term returns the term of the leadership.
+func (l *Leader) Term() uint64 { return l.leadership.Term() }
+
+// Probe returns once it gets the leader's mutex. If it does not return, the leader hangs.
+func (l *Leader) Probe() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+}
+
+// Admit implements consensus.Leader. It answers four kinds of commands without writing them to the
+// log: a reconcile that changes nothing, the expiry of a session that has since been renewed, a
+// delayed duplicate of a release, and an addition to a full state. For all others it returns nil.
+func (l *Leader) Admit(c *command.Command, s *fsm.State, touched bool) *command.Result {
+	if command.PageOf(c) != nil && !touched {
+		if r, ok := s.AnswerWithoutLog(c); ok {
+			return r
+		}
+	}
+	if c.GetEnd().GetReason() == command.EndReason_END_REASON_EXPIRED {
+		return l.withdrawEnd(fsm.ID(c.Session), touched)
+	}
+	if c.GetPlainRelease() != nil {
+		return l.admitRelease(c, s, touched)
+	}
+	return l.admitAddition(c, s)
+}

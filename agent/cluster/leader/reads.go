@@ -1,0 +1,85 @@
+package leader
+
+import (
+	"github.com/raftlock/raftlock/agent/cluster/query"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// readsMax limits the reads that one link may have in flight. Reads that serve releases and
+// renewals have a limit of their own, of the same size.
+const readsMax = 256
+
+// answerQuery starts a read in the background, because confirming the leadership takes a network
+// round trip. If too many reads are in flight, it refuses at once. It returns false if the
+// leadership has ended.
+func (d *downlink) answerQuery(q *linkpb.Query) bool {
+	slots := d.slotsFor(q)
+	select {
+	case slots <- struct{}{}:
+	default:
+		d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Detail: "too many concurrent reads"}))
+		return true
+	}
+	if q.GetGet() != nil && !q.Stale {
+		d.gets <- q // never blocks: gets has room for all read slots
+		return true
+	}
+	l := d.leader
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return false
+	}
+	l.running.Go(func() {
+		defer func() { <-slots }()
+		if w := q.GetWatch(); w != nil {
+			d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Changes: l.changes.Answer(d.ctx, w)}))
+			return
+		}
+		a := query.Answer(l.ctx, l.replica, q)
+		l.addTimes(a)
+		d.Send(queryFrame(a))
+	})
+	return true
+}
+
+// slotsFor returns the semaphore that limits this kind of read.
+func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
+	switch {
+	case q.GetWatch().GetAfter() != nil: // only a watch with a position is a long poll
+		return d.watches
+	case q.Upkeep:
+		return d.upkeep
+	}
+	return d.reads
+}
+
+// answerGets answers linearizable reads of single locks in batches. A batch shares one leadership
+// confirmation, one view of the state, and one message.
+func (d *downlink) answerGets() {
+	for {
+		var batch []*linkpb.Query
+		select {
+		case q := <-d.gets:
+			batch = append(batch, q)
+		case <-d.Done():
+			return
+		}
+		for len(d.gets) > 0 {
+			batch = append(batch, <-d.gets)
+		}
+		answers := query.AnswerAll(d.leader.ctx, d.leader.replica, batch)
+		d.leader.addTimes(answers...)
+		frames := make([]*link.Down, len(answers))
+		for i, a := range answers {
+			frames[i] = queryFrame(a)
+			<-d.slotsFor(batch[i])
+		}
+		d.SendAll(frames)
+	}
+}
+
+func queryFrame(a *linkpb.QueryAnswer) *link.Down {
+	return &link.Down{Frame: &linkpb.Down_Query{Query: a}}
+}

@@ -1,0 +1,55 @@
+package membership
+
+import (
+	"encoding/hex"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// When a cluster's voters are lost, a new cluster (its *child*) can be recovered from its
+// state (package agent/cluster/recovery). The child's id is derived from the parent's, so any
+// agent that sees both ids knows which cluster was replaced:
+//
+//	6f1c0ffee0ddf00d6f1c0ffee0ddf00d               a cluster
+//	6f1c0ffee0ddf00d6f1c0ffee0ddf00d-1-9c41d7e0    its child
+//	6f1c0ffee0ddf00d6f1c0ffee0ddf00d-2-07b3aa15    the child's child
+
+// ChildID generates the id of a cluster recovered from parent. rand must be cryptographic.
+func ChildID(parent string, rand io.Reader) (string, error) {
+	var suffix [4]byte // distinguishes two recoveries of the same cluster
+	if _, err := io.ReadFull(rand, suffix[:]); err != nil {
+		return "", fmt.Errorf("generate a random id: %w", err)
+	}
+	family, generation := lineage(parent)
+	return fmt.Sprintf("%s-%d-%s", family, generation+1, hex.EncodeToString(suffix[:])), nil
+}
+
+// Descends reports whether cluster was recovered from earlier, directly or through several
+// recoveries.
+func Descends(cluster, earlier string) bool {
+	family, generation := lineage(cluster)
+	earlierFamily, earlierGeneration := lineage(earlier)
+	return cluster != "" && family == earlierFamily && generation > earlierGeneration
+}
+
+// lineage splits a cluster id into the original cluster's id and the number of recoveries
+// since.
+func lineage(clusterID string) (family string, generation int) {
+	parts := strings.Split(clusterID, "-")
+	if len(parts) == 3 {
+		if n, err := strconv.Atoi(parts[1]); err == nil && n > 0 {
+			return parts[0], n
+		}
+	}
+	return clusterID, 0
+}
+
+// withoutLost drops each cluster from which another one in the list was recovered.
+func withoutLost(clusters []string) []string {
+	return slices.DeleteFunc(slices.Clone(clusters), func(id string) bool {
+		return slices.ContainsFunc(clusters, func(other string) bool { return Descends(other, id) })
+	})
+}

@@ -1,0 +1,234 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/telemetry/key"
+)
+
+// watchInterval is how often a leaderless agent looks for a cluster recovered from its own.
+const watchInterval = 2 * time.Second
+
+// ErrHeldBack stops a voter that learns, after starting Raft, that a recovered cluster has replaced
+// its own. When restarted, the agent waits without starting Raft.
+var ErrHeldBack = errors.New("the voters of this cluster were lost, and another cluster was made from its state")
+
+// Doing returns a status text: what this agent waits for, or what an administrator must decide. It
+// is empty if there is nothing to report.
+func (r *Recovery) Doing() string {
+	if r.record().Wait > 0 {
+		return "waits until the last lease of the cluster that was given up has ended"
+	}
+	if begun := r.record().Begun; begun != "" && len(r.places(begun)) > 0 {
+		return "other hosts wait for a new cluster that this one was about to begin: run the command again that was cut off here, " +
+			"raftlock admin recover or raftlock snapshot restore"
+	}
+	if r.waits.Load() {
+		return "a recovery is under way: it waits until the last lease of the lost cluster has ended"
+	}
+	child := r.knownChild()
+	if child == "" || r.cfg.Reached() {
+		return ""
+	}
+	return "the voters of this host's cluster were lost, and cluster " + child + " was made from its state; " +
+		"to take this host into it, run raftlock admin follow; if the recovery was a mistake, " +
+		"first stop all agents of the new cluster: see \"If the recovery was a mistake\" in recover.md"
+}
+
+// AwaitMayVote blocks until this agent's Raft server may start, or ctx ends. The server must wait
+// while a cluster recovered from this one is known: returning voters could otherwise revive the old
+// cluster and cause a split brain.
+func (r *Recovery) AwaitMayVote(ctx context.Context) error {
+	if err := r.awaitLastLease(ctx); err != nil {
+		return err
+	}
+	for ctx.Err() == nil {
+		if r.findChild() == "" || r.hasLeader(ctx) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+		case <-r.changed:
+		case <-time.After(watchInterval):
+		}
+	}
+	return ctx.Err()
+}
+
+// awaitLastLease blocks until all leases of the replaced cluster have expired. A restart repeats
+// the whole wait, because no clock shows how long the agent was down.
+func (r *Recovery) awaitLastLease(ctx context.Context) error {
+	wait := r.record().Wait
+	if wait == 0 {
+		return nil
+	}
+	r.cfg.Log.Info("waiting for the old cluster's leases to expire before starting Raft", "left", wait)
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(wait):
+	}
+	return r.update(func(rec *record) error { rec.Wait = 0; return nil })
+}
+
+// Watch looks for a cluster recovered from this agent's own, while no leader is reachable. It
+// returns an error if the agent must stop, and nil when ctx ends.
+func (r *Recovery) Watch(ctx context.Context) error {
+	r.mu.Lock()
+	r.reached = r.cfg.Clock()
+	r.mu.Unlock()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-chore.After(watchInterval):
+		}
+		if r.noteReach() {
+			r.forgetChild()
+			continue
+		}
+		if err := r.CheckVote(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// CheckVote returns ErrHeldBack if this agent runs Raft although a recovered cluster has replaced
+// its own. Call it right after the server starts, to be ahead of an election, which takes at least
+// a second. Watch repeats the check.
+func (r *Recovery) CheckVote(ctx context.Context) error {
+	child := r.findChild()
+	if r.hadLeader() || r.cfg.Raft.Node() == nil {
+		return nil // a voter that has seen a leader since it started keeps running
+	}
+	if child == "" {
+		child = r.askMembers(ctx)
+	}
+	if child == "" || r.hasLeader(ctx) || ctx.Err() != nil {
+		return nil
+	}
+	return fmt.Errorf("%w: cluster %s", ErrHeldBack, child)
+}
+
+// askMembers asks the other Raft members and the saved peers whether they have joined a cluster
+// recovered from this one, and returns its id or "". Gossip can be too slow: lost hosts that return
+// together and list only each other in --join would elect a leader first.
+func (r *Recovery) askMembers(ctx context.Context) (child string) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	places := append(r.memberPlaces(), r.cfg.Remembered()...)
+	children := membership.Each(slices.Compact(slices.Sorted(slices.Values(places))), func(place string) string {
+		a, err := r.ask(ctx, place, survey())
+		if err != nil || !r.isChild(a.ClusterId) {
+			return ""
+		}
+		cancel() // one answer is enough, and dead hosts never answer
+		return a.ClusterId
+	})
+	if child = slices.Max(append(children, "")); child != "" {
+		r.noteChild(child)
+	}
+	return child
+}
+
+// memberPlaces returns the possible addresses of the other Raft members.
+func (r *Recovery) memberPlaces() (places []string) {
+	for _, s := range r.cfg.Raft.Servers() {
+		if string(s.ID) != r.cfg.ServerID {
+			places = append(places, membership.Addresses(r.cfg.Gossip, string(s.ID), s.Address)...)
+		}
+	}
+	return places
+}
+
+// knownChild returns the saved id of the cluster recovered from this agent's own, or "".
+func (r *Recovery) knownChild() string {
+	rec := r.record()
+	if rec.Next != nil {
+		return rec.Next.ClusterID
+	}
+	return rec.Child
+}
+
+// findChild returns the id of a cluster recovered from this agent's own, or "". It saves a newly
+// seen id, because gossip may not show that cluster right after a restart.
+func (r *Recovery) findChild() string {
+	if child := r.knownChild(); child != "" {
+		return child
+	}
+	children := r.childrenInView()
+	if len(children) == 0 {
+		return ""
+	}
+	r.noteChild(children[0])
+	return children[0]
+}
+
+func (r *Recovery) noteChild(child string) {
+	if err := r.update(func(rec *record) error { rec.Child = child; return nil }); err != nil {
+		r.cfg.Log.Warn("cannot save the id of the recovered cluster", "error", err)
+	}
+	r.cfg.Log.Error("the voters of this cluster were lost, and another cluster was made from its state: see raftlock status", key.Cluster, child)
+}
+
+// forgetChild clears the saved id of the recovered cluster, once this agent's own cluster has a
+// leader again. A stale id would make the voters wait for an administrator after the next power
+// cut.
+func (r *Recovery) forgetChild() {
+	child := r.record().Child
+	if child == "" {
+		return
+	}
+	if err := r.update(func(rec *record) error { rec.Child = ""; return nil }); err != nil {
+		r.cfg.Log.Warn("cannot clear the saved id of the recovered cluster", "error", err)
+		return
+	}
+	r.cfg.Log.Info("this cluster has a leader again: ignoring the cluster that was recovered from it", key.Cluster, child)
+}
+
+// isChild reports whether a cluster was recovered from this agent's own. It ignores clusters that
+// the administrator has disowned, and this agent's own unfinished recovery.
+func (r *Recovery) isChild(clusterID string) bool {
+	own, rec := r.cfg.ClusterID(), r.record()
+	return own != "" && membership.Descends(clusterID, own) && clusterID != rec.Begun && !slices.Contains(rec.Disowned, clusterID)
+}
+
+// childrenInView returns the sorted ids of the clusters in gossip that were recovered from this
+// one.
+func (r *Recovery) childrenInView() (children []string) {
+	for _, m := range r.cfg.Gossip.Members() {
+		if r.isChild(m.ClusterID) {
+			children = append(children, m.ClusterID)
+		}
+	}
+	slices.Sort(children)
+	return slices.Compact(children)
+}
+
+// hasLeader reports whether another agent of this cluster reaches a leader. If so, the cluster is
+// not lost, and this agent may safely vote.
+func (r *Recovery) hasLeader(ctx context.Context) bool {
+	own := r.cfg.ClusterID()
+	return slices.ContainsFunc(r.askAll(ctx, append(r.places(own), r.memberPlaces()...), survey()), func(a answer) bool {
+		return a.ClusterId == own && a.leads()
+	})
+}
+
+// askedMax limits how many agents are asked for a leader.
+const askedMax = 64
+
+// places returns the addresses of other agents of a cluster.
+func (r *Recovery) places(clusterID string) (places []string) {
+	for _, m := range r.cfg.Gossip.Members() {
+		if m.ClusterID == clusterID && m.Address != r.cfg.Address && len(places) < askedMax {
+			places = append(places, m.Address)
+		}
+	}
+	return places
+}

@@ -1,0 +1,45 @@
+package roles
+
+import (
+	"github.com/raftlock/raftlock/agent/cluster/leader"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// Describe adds the results of the last membership check to a member list, for display.
+func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
+	mgr.mu.Lock()
+	s, failed := mgr.last, mgr.failed
+	mgr.mu.Unlock()
+	to.Version, to.VersionPossible, to.Voters = s.version, s.possible, uint32(s.Voters)
+	to.Outlook = Outlook(s.Situation)
+	for _, line := range []string{s.remark, failed} {
+		if line != "" {
+			to.Outlook = append(to.Outlook, line)
+		}
+	}
+	later := s.future().with(Voter)
+	members := make(map[string]bool)
+	for _, m := range to.Servers {
+		members[m.ServerId] = true
+		m.Stays = m.Voter && !s.Settling && has(later, Server{ID: m.ServerId})
+		describe(m, s.agents[m.ServerId].Agent)
+		for _, known := range s.Servers {
+			if known.ID == m.ServerId { // even if its agent is not connected
+				m.Name, m.Zone = known.Name, known.Zone
+			}
+		}
+	}
+	for _, a := range s.links {
+		if id := a.Server.GetId(); !members[id] {
+			other := &linkpb.RaftServer{ServerId: id, Address: a.Server.GetAddress()}
+			describe(other, a)
+			to.Others = append(to.Others, other)
+		}
+	}
+}
+
+// describe copies what an agent reported about itself into m.
+func describe(m *linkpb.RaftServer, a leader.Agent) {
+	m.Name, m.Zone, m.Software = a.Name, a.Server.GetZone(), a.Server.GetSoftware()
+	m.Leaving, m.LeavingSinceNanos = a.Leaving, int64(a.LeavingSince)
+}

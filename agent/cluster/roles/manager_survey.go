@@ -1,0 +1,208 @@
+package roles
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/cluster/leader"
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/fsm"
+)
+
+const (
+	// linkTime is how long a member's agent may take to connect to a new leader. Until then the member
+	// counts as away, because its address and drain status are unknown. After that, it is assumed to
+	// run an older release that does not report them.
+	linkTime = 15 * time.Second
+	// behindMax is how many log entries a server may lag and still count as caught up. At full load, a
+	// few hundred entries are always in flight.
+	behindMax = 1000
+)
+
+// survey is the result of one membership check.
+type survey struct {
+	Situation
+	links  []leader.Agent
+	agents map[string]linked // the agents in links that have a server id, by that id
+	// version is the current cluster version, and possible the highest that all members support. mark
+	// is the version that members must record as required in their data directories.
+	version, possible, mark uint32
+	remark                  string // a status line about the version
+	votersWritten           bool   // the log has the target number of voters
+}
+
+// linked is the connected agent of a Raft server. If several claim the same server id, it is the
+// one with the latest heartbeat.
+type linked struct {
+	leader.Agent
+	// twins is true if several agents claim this server id, because a data directory was copied.
+	twins bool
+}
+
+func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
+	out := make(map[string]linked)
+	for _, a := range agents {
+		id := a.Server.GetId()
+		if id == "" {
+			continue
+		}
+		other, ok := out[id]
+		// A restarted agent briefly has two connections. Count them as two agents only if both have recent
+		// heartbeats.
+		twins := other.twins || ok && min(a.LastBeat, other.LastBeat) > now-leader.HeartbeatTimeout
+		if ok && other.LastBeat > a.LastBeat {
+			a = other.Agent
+		}
+		out[id] = linked{a, twins}
+	}
+	return out
+}
+
+// survey collects the input for Next.
+func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	s := survey{links: mgr.cfg.Leader.Agents()}
+	s.agents = byServer(s.links, now)
+	s.Leader, s.HandedOver, s.ReplaceAfter = string(mgr.cfg.Self), mgr.handedOver, mgr.cfg.ReplaceAfter
+	s.ReplaceSooner, s.Settling = mgr.cfg.ReplaceSooner, now-mgr.since < settleTime
+	mgr.remember(servers, s.agents)
+	for _, m := range servers {
+		s.Servers = append(s.Servers, mgr.member(m, s.agents, now))
+	}
+	mgr.noteStarting(s.links, now)
+	mgr.noteAwaited(s.Servers, now)
+	var voters int
+	mgr.cfg.Leadership.Node().Inspect(func(state *fsm.State) { s.version, voters = state.Version(), int(state.Voters()) })
+	s.votersWritten = voters != 0
+	if mgr.voters == 0 && now >= mgr.notBefore {
+		mgr.voters = votersOf(s.Servers)
+	}
+	// While the log has no target number, the initial number still applies.
+	s.Voters = cmp.Or(voters, mgr.cfg.FirstVoters, mgr.voters, votersOf(s.Servers))
+	mgr.planVersion(&s, now)
+	for _, id := range slices.Sorted(maps.Keys(s.agents)) {
+		isMember := slices.ContainsFunc(servers, func(m consensus.Server) bool { return string(m.ID) == id })
+		if a := s.agents[id]; !isMember && a.mayJoin(s.mark) {
+			s.Servers = append(s.Servers, mgr.candidate(a, now))
+		}
+	}
+	mgr.last = s
+	return s
+}
+
+// remember caches the members' names and zones, for use after their agents disconnect.
+func (mgr *Manager) remember(servers []consensus.Server, agents map[string]linked) {
+	names := make(map[consensus.ServerID]known, len(servers))
+	for _, m := range servers {
+		x, ok := mgr.names[m.ID]
+		if a, linked := agents[string(m.ID)]; linked {
+			x = known{a.Name, a.Server.Zone}
+		} else if !ok {
+			x.name = mgr.cfg.NameOf(m.ID)
+		}
+		names[m.ID] = x
+	}
+	mgr.names = names
+}
+
+// member describes a member of Raft.
+func (mgr *Manager) member(m consensus.Server, agents map[string]linked, now time.Duration) Server {
+	a, linked := agents[string(m.ID)]
+	x := Server{
+		ID: string(m.ID), Name: mgr.names[m.ID].name, Zone: mgr.names[m.ID].zone, Address: m.Address, Configured: m.Address,
+		Role: Standby, Leaving: a.Leaving, Forwarder: a.Server.GetForwarder(),
+	}
+	if m.Voter {
+		x.Role = Voter
+	}
+	if linked && !a.twins { // with a duplicate server id, the member's true address is unknown
+		x.Address = a.Server.Address
+	}
+	if m.ID == mgr.cfg.Self {
+		x.CaughtUp = true
+		return x
+	}
+	contact := mgr.cfg.Leadership.Contact(m.ID)
+	x.Away = min(contact.Silence, max(now-mgr.since, 1))
+	x.Running = contact.Silence == 0 || linked && now-a.LastBeat <= leader.HeartbeatTimeout
+	if !linked && now-mgr.since < linkTime {
+		x.Away = max(x.Away, 1)
+	}
+	x.CaughtUp = contact.Has+behindMax >= mgr.cfg.Leadership.Node().CommitIndex()
+	if x.Away > 0 || x.CaughtUp {
+		delete(mgr.behind, x.ID)
+	} else if since, ok := mgr.behind[x.ID]; ok {
+		x.Behind = now - since
+	} else {
+		mgr.behind[x.ID] = now
+	}
+	if slow := mgr.slow[x.ID]; !m.Voter && contact.Silence > 0 && now < slow.until {
+		x.Behind = slow.behind // this standby has failed before, so do not wait for it
+	}
+	if contact.Silence == 0 {
+		x.Has = contact.Has
+		delete(mgr.lost, m.ID) // the server is reachable again
+	} else {
+		x.Lost = mgr.lost[m.ID] || !x.Running && (mgr.isTaken(m.Address, agents) || contact.Silence >= succeededAfter && mgr.isSucceeded(x, agents))
+	}
+	return x
+}
+
+// isTaken reports whether an eligible non-member now has a member's address, which means that the
+// member's disk was wiped or its host is gone. Another member at that address proves nothing,
+// because live members can swap addresses.
+func (mgr *Manager) isTaken(address string, agents map[string]linked) bool {
+	for id, a := range agents {
+		_, member := mgr.names[consensus.ServerID(id)]
+		if !member && !a.Server.Forwarder && a.Server.Address == address {
+			return true
+		}
+	}
+	return false
+}
+
+// isSucceeded reports whether another agent has taken over a member's name, which means that the
+// member's disk was wiped. This detects a recreated pod, whose new address isTaken misses. Alone
+// rules out two hosts that share a name by mistake.
+func (mgr *Manager) isSucceeded(m Server, agents map[string]linked) bool {
+	for id, a := range agents {
+		if id != m.ID && m.Name != "" && a.Name == m.Name && mgr.cfg.Alone(a.Name, id) >= succeededAfter {
+			return true
+		}
+	}
+	return false
+}
+
+// mayJoin reports whether an agent may become a member. Its binary must support the given cluster
+// version.
+func (a linked) mayJoin(version uint32) bool {
+	return !a.twins && !a.Server.Forwarder && a.Server.Version >= version
+}
+
+// candidate describes an agent that could become a member.
+func (mgr *Manager) candidate(a linked, now time.Duration) Server {
+	x := Server{ID: a.Server.Id, Name: a.Name, Address: a.Server.Address, Zone: a.Server.Zone, Leaving: a.Leaving}
+	if away := now - a.LastBeat; away > leader.HeartbeatTimeout {
+		x.Away = away
+	}
+	if slow, ok := mgr.slow[x.ID]; ok && now < slow.until {
+		x.Behind = slow.behind
+	}
+	return x
+}
+
+// votersOf returns the target number of voters if none is stored: the current number, rounded up
+// to an odd one. An even number means that a voter is missing or being replaced. Rounding up is
+// the safe choice.
+func votersOf(servers []Server) int {
+	voters := 0
+	for _, m := range servers {
+		if m.Role == Voter {
+			voters++
+		}
+	}
+	return voters | 1
+}

@@ -1,0 +1,167 @@
+package roles
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/cluster/leader"
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// Raising the cluster version enables new commands, and rules out a rollback to an older release.
+// So the leader raises it only after a delay, and only after every member has *marked* its data
+// directory: recorded the version there, so that older binaries refuse to start.
+
+// raiseAfter is how long all members must be continuously connected to one leader and support a
+// newer cluster version before it is raised. Until then, operators can roll back.
+const raiseAfter = 24 * time.Hour
+
+// deferMax limits how long a new cluster defers commands that need a higher cluster version. It is
+// reached only if a member does not connect, or cannot record the version on disk.
+const deferMax = 10 * time.Second
+
+// Begin must be called before Run, and before any agent can propose a command. state is the
+// replicated state at the beginning of the leadership.
+//
+// A new cluster starts at the first cluster version. Commands that need a higher one are deferred
+// until the leader has raised it, so that every feature works from the first request. A cluster
+// with sessions is not new, and never defers commands.
+func (mgr *Manager) Begin(state *fsm.State) {
+	mgr.deferring = state.Version() < command.VersionNewest
+	state.Sessions(func(fsm.SessionInfo) bool {
+		mgr.deferring = false
+		return false
+	})
+	if mgr.deferring {
+		mgr.cfg.Leadership.DeferNewer(state.Version())
+	}
+}
+
+// raiseEarly raises a new cluster's version without waiting for settleTime. It resumes the deferred
+// commands once the version is raised, or cannot be raised soon.
+func (mgr *Manager) raiseEarly(ctx context.Context, s survey, now time.Duration) {
+	if s.mayBeRaisedSoon() && now-mgr.since < deferMax {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+		if mgr.raise(ctx, s) == nil { // after an error, act retries and reports it
+			return
+		}
+	}
+	mgr.deferring = false
+	mgr.cfg.Leadership.Resume()
+}
+
+// mayBeRaisedSoon reports whether raise still has work that needs neither an administrator nor
+// raiseAfter, judging by the members connected so far.
+func (s survey) mayBeRaisedSoon() bool {
+	if s.version >= versionVoters && !s.votersWritten {
+		return true // store the initial number of voters first, or it could overwrite an administrator's
+	}
+	for _, m := range s.Servers {
+		a, linked := s.agents[m.ID]
+		saysNoVersion := func(a leader.Agent) bool { return a.Server == nil && a.Name == m.Name }
+		if m.Role != None && (linked && a.Server.GetVersionFirst() <= s.version || slices.ContainsFunc(s.links, saysNoVersion)) {
+			return false
+		}
+	}
+	return s.version < command.VersionNewest
+}
+
+// planVersion sets s.possible, s.mark and s.remark. s.Servers must contain only Raft members. The
+// caller holds mu.
+func (mgr *Manager) planVersion(s *survey, now time.Duration) {
+	s.possible, s.mark = command.VersionNewest, s.version
+	first, marked := s.possible, s.version
+	for _, m := range s.Servers {
+		a := s.agents[m.ID]
+		s.possible = min(s.possible, a.Server.GetVersion()) // 0 if the agent is not connected
+		first = min(first, a.Server.GetVersionFirst())
+		marked = max(marked, a.Marked)
+	}
+	if s.possible <= s.version {
+		s.possible, mgr.oldUntil = s.version, now
+		mgr.finish = false // a failed finish-upgrade must not take effect days later
+		return
+	}
+	if s.possible > mgr.last.possible && mgr.last.possible > s.version {
+		mgr.oldUntil = now // restart the raiseAfter timer for the higher version
+	}
+	left := raiseAfter - (now - mgr.oldUntil)
+	// Two versions need no delay: one that a member has already recorded on disk, since an earlier
+	// leader chose it, and one supported by every binary that ever used the members' data directories,
+	// since it prevents no rollback. Any higher version still has to wait.
+	s.mark = min(max(marked, first), s.possible)
+	if mgr.finish || left <= 0 {
+		s.mark = s.possible
+	}
+	if s.mark > s.version {
+		if unmarked := s.unmarked(); len(unmarked) > 0 {
+			s.remark = fmt.Sprintf("the cluster gets cluster version %d as soon as these members have written that to their disks: %s", s.mark, strings.Join(unmarked, ", "))
+		}
+		return
+	}
+	s.remark = fmt.Sprintf("all members know cluster version %d; the cluster gets it within %d hours, or with raftlock admin finish-upgrade", s.possible, left/time.Hour+1)
+}
+
+// raise raises the cluster version once all members have recorded it on disk. A later call stores
+// the target number of voters, so that lost voters are replaced.
+func (mgr *Manager) raise(ctx context.Context, s survey) error {
+	switch {
+	case s.mark > s.version && len(s.unmarked()) == 0:
+		if err := mgr.propose(ctx, &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: s.mark}}}); err != nil {
+			return fmt.Errorf("raise the cluster version: %w", err)
+		}
+		mgr.cfg.Log.Info("raised the cluster version", "version", s.mark)
+		mgr.mu.Lock()
+		mgr.finish = false
+		mgr.mu.Unlock()
+	case s.version >= versionVoters && !s.votersWritten:
+		if err := mgr.propose(ctx, &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: uint32(s.Voters)}}}); err != nil {
+			return fmt.Errorf("store the number of voters: %w", err)
+		}
+	}
+	return nil
+}
+
+// unmarked returns the names of the members that have not yet recorded version s.mark on disk.
+func (s survey) unmarked() (names []string) {
+	for _, m := range s.Servers {
+		if m.Role != None && s.agents[m.ID].Marked < s.mark {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// versionVoters is the first cluster version that has SetVoters.
+var versionVoters = command.KindVersion(&command.Command{Kind: &command.Command_SetVoters{}})
+
+// errNoAnswer means that a proposal got no result in time, perhaps because this server lost
+// leadership.
+var errNoAnswer = errors.New("the proposal timed out")
+
+// propose puts one command into the log, and waits for its result.
+func (mgr *Manager) propose(ctx context.Context, c *command.Command) error {
+	answer := make(chan error, 1)
+	err := mgr.cfg.Leadership.Propose(consensus.Proposal{Command: c, NeverDeferred: true, Done: func(r *command.Result, err error) {
+		if err == nil && r.GetCode() != command.Code_CODE_OK {
+			err = fmt.Errorf("%v: %s", r.GetCode(), r.GetDetail())
+		}
+		answer <- err
+	}})
+	if err != nil {
+		return err
+	}
+	select {
+	case err := <-answer:
+		return err
+	case <-ctx.Done():
+		return errNoAnswer
+	}
+}

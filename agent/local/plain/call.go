@@ -1,0 +1,299 @@
+package plain
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftlock/raftlock/agent/local/uplink"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// callsMax limits an agent's plain requests in flight. So that waiters cannot block a release, the
+// limit is doubled for releases, renewals and their reads. Cancels are counted separately.
+const callsMax = 4096
+
+// Errors of requests. Each says whether the request may have been applied.
+var (
+	// ErrTooMany: callsMax requests wait already. Not applied; ask again later.
+	ErrTooMany = errors.New("too many requests wait for an answer; applied: no")
+	// ErrNotSent: no leader was reached before the caller gave up. Not applied.
+	ErrNotSent = errors.New("no leader was reached; applied: no")
+	// ErrUnknown: the caller gave up after the request was sent.
+	ErrUnknown = errors.New("no answer came; applied: unknown")
+	// ErrNoLeader and ErrNoQuorum say why no answer came. They are joined with ErrNotSent
+	// or ErrUnknown, which say whether the request was applied. ErrNoLeader: a majority
+	// of the voters answers, but none leads yet. ErrNoQuorum: no majority answers. Ask
+	// again later.
+	ErrNoLeader = errors.New("no leader")
+	ErrNoQuorum = errors.New("no quorum")
+	// ErrInvalid: the query has strings that are not UTF-8.
+	ErrInvalid = errors.New("the query has a string that is not valid UTF-8; applied: no")
+	// ErrQueueFull: the leader's queue is full. Not applied; ask again later.
+	ErrQueueFull = errors.New("the leader's queue is full; applied: no")
+	// ErrClosed: the agent is stopping. If the request was sent, ErrUnknown is joined with
+	// it.
+	ErrClosed = errors.New("the agent is stopping")
+)
+
+// call is one request to the leader: a proposal or a query. The Client's mutex guards it
+// until done is closed.
+type call struct {
+	cmd    *command.Command
+	query  *linkpb.Query // nil: it is a proposal
+	sent   int           // number of sends, on all links
+	first  time.Duration // when a proposal was first sent
+	since  uint64        // Client.applied at the first send
+	retry  bool          // Retry sends it again
+	result *command.Result
+	whole  *linkpb.Proposed // the message that had the result
+	answer *linkpb.QueryAnswer
+	err    error
+	done   chan struct{}
+	spans  *uplink.Spans
+}
+
+// Reply is the answer to a command that belongs to no session.
+type Reply struct {
+	*command.Result
+	// Sent is when the command was first sent, on the host's CLOCK_BOOTTIME. If the answer moves a
+	// holder deadline, the new holder deadline is computed from this time.
+	Sent time.Duration
+	// Repeated is true if the command was sent more than once, so an earlier attempt may have been
+	// applied.
+	Repeated bool
+
+	whole *linkpb.Proposed // the leader's whole message, for spans
+}
+
+// Released reports whether a release has ended its hold. After a retry, "not held" counts as
+// success: an earlier attempt may have been applied and its answer lost.
+func (r Reply) Released() bool {
+	switch r.Code {
+	case command.Code_CODE_OK:
+		return true
+	case command.Code_CODE_NOT_HELD, command.Code_CODE_NOT_OWNER, command.Code_CODE_STALE_TOKEN:
+		return r.Repeated
+	}
+	return false
+}
+
+// Propose asks the cluster to apply a command that belongs to no attached session, and
+// waits for the result. It sends the command again over every new link until ctx ends.
+//
+// Exception: a reclaim that names a session is never resent, and fails with ErrUnknown instead. It
+// is not idempotent: a session that releases and reacquires a shared lock can get the same token,
+// and a duplicate would revoke the new hold.
+func (c *Client) Propose(ctx context.Context, cmd *command.Command) (Reply, error) {
+	if no := invalid(cmd); no != nil {
+		return Reply{Result: no}, nil
+	}
+	x := &call{cmd: cmd, spans: c.spansBelow(ctx)}
+	if err := c.run(ctx, x); err != nil {
+		endSpans(x.spans, nil, err)
+		return Reply{}, err
+	}
+	endSpans(x.spans, x.result, x.err)
+	r := Reply{Result: x.result, Sent: x.first, Repeated: x.sent > 1, whole: x.whole}
+	if x.err == nil {
+		c.measureAnswer(ctx, cmd, r)
+	}
+	return r, x.err
+}
+
+// invalid returns an INVALID result if the command fails validation, and nil otherwise.
+func invalid(c *command.Command) *command.Result {
+	if complaint := command.Valid(c); complaint != "" {
+		return &command.Result{Code: command.Code_CODE_INVALID, Detail: complaint}
+	}
+	return nil
+}
+
+// Query sends a read to the leader, and waits for the answer.
+func (c *Client) Query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
+	if _, err := proto.Marshal(q); err != nil {
+		return nil, errors.Join(ErrInvalid, err) // the query cannot be encoded for the leader
+	}
+	x := &call{query: q}
+	if err := c.run(ctx, x); err != nil {
+		return nil, err
+	}
+	return x.answer, x.err
+}
+
+// QueryAll makes several reads at once. If one of them gets no answer, it returns an error. The
+// queries must be valid.
+func (c *Client) QueryAll(ctx context.Context, queries []*linkpb.Query) ([]*linkpb.QueryAnswer, error) {
+	calls := make([]*call, len(queries))
+	for i, q := range queries {
+		calls[i] = &call{query: q}
+	}
+	if err := c.start(calls...); err != nil {
+		return nil, err
+	}
+	answers := make([]*linkpb.QueryAnswer, len(calls))
+	var err error
+	for i, x := range calls {
+		err = cmp.Or(err, c.wait(ctx, x), x.err)
+		answers[i] = x.answer
+	}
+	return answers, err
+}
+
+// run sends a call and waits until it is done, or ctx ends.
+func (c *Client) run(ctx context.Context, x *call) error {
+	if err := c.start(x); err != nil {
+		return err
+	}
+	return c.wait(ctx, x)
+}
+
+// start sends calls. If there is no room for all of them, it sends none.
+func (c *Client) start(calls ...*call) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.closed:
+		return ErrClosed
+	case len(calls) > 0 && c.load()+len(calls) > calls[0].limit():
+		return ErrTooMany
+	}
+	for _, x := range calls {
+		x.done = make(chan struct{})
+		c.calls[x] = struct{}{}
+		c.send(x)
+	}
+	return nil
+}
+
+// wait waits until a call is done, or ctx ends.
+func (c *Client) wait(ctx context.Context, x *call) error {
+	select {
+	case <-x.done:
+		return nil
+	case <-c.gone:
+		if c.withdraw(x) {
+			return errors.Join(ErrUnknown, ErrClosed)
+		}
+		return ErrClosed
+	case <-ctx.Done():
+		err := ErrNotSent
+		if c.withdraw(x) {
+			err = ErrUnknown
+		}
+		return errors.Join(err, Unreached(c.cfg.Reach()), ctx.Err())
+	}
+}
+
+// withdraw removes an unanswered call, and reports whether it was ever sent. This is atomic, so
+// that a reconnect cannot send a call after its caller got ErrNotSent.
+func (c *Client) withdraw(x *call) (sent bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.calls, x)
+	return x.sent > 0
+}
+
+// load returns the number of requests that count against callsMax. A wait counts twice while its
+// proposal is in flight. Cancels are excluded, because they have their own limit. The caller holds
+// mu.
+func (c *Client) load() int { return len(c.calls) + len(c.waits) - c.cancelling }
+
+// limit returns the load above which the call is refused.
+func (x *call) limit() int {
+	if x.query.GetUpkeep() {
+		return 2 * callsMax
+	}
+	switch x.cmd.GetKind().(type) {
+	case *command.Command_PlainRenew, *command.Command_PlainRelease:
+		return 2 * callsMax
+	}
+	return callsMax
+}
+
+// Unreached returns ErrNoLeader or ErrNoQuorum for reach, or nil if a leader is reachable.
+func Unreached(reach api.Reason) error {
+	switch reach {
+	case api.Reason_REASON_NO_LEADER:
+		return ErrNoLeader
+	case api.Reason_REASON_NO_QUORUM:
+		return ErrNoQuorum
+	}
+	return nil
+}
+
+// send sends a call over the current link, if there is one. The caller holds mu.
+func (c *Client) send(x *call) {
+	if c.up == nil {
+		return
+	}
+	if x.sent > 0 && len(x.cmd.GetReclaim().GetHolder()) > 0 {
+		x.err = ErrUnknown
+		c.finish(x)
+		return
+	}
+	x.sent, x.retry = x.sent+1, false
+	if x.query != nil {
+		c.up.Query(x.query, x)
+		return
+	}
+	if x.sent == 1 {
+		x.first, x.since = c.cfg.Clock(), c.applied
+	}
+	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.up.Link)}
+	if x.cmd.GetPlainRelease() != nil {
+		p.Since, p.Again = proto.Uint64(x.since), x.sent > 1
+	}
+	c.up.Propose(p, x)
+}
+
+// proposed handles the answer to a proposal.
+func (c *Client) proposed(x *call, f *linkpb.Proposed) {
+	switch f.Outcome {
+	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
+		if x.sent > 1 || x.cmd.GetPlainCancel() != nil {
+			x.retry = true // an earlier attempt may have been applied, and a cancel has no caller to repeat it
+			return
+		}
+		x.err = ErrQueueFull
+	case linkpb.Proposed_OUTCOME_APPLIED:
+		if x.cmd.GetPlainRelease() != nil && f.Result.GetCode() == command.Code_CODE_SUPERSEDED {
+			// The hold is newer than the last log index that this agent knew, so the leader
+			// rejected the release. If this was the first send and the caller still waits, the
+			// release is meant for the current hold: resend it with the newer index.
+			if _, waits := c.calls[x]; x.sent == 1 && waits {
+				x.sent = 0
+				c.send(x)
+				return
+			}
+			x.err = ErrUnknown
+			break
+		}
+		x.result, x.whole = f.Result, f
+	default:
+		return // the call is sent again over the next link
+	}
+	c.finish(x)
+}
+
+// queried handles the answer to a query.
+func (c *Client) queried(x *call, f *linkpb.QueryAnswer) {
+	if !f.Ok {
+		x.retry = true // the leader could not confirm that it still leads
+		return
+	}
+	x.answer = f
+	c.finish(x)
+}
+
+func (c *Client) finish(x *call) {
+	if _, open := c.calls[x]; open {
+		delete(c.calls, x)
+		close(x.done)
+	}
+}

@@ -1,0 +1,109 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// crowd is a gossip pool of many agents. As far as gossip knows, each of them may be
+// a voter.
+type crowd []membership.Member
+
+func (c crowd) Members() []membership.Member  { return c }
+func (c crowd) Address(string) (string, bool) { return "", false }
+
+// noRaft is the Raft server of an agent that runs none.
+type noRaft struct{}
+
+func (noRaft) Term() *linkpb.TermAnswer    { return &linkpb.TermAnswer{} }
+func (noRaft) Servers() []consensus.Server { return nil }
+func (noRaft) LeaderLost(string, string)   {}
+
+// Even among very many agents, and whatever their names are, a voter is asked soon.
+// Once it has said that it is a Raft member, it is asked every time.
+func TestVotersAreFoundInACrowd(t *testing.T) {
+	var all crowd
+	for i := range 4 * askedMax {
+		all = append(all, membership.Member{
+			Name: fmt.Sprintf("%04d", i), ServerID: fmt.Sprint(i), Address: fmt.Sprintf("h%d:1", i), ClusterID: "c",
+		})
+	}
+	last := all[len(all)-1]
+	r := New(Config{Gossip: all, Raft: noRaft{}})
+	rounds := 0
+	for ; !slices.Contains(r.Voters(), last.Address); rounds++ {
+		if rounds == 1000 {
+			t.Fatal("never asked")
+		}
+	}
+	r.noteMember(last.ServerID)
+	for range 100 {
+		if asked := r.Voters(); len(asked) != askedMax || asked[0] != last.Address {
+			t.Fatalf("asks %d, %s first", len(asked), asked[0])
+		}
+	}
+}
+
+// Agents that are still joining do not ask each other who leads.
+func TestJoiningAgentsAreNotAsked(t *testing.T) {
+	pool := crowd{{ServerID: "v", Address: "v", ClusterID: "c"}, {ServerID: "new", Address: "new"}}
+	if asked := New(Config{Gossip: pool, Raft: noRaft{}}).addresses(0); !slices.Equal(asked, []string{"v"}) {
+		t.Errorf("asks %v", asked)
+	}
+}
+
+// answering is a network in which an agent answers at each address that is a key.
+type answering struct {
+	link.Network
+	answers map[string]*linkpb.TermAnswer
+}
+
+func (n answering) Ask(_ context.Context, at string, _ *linkpb.Question) (*linkpb.Answer, error) {
+	a := n.answers[at]
+	if a == nil {
+		return nil, errors.New("nobody answers")
+	}
+	return &linkpb.Answer{ClusterId: "c", ServerId: at, Answer: &linkpb.Answer_Term{Term: a}}, nil
+}
+
+// Standbys know who leads, but they are no part of a majority.
+func TestStandbysMakeNoMajority(t *testing.T) {
+	pool := crowd{{ServerID: "v", Address: "v"}, {ServerID: "s1", Address: "s1"}, {ServerID: "s2", Address: "s2"}}
+	standby := &linkpb.TermAnswer{Member: true, Standby: true, Term: 2, Voters: 3, LeaderAddress: "v"}
+	r := New(Config{Gossip: pool, Raft: noRaft{}, ClusterID: func() string { return "c" }, Network: answering{answers: map[string]*linkpb.TermAnswer{
+		"v": {Member: true, Leading: true, Term: 2, Voters: 3}, "s1": standby, "s2": standby,
+	}}})
+	if p := r.findLeader(t.Context(), r.Voters(), 3, 0); p.leader.address != "v" || p.answered != 1 || p.voters != 3 {
+		t.Errorf("found %+v", p)
+	}
+}
+
+// Agents that run no Raft server are not asked who leads. But gossip may be out of date, so one of them is
+// asked while no majority answers, and from then on if it turns out to be a member.
+func TestOnlyRaftMembersAreAsked(t *testing.T) {
+	pool := crowd{{ServerID: "gone", Address: "gone", ClusterID: "c"}, {ServerID: "v", Address: "v", NoRaft: true}, {ServerID: "x", Address: "x", NoRaft: true}}
+	s := search{Router: New(Config{Gossip: pool, Raft: noRaft{}, ClusterID: func() string { return "c" }, Network: answering{answers: map[string]*linkpb.TermAnswer{
+		"v": {Member: true, Leading: true, Term: 2, Voters: 1}, "x": {},
+	}}})}
+	if p := s.ask(t.Context()); p.asked != 1 {
+		t.Errorf("asks %d agents", p.asked)
+	}
+	s.silent = roundsWithoutQuorum
+	for polls := 0; s.ask(t.Context()).leader.address != "v"; polls++ {
+		if polls == 1000 {
+			t.Fatal("the leader is never asked")
+		}
+	}
+	s.silent = 0
+	if p := s.ask(t.Context()); p.asked != 2 || p.leader.address != "v" {
+		t.Errorf("found %+v", p)
+	}
+}

@@ -1,0 +1,158 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+const (
+	// dialTimeout limits one attempt to connect to the leader. It doubles after each timeout, up to
+	// dialTimeoutMax. Otherwise a busy leader would spend its time on handshakes that agents abandon.
+	dialTimeout    = time.Second
+	dialTimeoutMax = 4 * time.Second
+	// relinksMax caps the backoff of reconnects to a leader that answers no heartbeats. The
+	// link may be hung, so the first reconnect comes after two thirds of a TTL. The leader
+	// may also just be slow, and a reconnect discards answers in flight, so each further one waits
+	// a third of a TTL longer.
+	relinksMax = 10
+)
+
+// serveLink connects to the leader and serves the link until it ends. It returns an error only if
+// connecting failed.
+func (s *search) serveLink(ctx context.Context, to target) error {
+	conn, welcome, err := s.dial(ctx, to)
+	if err != nil {
+		if hint := welcome.GetLeaderAddress(); errors.Is(err, link.ErrRefused) && hint != to.address {
+			s.next = target{address: hint}
+		}
+		s.cfg.Log.Debug("cannot connect to leader", "to", to.address, "error", err)
+		return err
+	}
+	s.noteUnreached("")
+	s.cfg.Log.Info("connected to leader", "leader", welcome.ServerId, "term", welcome.Term)
+	if welcome.Term != s.term {
+		s.term, s.relinks = welcome.Term, 0
+	}
+	up := link.NewOutbox[*link.Up](conn)
+	var both sync.WaitGroup
+	both.Go(up.Run)
+	live, end := context.WithCancel(ctx)
+	defer end()
+	out, later := newSender(up), target{}
+	both.Go(func() { s.watchBeats(live, up, out) })
+	both.Go(func() {
+		if later = s.awaitSuccessor(live, out); later.address != "" {
+			up.Close()
+		}
+	})
+	leader, forgotten := Leader{ServerID: welcome.ServerId, Address: to.address, Term: welcome.Term}, false
+	both.Go(func() {
+		if forgotten = s.awaitForgotten(live, conn, out, leader); forgotten {
+			s.cfg.Log.Info("the link is silent, but the leader answers on another connection; reconnecting", "term", leader.Term)
+			up.Close()
+		}
+	})
+	s.setLeader(leader)
+	defer s.setLeader(Leader{})
+	hops := 1
+	if welcome.ServerId == s.cfg.ServerID {
+		hops = 0
+	}
+	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops})
+	for {
+		frames, err := conn.Recv()
+		if err != nil {
+			break
+		}
+		beat := out.received(frames)
+		s.cfg.Parts.Receive(frames)
+		if beat {
+			signal(out.beats)
+		}
+	}
+	s.cfg.Parts.LinkDown()
+	if ctx.Err() == nil {
+		s.cfg.Raft.LeaderLost(welcome.ServerId, to.address)
+	}
+	end()
+	up.Close()
+	both.Wait()
+	if forgotten && later.address == "" {
+		later = target{leader.Address, leader.Term}
+	}
+	if later.term > s.next.term {
+		s.next = later
+	}
+	return nil
+}
+
+// dial asks the agent at an address for a link.
+func (s *search) dial(ctx context.Context, to target) (link.UpConn, *linkpb.Welcome, error) {
+	s.links++
+	hello := &linkpb.Hello{
+		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: s.cfg.ClusterID(),
+		Agent: s.cfg.Name, Incarnation: s.cfg.Incarnation, Link: s.links, Server: s.cfg.Server(),
+	}
+	timeout := max(s.dialTimeout, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, welcome, err := s.cfg.Network.Dial(ctx, to.address, hello)
+	s.dialTimeout = 0
+	if err != nil && ctx.Err() != nil {
+		s.dialTimeout = min(2*timeout, dialTimeoutMax)
+	}
+	return conn, welcome, err
+}
+
+// watchBeats closes the link when ctx ends, or when heartbeats stay unanswered and a poll finds a
+// leader to reconnect to. Without such a leader the link stays open, because a partitioned leader
+// may return before another is elected.
+func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out *sender) {
+	defer up.Close()
+	sessions := s.cfg.Sessions
+	for tries := 0; ctx.Err() == nil; {
+		if !sessions.LeaderSilent() {
+			if sessions.LeaderAnswered() {
+				s.relinks, s.silent = 0, 0
+				s.noteUnreached("")
+			}
+			tries = 0
+			// A new session with a shorter TTL shortens this timeout. It also triggers a heartbeat,
+			// which wakes this loop to recompute the timeout.
+			var due <-chan time.Time
+			if out.awaitsBeat() {
+				due = time.After(sessions.UntilLeaderSilent())
+			}
+			select {
+			case <-out.beats:
+			case <-due:
+			case <-s.probes:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		p := s.ask(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if sessions.LeaderSilent() {
+			s.reportNoLeader(p)
+		}
+		if p.leader.term > s.term || p.leader.term == s.term && sessions.SilentThirds() >= 2+s.relinks {
+			if p.leader.term == s.term {
+				s.relinks = min(s.relinks+1, relinksMax)
+			}
+			s.cfg.Log.Info("the leader does not answer heartbeats; reconnecting", "term", s.term, "next", p.leader.term)
+			s.next = p.leader
+			return
+		}
+		tries++
+		s.pause(ctx, s.retryDelay(tries))
+	}
+}

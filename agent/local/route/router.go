@@ -1,0 +1,192 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/local/uplink"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// The backoff doubles from backoffMin to backoffMax, with a jitter of 50%. For each agent in
+// gossip, backoffMax grows by backoffPerAgent and backoffMin by a tenth of that, so the load on the
+// voters does not grow with the cluster.
+const (
+	backoffMin      = 10 * time.Millisecond
+	backoffMax      = 100 * time.Millisecond
+	backoffPerAgent = time.Millisecond
+)
+
+// The polls themselves may be what overloads the voters. So if this host has no sessions or locks,
+// the backoff keeps growing after slowAfter failures: slowSteps times, by slowdownMax at most in all.
+// A host with leases keeps its pace, because they depend on finding the leader quickly.
+const (
+	slowAfter   = 5
+	slowSteps   = 16
+	slowdownMax = 2 * time.Second
+)
+
+// ErrEnded means that the Router does not run any more.
+var ErrEnded = errors.New("the router has stopped")
+
+// Config is what New needs. All fields are required.
+type Config struct {
+	membership.Self
+	// ClusterID returns the id of this agent's cluster, or "" while it has none.
+	ClusterID func() string
+	// Server returns what the leader has to know to make this agent a member of Raft. It is
+	// called for each new link.
+	Server func() *linkpb.HelloServer
+
+	Network link.Network
+	Gossip  Gossip
+	Raft    Raft
+	// Parts are the parts of the agent that use the link.
+	Parts    uplink.Parts
+	Sessions Sessions
+	// InUse reports whether this host has a session, or a plain hold or wait.
+	InUse func() bool
+	Log   *slog.Logger
+}
+
+// Gossip lists the other agents. Its answers may be stale, so they are only hints.
+type Gossip interface {
+	membership.Locator
+	Members() []membership.Member
+}
+
+// Raft is this agent's own Raft server, which may not be running.
+type Raft interface {
+	// Term returns what this agent answers when others ask who leads.
+	Term() *linkpb.TermAnswer
+	// Servers returns the Raft configuration. It is empty if the server does not run.
+	Servers() []consensus.Server
+	// LeaderLost tells the server that the link to a leader has broken.
+	LeaderLost(serverID, address string)
+}
+
+// Sessions are the sessions of this host, which send heartbeats over the link. *session.Host implements
+// it and describes the methods.
+type Sessions interface {
+	LeaderSilent() bool
+	LeaderAnswered() bool
+	UntilLeaderSilent() time.Duration
+	SilentThirds() int
+	SetReach(api.Reason)
+}
+
+// Router keeps one link to the leader. See the package comment.
+type Router struct {
+	cfg    Config
+	probes chan struct{} // see Probe
+	ended  chan struct{} // closed when Run has returned
+
+	mu     sync.Mutex // guards the rest
+	leader Leader     // zero: there is no link
+	// members has the ids of up to askedMax servers that have answered as Raft members. Polls ask
+	// them first. The set may be stale.
+	members map[string]bool
+}
+
+// New makes a Router. It starts nothing.
+func New(cfg Config) *Router {
+	return &Router{cfg: cfg, probes: make(chan struct{}), ended: make(chan struct{})}
+}
+
+// Leader identifies the leader at the other end of the link. Term is its term when the link was made.
+type Leader struct {
+	ServerID, Address string
+	Term              uint64
+}
+
+// Leader returns the leader that this agent is connected to, or the zero value. It is only a
+// hint: the leader may have been deposed since.
+func (r *Router) Leader() Leader {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.leader
+}
+
+func (r *Router) setLeader(l Leader) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.leader = l
+}
+
+// Probe is a liveness check: it blocks until the router is idle, in a backoff or watching its link.
+// Polls and dials have timeouts, so a Probe that does not return means that the router hangs. After
+// Run has ended, Probe returns ErrEnded.
+func (r *Router) Probe() error {
+	select {
+	case r.probes <- struct{}{}:
+		return nil
+	case <-r.ended:
+		return ErrEnded
+	}
+}
+
+// Run keeps a link to the leader until ctx ends. It may be called once.
+func (r *Router) Run(ctx context.Context) error {
+	defer close(r.ended)
+	s := search{Router: r}
+	for tries := 0; ctx.Err() == nil; tries++ {
+		to := s.next
+		s.next = target{}
+		var p *poll
+		if r.cfg.ClusterID() == "" {
+			tries = min(tries, slowAfter) // waiting for a cluster is no failure
+		} else if to.address == "" {
+			p = s.ask(ctx)
+			to = p.leader
+		}
+		var err error
+		if to.address != "" {
+			err = s.serveLink(ctx, to)
+		}
+		if to.address != "" && err == nil {
+			tries = 0
+		} else if p != nil {
+			p.noLink = isUnreachable(err)
+			s.reportNoLeader(p)
+		}
+		if s.next.address != "" && tries == 0 {
+			continue // the next leader is known already: no need to wait
+		}
+		if !r.pause(ctx, r.retryDelay(tries)) {
+			break
+		}
+	}
+	return nil
+}
+
+// retryDelay returns the jittered backoff after this many failed attempts (see backoffMin).
+func (r *Router) retryDelay(tries int) time.Duration {
+	share := time.Duration(len(r.cfg.Gossip.Members())) * backoffPerAgent
+	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share)
+	if tries > slowAfter && !r.cfg.InUse() {
+		d += min(share*time.Duration(min(tries-slowAfter, slowSteps)), slowdownMax)
+	}
+	return d/2 + rand.N(d)
+}
+
+// pause waits for d, and answers Probe meanwhile. It returns false if ctx ended first.
+func (r *Router) pause(ctx context.Context, d time.Duration) bool {
+	t := time.After(d)
+	for {
+		select {
+		case <-r.probes:
+		case <-t:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
+}

@@ -1,0 +1,232 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/session"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+const (
+	// heldMax is how many held locks an answer to Drain names.
+	heldMax = 100
+	// revokedAtOnce is how many locks one call of Drain takes away.
+	revokedAtOnce = 256
+)
+
+// Drain prepares this agent to be stopped, and reports the progress. Its leadership and its voter
+// role move to other agents. It refuses new sessions and acquires, unless it has to wait for
+// another host's drain.
+func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainResponse, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	sessions, out := d.s.a.Sessions(), &api.DrainResponse{}
+	if q.Cancel {
+		if sessions.Leaving() {
+			d.s.log.Info("drain cancelled", "draining", false)
+		}
+		sessions.CancelDrain()
+		return out, nil
+	}
+	begun := sessions.Leave()
+	if begun {
+		d.s.log.Info("drain started", "draining", true)
+		d.awaitLeaderKnows(ctx)
+	}
+	free, turn := d.describeRole(ctx, out)
+	if begun || turn != turnUnknown { // with no leader to ask, keep the previous order of drains
+		sessions.SetTurn(turn != turnOfAnother)
+	}
+	_, refuses := sessions.Draining()
+	out.WaitsForTurn = !refuses
+	held := d.heldHere(ctx)
+	if q.Revoke && refuses {
+		d.revoke(ctx, held)
+	}
+	_, _, waits := sessions.Count()
+	plainWaits, _ := d.s.a.Plain().Count()
+	out.Holds, out.Waits = uint64(len(held)), uint64(waits+plainWaits)
+	for _, h := range held[:min(len(held), heldMax)] {
+		out.Held = append(out.Held, h.LocalHold)
+	}
+	if out.Ready = free && len(held) == 0; out.Ready {
+		sessions.MayStop()
+	}
+	return out, nil
+}
+
+// admitAcquire refuses new acquires while this agent is being drained. An acquire by the current
+// owner is a renewal, and stays allowed.
+func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest) error {
+	if _, drained := s.a.Sessions().Draining(); !drained || command.ValidName(q.Lock) != "" {
+		return nil
+	}
+	r, err := s.getBy(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: q.Lock}}})
+	switch {
+	case err != nil:
+		return err
+	case plainHold(r.Lock, q.Owner) == nil:
+		return s.refusal(session.ErrDrained, changes)
+	}
+	return nil
+}
+
+// localHold is a hold of a session or an owner that uses this agent.
+type localHold struct {
+	*api.LocalHold
+	// sharer is the holder's session, if others can share the lock. The token cannot identify one
+	// holder of a shared lock.
+	sharer fsm.ID
+}
+
+// heldHere returns the locks that are held through this agent, by name.
+func (d *Admin) heldHere(ctx context.Context) []*localHold {
+	var out []*localHold
+	for _, h := range d.s.a.Sessions().Holds() {
+		out = append(out, &localHold{&api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Identity, Pid: h.PID, Revoked: h.Revoked}, h.Sharer})
+	}
+	for _, h := range d.s.a.Plain().Holds() {
+		// Skip holds that were released through another agent.
+		r, err := d.s.a.ReadStale(ctx, &linkpb.Query{Stale: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: h.Lock}}})
+		if err == nil && (len(r.Locks) == 0 || plainHold(apiLock(r.Locks[0]), h.Owner).GetToken() != h.Token) {
+			continue
+		}
+		var sharer fsm.ID
+		if err == nil && r.Locks[0].GetHolder().GetMode() == command.Mode_MODE_SHARED {
+			sharer = fsm.PlainID(h.Owner, h.Lock)
+		}
+		// With several holders, Revoked describes only the first. Revoking a hold twice is
+		// harmless.
+		revoked := err == nil && r.Locks[0].Revoked && len(r.Locks[0].HeldBy) == 0
+		out = append(out, &localHold{&api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Owner, Revoked: revoked}, sharer})
+	}
+	slices.SortStableFunc(out, func(a, b *localHold) int { return strings.Compare(a.Lock, b.Lock) })
+	return out
+}
+
+// revoke force-releases up to revokedAtOnce holds; the next Drain call continues. Holders of a
+// shared lock on other agents are not affected.
+func (d *Admin) revoke(ctx context.Context, held []*localHold) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	begun := 0
+	for _, h := range held {
+		if h.Revoked || h.Token == 0 || begun == revokedAtOnce {
+			continue
+		}
+		begun++
+		all.Go(func() {
+			c := &command.Reclaim{Lock: h.Lock, Token: h.Token, How: command.Reclaim_HOW_REVOKE, By: "administrator"}
+			if h.sharer != (fsm.ID{}) {
+				c.Holder = h.sharer[:]
+			}
+			r, err := d.s.a.Plain().Propose(ctx, reclaimCommand(c))
+			if err != nil {
+				d.s.log.Warn("could not revoke a lock for the drain", "lock", h.Lock, "token", h.Token, "error", err)
+				return
+			}
+			h.Revoked = r.Code == command.Code_CODE_OK
+		})
+	}
+}
+
+// drainTurn says whether this agent's drain may proceed, or must wait for another host's drain.
+type drainTurn int
+
+const (
+	turnUnknown drainTurn = iota
+	turnOfThis
+	turnOfAnother
+)
+
+// awaitLeaderKnows waits until the leader has registered this voter's drain. Only then can
+// concurrent drains of several hosts be ordered.
+func (d *Admin) awaitLeaderKnows(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	d.follow(ctx, func(m *linkpb.MembersAnswer) bool {
+		return !slices.ContainsFunc(m.GetServers(), func(s *linkpb.RaftServer) bool {
+			return s.ServerId == d.s.a.ServerID() && s.Voter && !s.Leaving
+		})
+	})
+}
+
+// describeRole fills in whether this agent still votes or leads, and the effect of stopping it. It
+// returns whether stopping is safe, and whether another host's drain goes first.
+func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free bool, turn drainTurn) {
+	if d.s.a.ClusterID() == "" {
+		return true, turnOfThis
+	}
+	leaderID, leader, _, linked := d.s.a.LeaderLink()
+	if !linked {
+		out.Outlook = []string{"no leader is reachable, so it is not known whether this agent can be stopped safely"}
+		return false, turnUnknown
+	}
+	m := d.s.a.Members(ctx, leader)
+	out.Leads = leaderID == d.s.a.ServerID()
+	voting := slices.DeleteFunc(slices.Clone(m.GetServers()), func(s *linkpb.RaftServer) bool { return !s.Voter })
+	var self *linkpb.RaftServer
+	if i := slices.IndexFunc(voting, func(s *linkpb.RaftServer) bool { return s.ServerId == d.s.a.ServerID() }); i >= 0 {
+		self = voting[i]
+	}
+	voters, others := len(voting), 0 // others: voters that go on without this agent
+	var earlier []string
+	for _, s := range voting {
+		switch {
+		case s == self || s.Silent:
+		case s.Leaving && s.LeavingSinceNanos < self.GetLeavingSinceNanos():
+			// Count a voter with an earlier drain as gone: it may already have been cleared to
+			// stop.
+			earlier = append(earlier, s.Name+" is being drained too, and started first: wait until it is back")
+		default:
+			others++
+		}
+	}
+	out.Votes = self != nil
+	majority := voters/2 + 1
+	if turn = turnOfThis; others < majority && others < voters-1 {
+		turn = turnOfAnother
+	}
+	switch {
+	case self == nil:
+		return true, turnOfThis
+	case m.Version == 0:
+		out.Outlook = []string{"the leader does not answer, or runs an older release, which cannot replace a voter"}
+		return false, turnUnknown
+	case !self.Leaving:
+		out.Outlook = m.Outlook
+		return false, turnUnknown // the leader does not know of the drain yet
+	case !self.Stays:
+		out.Outlook = m.Outlook
+		return false, turn // the leader is still replacing this voter
+	case voters == 1 && len(m.Servers)+len(m.Others) == 1:
+		out.Outlook = []string{"this is the only agent: while it is stopped, there are no locks"}
+		return true, turn
+	case others < majority:
+		out.Outlook = slices.Concat([]string{
+			fmt.Sprintf("without this agent, %d of %d voters are left, which is not a majority: no lock could be granted or renewed", others, voters),
+		}, earlier, m.Outlook)
+		return false, turn
+	default:
+		out.Outlook = []string{fmt.Sprintf("no other agent can take over its vote; while it is stopped, %d of %d voters are left, and %d more may fail",
+			others, voters, others-majority)}
+		since, _ := d.s.a.Sessions().Draining()
+		return !out.Leads || since > handOverTimeout, turn
+	}
+}
+
+// noticeTimeout is how long a new drain waits until the leader knows of it. The leader reviews the
+// members once a second.
+const noticeTimeout = 2 * time.Second
+
+// handOverTimeout is how long a drain waits for the leadership transfer. After that the agent may
+// be stopped anyway, and tries the transfer again at shutdown.
+const handOverTimeout = 10 * time.Second

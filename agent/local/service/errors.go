@@ -1,0 +1,179 @@
+package service
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/local/plain"
+	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/agent/local/translate"
+	"github.com/raftlock/raftlock/agent/local/watch"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/api/reasons"
+)
+
+// errorDomain is the domain of the ErrorInfo that every refusal carries. Its reason
+// is the name of an api.Reason without the prefix "REASON_". Its metadata has:
+//   - "applied": "no" or "unknown"
+//   - if somebody else holds the lock: "holder_owner", "holder_token" and
+//     "holder_agent", and if that holder is a session, "holder_session" in hex
+//
+// If a user makes too many requests, the refusal also carries a RetryInfo, which says
+// when to try again.
+const errorDomain = "raftlock"
+
+// meaning maps an internal error to a gRPC code, an API reason and advice.
+type meaning struct {
+	err    error
+	code   codes.Code
+	reason api.Reason
+	next   string // what to do
+}
+
+// meanings maps internal errors to API errors (design section 11). An error may wrap several of
+// these, and the first matching row wins, so list root causes first.
+var meanings = []meaning{
+	{plain.ErrNoQuorum, codes.Unavailable, api.Reason_REASON_NO_QUORUM, "a majority of the voters must be reachable: see raftlock status"},
+	{plain.ErrNoLeader, codes.Unavailable, api.Reason_REASON_NO_LEADER, "an election takes up to 3 s: try again"},
+	{plain.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},
+	{session.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},
+	{watch.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},
+	{session.ErrDrained, codes.ResourceExhausted, session.DrainReason, session.DrainAdvice},
+	{plain.ErrTooMany, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},
+	{plain.ErrQueueFull, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},
+	{plain.ErrInvalid, codes.InvalidArgument, api.Reason_REASON_INVALID, "use valid UTF-8"},
+	{session.ErrFirst, codes.InvalidArgument, api.Reason_REASON_INVALID, "see api/raftlock/v1/raftlock.proto"},
+	{membership.ErrNotPromised, codes.FailedPrecondition, api.Reason_REASON_NOT_FOUND, "raftlock status shows which cluster bootstrap this agent is waiting for"},
+	{membership.ErrBelongs, codes.FailedPrecondition, api.Reason_REASON_EXISTS, "there is no unfinished bootstrap to abandon"},
+	{membership.ErrFounderLives, codes.FailedPrecondition, api.Reason_REASON_HELD, "wait until that agent has bootstrapped the cluster, or stop it permanently first"},
+	{errNoPeer, codes.Internal, api.Reason_REASON_DENIED, "connect to the agent's Unix socket"},
+	{plain.ErrNotSent, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again"},
+	{plain.ErrUnknown, codes.DeadlineExceeded, api.Reason_REASON_NO_LEADER, "allow more time"},
+	{context.DeadlineExceeded, codes.DeadlineExceeded, api.Reason_REASON_CANCELLED, "allow more time"},
+	{context.Canceled, codes.Canceled, api.Reason_REASON_CANCELLED, ""},
+}
+
+// effect says whether a request changes anything when it is applied.
+type effect bool
+
+const (
+	reads   effect = false
+	changes effect = true
+)
+
+// refusal makes the gRPC error for err. In one line it says what is wrong, whether
+// the request may have been applied, and what to do next. An error that is not in the
+// table becomes Internal with a general message, and its details go to the log.
+func (s *API) refusal(err error, e effect) error {
+	for _, m := range meanings {
+		if errors.Is(err, m.err) {
+			unknown := bool(e) && errors.Is(err, plain.ErrUnknown)
+			return refusal(m.code, m.reason, unknown, s.text(m, e, unknown))
+		}
+	}
+	s.log.Error("request failed", "error", err)
+	return refusal(codes.Internal, api.Reason_REASON_UNSPECIFIED, true, "internal error; see the agent's log")
+}
+
+func (s *API) text(m meaning, e effect, unknown bool) string {
+	text, _, _ := strings.Cut(m.err.Error(), "; applied: ")
+	switch {
+	case e == reads:
+	case unknown:
+		text += "; applied: unknown"
+	default:
+		text += "; applied: no"
+	}
+	if m.reason == api.Reason_REASON_NO_LEADER && s.a.ClusterID() == "" {
+		m.next = "this agent has not joined a cluster yet: see raftlock status"
+	}
+	if m.next != "" {
+		text += "; " + m.next
+	}
+	return text
+}
+
+// refused returns the gRPC error for a request that was rejected without being applied.
+func refused(why api.Reason, detail string) error {
+	return refusal(reasons.Table[why].Code, why, false, detail)
+}
+
+// refusedFor is like refused, but adds the reason's standard advice and, if not nil, the
+// conflicting holder.
+func refusedFor(why api.Reason, detail string, holder *api.Holder) error {
+	return refusedWith(reasons.Table[why].Advice, why, detail, holder)
+}
+
+// refusedWith is like refusedFor, but with custom advice (next).
+func refusedWith(next string, why api.Reason, detail string, holder *api.Holder) error {
+	info := infoFor(why, false)
+	if holder != nil {
+		info.Metadata["holder_owner"] = holder.Owner
+		info.Metadata["holder_token"] = strconv.FormatUint(holder.Token, 10)
+		info.Metadata["holder_agent"] = holder.Agent
+		if len(holder.Session) > 0 {
+			info.Metadata["holder_session"] = hex.EncodeToString(holder.Session)
+		}
+		detail = fmt.Sprintf("%s: %q, with token %d", detail, holder.Owner, holder.Token)
+	}
+	if next != "" {
+		detail += "; " + next
+	}
+	return withDetails(reasons.Table[why].Code, detail, info)
+}
+
+// limited returns the RATE_LIMITED error, with later as the retry delay.
+func (s *API) limited(what string, later time.Duration) error {
+	limits := ""
+	if s.cfg.Limiter != nil {
+		limits = s.cfg.Limiter.Limits()
+	}
+	return withDetails(codes.ResourceExhausted, translate.TooMany(what, limits, later), infoFor(api.Reason_REASON_RATE_LIMITED, false),
+		&errdetails.RetryInfo{RetryDelay: durationpb.New(later)})
+}
+
+func refusal(code codes.Code, why api.Reason, unknown bool, text string) error {
+	return withDetails(code, text, infoFor(why, unknown))
+}
+
+// isFor reports whether err refuses a request for this reason.
+func isFor(err error, why api.Reason) bool {
+	for _, d := range status.Convert(err).Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok && info.Reason == reasons.Name(why) {
+			return true
+		}
+	}
+	return false
+}
+
+func infoFor(why api.Reason, unknown bool) *errdetails.ErrorInfo {
+	applied := "no"
+	if unknown {
+		applied = "unknown"
+	}
+	return &errdetails.ErrorInfo{
+		Reason:   reasons.Name(why),
+		Domain:   errorDomain,
+		Metadata: map[string]string{"applied": applied},
+	}
+}
+
+func withDetails(code codes.Code, text string, details ...protoadapt.MessageV1) error {
+	st, err := status.New(code, text).WithDetails(details...)
+	if err != nil {
+		return status.Error(code, text) // a detail that cannot be encoded is left out
+	}
+	return st.Err()
+}

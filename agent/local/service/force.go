@@ -1,0 +1,59 @@
+package service
+
+import (
+	"context"
+
+	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/agent/local/policy"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// ForceRelease takes a lock away from its holder, if the policy grants the caller force-release.
+func (s *API) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*api.ForceReleaseResponse, error) {
+	identity, err := s.identity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leave, err := s.enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	if s.cfg.Policy == nil {
+		return nil, refused(api.Reason_REASON_DENIED, "there is no policy (--policy-file) that allows users to force-release locks; ask the administrator of this host")
+	}
+	if why := s.mayNot(ctx, policy.ForceRelease, q.Lock); why != "" {
+		return nil, refused(api.Reason_REASON_DENIED, why)
+	}
+	return s.forceRelease(ctx, q, s.a.Sessions().IdentityInLog(identity))
+}
+
+// forceRelease revokes the holds of a lock, or with q.Now takes the lock away at once.
+func (s *API) forceRelease(ctx context.Context, q *api.ForceReleaseRequest, by string) (*api.ForceReleaseResponse, error) {
+	if q.One && len(q.Holder) == 0 {
+		read, err := s.get(ctx, &api.GetRequest{Lock: q.Lock})
+		if err != nil {
+			return nil, err
+		}
+		isOnePermit := q.Token != 0 && read.Lock.Mode == api.Mode_MODE_PERMIT
+		if read.Lock.Holders > 1 && !isOnePermit {
+			return &api.ForceReleaseResponse{Holders: read.Lock.Holders}, nil
+		}
+	}
+	r := &command.Reclaim{Lock: q.Lock, Token: q.Token, Holder: q.Holder, How: command.Reclaim_HOW_REVOKE, By: by, Reason: q.Why}
+	if q.Now {
+		r.How = command.Reclaim_HOW_NOW
+	}
+	holder, err := s.reclaim(ctx, r)
+	switch {
+	case err != nil:
+		return nil, err
+	case holder == nil:
+		return &api.ForceReleaseResponse{}, nil
+	}
+	s.log.Warn("lock force-released", "lock", q.Lock, "token", holder.Token, "now", q.Now, "by", by)
+	s.record(ctx, audit.Event{What: audit.Forced, Lock: q.Lock, Token: holder.Token, Owner: holder.Owner})
+	unused := holder.Process == api.Process_PROCESS_GONE
+	return &api.ForceReleaseResponse{Held: true, Token: holder.Token, Unused: unused, Plain: !unused && len(holder.Session) == 0}, nil
+}

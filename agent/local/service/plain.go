@@ -1,0 +1,354 @@
+package service
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/plain"
+	"github.com/raftlock/raftlock/agent/local/policy"
+	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/agent/local/translate"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/lease"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/measure"
+)
+
+const (
+	// plainTTL is the TTL of an acquire that names none.
+	plainTTL = 30 * time.Second
+	// plainWaitMax caps the time that an acquire may wait for its lock.
+	plainWaitMax = time.Duration(command.TTLNanosMax)
+	// plainWaitTTLMin is the minimum TTL of a waiting acquire; shorter TTLs are raised to it. This
+	// bounds the log traffic: the agent renews a wait three times per TTL, without a rate limit.
+	plainWaitTTLMin = time.Second
+	// plainGrantTimeout is how long after the end of a wait the agent may still complete a grant.
+	plainGrantTimeout = time.Second
+	// plainCancelTimeout is how long the agent waits for the cancel of a timed-out wait to be
+	// applied. Only then does it know whether the request had any effect.
+	plainCancelTimeout = 5 * time.Second
+	requestIDBytes     = 16
+)
+
+// Acquire takes a lock for a caller without a session. If the owner holds the lock
+// already, Acquire renews it.
+func (s *API) Acquire(ctx context.Context, q *api.AcquireRequest) (*api.AcquireResponse, error) {
+	return s.acquire(ctx, q, nil)
+}
+
+// Take is Acquire for a shared lock, a permit, or a lock with a minimum time.
+func (s *API) Take(ctx context.Context, q *api.TakeRequest) (*api.AcquireResponse, error) {
+	if q.Acquire == nil {
+		return nil, refused(api.Reason_REASON_INVALID, "the required field \"acquire\" is missing")
+	}
+	return s.acquire(ctx, q.Acquire, session.TermsOf(q.Terms))
+}
+
+// acquire serves an acquire without a session, and decides its timeouts. wait limits the time in
+// the lock's queue. The contexts last longer, so that a late grant can still be completed.
+func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command.Terms) (*api.AcquireResponse, error) {
+	identity, err := s.identity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leave, err := s.enter(ctx)
+	if err != nil {
+		s.cfg.Metrics.Acquired(measure.Refused)
+		return nil, err
+	}
+	defer leave()
+	if err := s.admitAcquire(ctx, q); err != nil {
+		s.cfg.Metrics.Acquired(measure.Refused)
+		return nil, err
+	}
+	ask, err := s.plainAsk(q, identity)
+	if err != nil {
+		return nil, err
+	}
+	claim, renewed, err := s.claim(ctx, q, terms)
+	if renewed != nil || err != nil {
+		return renewed, err
+	}
+	wait := time.Duration(min(q.GetWaitNanos(), uint64(plainWaitMax)))
+	ctx, cancel := boundedBy(ctx, wait+readTimeout)
+	defer cancel()
+	waiting := ctx
+	if wait > 0 {
+		var stopWaiting context.CancelFunc
+		// Allow at least readTimeout, as for a request without a wait. Without a quorum, however,
+		// fail as soon as the wait is over.
+		waiting, stopWaiting = context.WithTimeout(ctx, max(wait+plainGrantTimeout, readTimeout))
+		defer stopWaiting()
+		defer time.AfterFunc(wait, func() {
+			if s.a.Reach() == api.Reason_REASON_NO_QUORUM {
+				stopWaiting()
+			}
+		}).Stop()
+		s.stopWhenDenied(waiting, q.Lock, stopWaiting)
+	}
+	l, err := s.take(waiting, ask, terms, wait)
+	if err != nil {
+		claim.End()
+		return nil, s.waitOver(ctx, q, err)
+	}
+	s.keep(ctx, claim, l)
+	return &api.AcquireResponse{Lock: l}, nil
+}
+
+// plainAsk builds the command for an acquire. It raises a wait's TTL to plainWaitTTLMin, but leaves
+// an invalid TTL unchanged, so that validation rejects it.
+//
+// A waiting acquire needs a request id, so a random one is generated if the caller gave none. A
+// non-waiting acquire never gets one: a cancel with that id could end a hold that the caller
+// already relies on.
+func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAcquire, error) {
+	a := &command.PlainAcquire{
+		Lock: q.Lock, Owner: q.Owner, TtlNanos: uint64(plainTTL), Priority: q.Priority, Identity: s.a.Sessions().IdentityInLog(identity),
+	}
+	if q.TtlNanos != nil {
+		a.TtlNanos = *q.TtlNanos
+	}
+	for k, v := range q.Metadata {
+		a.Metadata = append(a.Metadata, &command.Pair{Key: k, Value: v})
+	}
+	slices.SortFunc(a.Metadata, func(x, y *command.Pair) int { return cmp.Compare(x.Key, y.Key) })
+	if q.GetWaitNanos() == 0 {
+		return a, nil
+	}
+	if a.TtlNanos >= command.TTLNanosMin {
+		a.TtlNanos = max(a.TtlNanos, uint64(plainWaitTTLMin))
+	}
+	a.RequestId = q.RequestId
+	if a.RequestId == "" {
+		var b [requestIDBytes]byte
+		s.drawing.Lock()
+		_, err := io.ReadFull(s.cfg.Rand, b[:])
+		s.drawing.Unlock()
+		if err != nil {
+			return nil, s.refusal(fmt.Errorf("generate a random request id: %w", err), reads)
+		}
+		a.RequestId = hex.EncodeToString(b[:])
+	}
+	return a, nil
+}
+
+// take acquires the lock and returns the hold or a gRPC error. It passes a *plain.WaitOver through
+// unchanged, for waitOver.
+func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.Terms, wait time.Duration) (*api.PlainLock, error) {
+	r, err := s.a.Plain().Acquire(ctx, a, terms, wait)
+	var over *plain.WaitOver
+	switch {
+	case errors.As(err, &over):
+		return nil, over
+	case err != nil:
+		return nil, s.refusal(err, changes)
+	}
+	if no := answered(a.Lock, r.Result); no != nil {
+		return nil, no
+	}
+	return s.plainLock(a.Lock, a.Owner, r), nil
+}
+
+// waitOver returns the error for a wait that timed out or that the caller abandoned. It reports
+// HELD only after the cancel was applied, so that no request is left in the queue.
+func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) error {
+	var over *plain.WaitOver
+	if !errors.As(err, &over) {
+		return err
+	}
+	unsent := errors.Is(err, plain.ErrNotSent) && !errors.Is(err, plain.ErrUnknown)
+	unanswered := !over.Waited && errors.Is(err, context.DeadlineExceeded) // a cancel would get no answer either
+	if errors.Is(ctx.Err(), context.Canceled) || unsent || unanswered {
+		return s.refusal(err, changes)
+	}
+	// Wait for the cancel even past the caller's deadline, in which case the response is discarded.
+	left, cancel := context.WithTimeout(context.WithoutCancel(ctx), plainCancelTimeout)
+	defer cancel()
+	if !over.Cancelled(left) {
+		// Check reachability again, to report why the cancel got no answer.
+		return s.refusal(errors.Join(plain.ErrUnknown, plain.Unreached(s.a.Reach()), err), changes)
+	}
+	if over.Granted() {
+		// Others may have seen the grant, so the answer must not say "applied: no".
+		return refusal(reasons.Table[api.Reason_REASON_HELD].Code, api.Reason_REASON_HELD, true,
+			"the wait timed out; the lock was granted too late and has been released; try again later, or wait longer")
+	}
+	if why := s.mayNot(ctx, policy.Take, q.Lock); why != "" {
+		return refused(api.Reason_REASON_DENIED, why) // the policy has changed since the wait began
+	}
+	var holder *api.Holder
+	if r, err := s.get(left, &api.GetRequest{Lock: q.Lock}); err == nil {
+		holder = r.Lock.Holder
+	}
+	return refusedWith("try again later, or wait longer", api.Reason_REASON_HELD, "the wait timed out, and somebody else holds the lock", holder)
+}
+
+// Renew extends a plain hold.
+func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewResponse, error) {
+	identity, err := s.identity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.admitRenewal(identity); err != nil {
+		return nil, err
+	}
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	token, err := s.tokenFor(ctx, q.Lock, q.Owner, q.Token)
+	if err != nil {
+		return nil, err
+	}
+	c := &command.PlainRenew{Lock: q.Lock, Owner: q.Owner, Token: token, TtlNanos: command.TTLNanosMin}
+	if q.TtlNanos != nil {
+		c.TtlNanos = *q.TtlNanos // a shorter TTL than the present one changes nothing
+	}
+	if token == 0 {
+		held, err := s.heldAs(ctx, q.Lock, q.Owner)
+		if err != nil {
+			return nil, err
+		}
+		c.Token = held.Token
+	}
+	for {
+		r, err := s.a.Plain().Propose(ctx, &command.Command{Kind: &command.Command_PlainRenew{PlainRenew: c}})
+		if err != nil {
+			return nil, s.refusal(err, changes)
+		}
+		if no := answered(q.Lock, r.Result); no != nil {
+			return nil, no
+		}
+		if l := s.plainLock(q.Lock, q.Owner, r); s.ahead(l) {
+			s.keep(ctx, nil, l)
+			return &api.RenewResponse{Lock: l}, nil
+		}
+	}
+}
+
+// Release releases a plain hold.
+func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseResponse, error) {
+	if _, err := s.identity(ctx); err != nil {
+		return nil, err
+	}
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	token, err := s.tokenFor(ctx, q.Lock, q.Owner, q.Token)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.PlainLock{Lock: q.Lock, Owner: q.Owner, Token: token}
+	if token == 0 {
+		held, err := s.heldAs(ctx, q.Lock, q.Owner)
+		if err != nil {
+			return nil, err
+		}
+		out.Token = held.Token
+	}
+	r, err := s.a.Plain().Propose(ctx, &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{
+		Lock: q.Lock, Owner: q.Owner, Token: out.Token,
+	}}})
+	if err != nil {
+		return nil, s.refusal(err, changes)
+	}
+	out.TtlNanos = max(out.TtlNanos, r.TtlNanos)
+	if !r.Released() {
+		return nil, answered(q.Lock, r.Result)
+	}
+	if s.cfg.Policy != nil {
+		s.cfg.Policy.Release(q.Lock, q.Owner, out.Token)
+	}
+	return &api.ReleaseResponse{Lock: out}, nil
+}
+
+// heldAs looks up owner's plain hold before a release or renewal, and returns a refusal if there is
+// none. The read is marked Upkeep, which has its own limit, so that a flood of other reads cannot
+// make a release or renewal fail.
+func (s *API) heldAs(ctx context.Context, lock, owner string) (*api.Holder, error) {
+	if complaint := command.Valid(&command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{
+		Lock: lock, Owner: owner, Token: 1,
+	}}}); complaint != "" {
+		return nil, refused(api.Reason_REASON_INVALID, complaint)
+	}
+	r, err := s.getBy(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock}}})
+	if err != nil {
+		return nil, err
+	}
+	held := plainHold(r.Lock, owner)
+	switch {
+	case !r.Lock.Held:
+		return nil, refusedFor(api.Reason_REASON_NOT_HELD, "nobody holds the lock", nil)
+	case held == nil:
+		return nil, refusedFor(api.Reason_REASON_NOT_OWNER, "somebody else holds the lock", r.Lock.Holder)
+	}
+	return held, nil
+}
+
+// plainHold returns the plain hold that owner has on a lock, or nil if there is none.
+func plainHold(l *api.LockInfo, owner string) *api.Holder {
+	holders := l.HeldBy
+	if len(holders) == 0 && l.Held {
+		holders = []*api.Holder{l.Holder}
+	}
+	for _, h := range holders {
+		if len(h.Session) == 0 && h.Owner == owner {
+			return h
+		}
+	}
+	return nil
+}
+
+// plainLock describes a hold to the caller. It computes the holder deadline from the TTL in force,
+// which the leader uses too. That TTL may be longer than requested, because another process may use
+// the same owner name.
+func (s *API) plainLock(lock, owner string, r plain.Reply) *api.PlainLock {
+	l := &api.PlainLock{
+		Lock: lock, Owner: owner, Token: r.Standings[0].Token, TtlNanos: r.TtlNanos,
+		Mode: api.Mode(r.Standings[0].Mode), Permit: r.Standings[0].Permit,
+	}
+	v := lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos))
+	l.DeadlineNanos = uint64(v)
+	l.ExpiresUnixNanos = s.cfg.Wall().Add(v - s.cfg.Clock()).UnixNano()
+	return l
+}
+
+// ahead reports whether enough time is left before the holder deadline for the hold to be useful.
+func (s *API) ahead(l *api.PlainLock) bool {
+	return time.Duration(l.DeadlineNanos)-s.cfg.Clock() >= time.Duration(l.TtlNanos)/plain.AheadFraction
+}
+
+// answered returns the gRPC error for a failed plain request, or nil on success. A revoked hold is
+// a failure: it cannot be renewed, and this agent may not know its holder deadline.
+func answered(lock string, r *command.Result) error {
+	switch {
+	case r.Code != command.Code_CODE_OK:
+		return refusedFor(translate.Reason(r.Code), translate.Detail(r), apiHolder(lock, r.Holder))
+	case len(r.Standings) == 1 && r.Standings[0].Revoked:
+		return refusedFor(api.Reason_REASON_REVOKED, fmt.Sprintf(
+			"the lock with token %d has been revoked and cannot be renewed", r.Standings[0].Token), nil)
+	}
+	return nil
+}
+
+// apiHolder describes the holder of a lock to applications. A plain hold belongs to
+// an implicit session, which is an internal detail, so its id is left out.
+func apiHolder(lock string, h *command.Holder) *api.Holder {
+	if h == nil {
+		return nil
+	}
+	out := &api.Holder{Owner: h.Owner, Agent: h.Agent, Token: h.Token, Permit: h.Permit}
+	if id := command.PlainID(h.Owner, lock); !bytes.Equal(id[:], h.Session) {
+		out.Session = h.Session
+	}
+	if len(h.Session) == 0 {
+		out.Process = api.Process_PROCESS_GONE
+	}
+	return out
+}

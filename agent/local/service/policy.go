@@ -1,0 +1,270 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/raftlock/raftlock/agent/local/policy"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/measure"
+)
+
+// Policy says who may do what with which locks. Its methods must not block.
+type Policy interface {
+	// MayNot returns why the caller of a request may not do something with a lock, or "" if
+	// the caller may.
+	MayNot(ctx context.Context, v policy.Verb, lock string) string
+	// Decide explains a decision to administrators.
+	Decide(c policy.Caller, v policy.Verb, lock string) policy.Decision
+	// Request charges a request to the caller's rate quotas. lock is empty if the request names
+	// none.
+	Request(ctx context.Context, lock string) policy.Over
+	// Quota accounting. Take charges a requested lock to the caller. Keep records the grant; claim
+	// is nil for a renewal. Release records a release. Plain returns the caller's plain holds that
+	// count against the quota for lock. Gone records that such a hold ended without a release.
+	Take(ctx context.Context, lock string, mayWait bool) (*policy.Claim, policy.Over)
+	Keep(ctx context.Context, claim *policy.Claim, h policy.PlainHold)
+	Release(lock, owner string, token uint64)
+	Plain(ctx context.Context, lock string, limit int) []policy.PlainHold
+	Gone(policy.PlainHold)
+	// Changed returns a channel that is closed when the policy changes next.
+	Changed() <-chan struct{}
+}
+
+// mayNot returns why the policy denies the request, or "" if it does not. Invalid lock names are
+// not checked here, because they are rejected later as INVALID.
+func (s *API) mayNot(ctx context.Context, v policy.Verb, lock string) string {
+	if s.cfg.Policy == nil || command.ValidName(lock) != "" {
+		return ""
+	}
+	return s.cfg.Policy.MayNot(ctx, v, lock)
+}
+
+// admitRead refuses a read that a quota or a rule does not allow.
+func (s *API) admitRead(ctx context.Context, lock string) error {
+	if s.cfg.Policy == nil {
+		return nil
+	}
+	if over := s.cfg.Policy.Request(ctx, lock); over.Text != "" {
+		return exceeds(over)
+	}
+	if why := s.mayNot(ctx, policy.Read, lock); why != "" {
+		return refused(api.Reason_REASON_DENIED, why)
+	}
+	return nil
+}
+
+// claim checks an acquire against the policy, and charges it to the caller's quotas. If the policy
+// refuses it, but the owner already holds the lock in the same mode, the acquire is a renewal.
+// Renewals are always allowed, so claim renews the hold and returns the response.
+func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.Terms) (*policy.Claim, *api.AcquireResponse, error) {
+	if s.cfg.Policy == nil || command.ValidName(q.Lock) != "" {
+		return nil, nil, nil
+	}
+	var no error
+	if why := s.mayNot(ctx, policy.Take, q.Lock); why != "" {
+		no = refused(api.Reason_REASON_DENIED, why)
+	} else if claim, over := s.count(ctx, q.Lock, q.GetWaitNanos() > 0); over.Text != "" {
+		no = exceeds(over)
+	} else {
+		return claim, nil, nil
+	}
+	switch r, err := s.Renew(ctx, &api.RenewRequest{Lock: q.Lock, Owner: q.Owner, TtlNanos: q.TtlNanos}); {
+	case err == nil && r.Lock.Mode == api.Mode(terms.GetMode()):
+		return nil, &api.AcquireResponse{Lock: r.Lock}, nil
+	case err == nil, isFor(err, api.Reason_REASON_NOT_HELD), isFor(err, api.Reason_REASON_NOT_OWNER):
+		s.cfg.Metrics.Acquired(measure.Refused)
+		return nil, nil, no
+	default:
+		return nil, nil, err
+	}
+}
+
+// count charges an acquire to the caller's rate and lock quotas. If a lock quota is exhausted, it
+// drops holds that have ended unnoticed, and tries once more.
+func (s *API) count(ctx context.Context, lock string, mayWait bool) (*policy.Claim, policy.Over) {
+	if over := s.cfg.Policy.Request(ctx, lock); over.Text != "" {
+		return nil, over
+	}
+	claim, over := s.cfg.Policy.Take(ctx, lock, mayWait)
+	if over.Text != "" && s.ForgetGone(ctx, lock) {
+		return s.cfg.Policy.Take(ctx, lock, mayWait)
+	}
+	return claim, over
+}
+
+// ForgetGone frees quota that is still charged for plain holds that have ended. It checks the
+// caller's holds with the leader, and reports whether any had ended. The reads count against the
+// user's rate limits, as in GetSeveral.
+func (s *API) ForgetGone(ctx context.Context, lock string) (some bool) {
+	holds := s.cfg.Policy.Plain(ctx, lock, severalMax)
+	queries := make([]*linkpb.Query, len(holds))
+	for i, h := range holds {
+		if i%severalPerRequest == 0 {
+			leave, err := s.enter(ctx)
+			if err != nil {
+				return false
+			}
+			defer leave()
+		}
+		queries[i] = &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: h.Lock}}}
+	}
+	answers, err := s.queryAll(ctx, queries, false)
+	if err != nil {
+		return false
+	}
+	for i, a := range answers {
+		if len(a.Locks) == 0 || plainHold(apiLock(a.Locks[0]), holds[i].Owner) == nil {
+			s.cfg.Policy.Gone(holds[i])
+			some = true
+		}
+	}
+	return some
+}
+
+// keep counts a hold against the caller's quotas until its lease ends.
+func (s *API) keep(ctx context.Context, claim *policy.Claim, l *api.PlainLock) {
+	if s.cfg.Policy != nil {
+		s.cfg.Policy.Keep(ctx, claim, policy.PlainHold{Lock: l.Lock, Owner: l.Owner, Token: l.Token, Until: time.Duration(l.DeadlineNanos)})
+	}
+}
+
+// exceeds refuses a request that would exceed a quota.
+func exceeds(o policy.Over) error {
+	if o.Later > 0 {
+		return withDetails(codes.ResourceExhausted, o.Text, infoFor(api.Reason_REASON_RATE_LIMITED, false),
+			&errdetails.RetryInfo{RetryDelay: durationpb.New(o.Later)})
+	}
+	return refused(api.Reason_REASON_LIMIT, o.Text)
+}
+
+// stopWhenDenied calls stop if a policy change denies the caller the lock before ctx ends.
+func (s *API) stopWhenDenied(ctx context.Context, lock string, stop func()) {
+	if s.cfg.Policy == nil {
+		return
+	}
+	s.serving.Go(func() {
+		for {
+			changed := s.cfg.Policy.Changed()
+			if s.mayNot(ctx, policy.Take, lock) != "" {
+				stop()
+				return
+			}
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+// tokenFor authorizes a renewal or release of a plain hold, and returns the token to use. 0 means
+// the owner's current token.
+//
+// A caller who may take the lock may use any owner name, because processes can share one. Other
+// callers are limited to holds that their own user acquired, so that guessing an owner name cannot
+// release somebody else's lock.
+func (s *API) tokenFor(ctx context.Context, lock, owner string, given uint64) (uint64, error) {
+	if s.mayNot(ctx, policy.Take, lock) == "" {
+		return given, nil
+	}
+	token, err := s.ownToken(ctx, lock, owner)
+	if err == nil && token == 0 {
+		err = refusedFor(api.Reason_REASON_NOT_HELD, "this user does not hold the lock under the given owner name", nil)
+	}
+	return cmp.Or(given, token), err
+}
+
+// ownToken returns the token of a plain hold if the caller's user acquired it, and otherwise 0.
+func (s *API) ownToken(ctx context.Context, lock, owner string) (uint64, error) {
+	identity, err := s.identity(ctx)
+	if err != nil {
+		return 0, err
+	}
+	r, err := s.query(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock}}})
+	if err != nil || len(r.Locks) == 0 {
+		return 0, err
+	}
+	l, by := apiLock(r.Locks[0]), r.Locks[0].Identity
+	hold := plainHold(l, owner)
+	if hold == nil {
+		return 0, nil
+	}
+	if i := slices.Index(l.HeldBy, hold); i >= 0 {
+		by = r.Locks[0].HeldBy[i].Identity
+	}
+	// by is empty if the leader's release is too old to report the acquiring user.
+	if by != "" && by != s.a.Sessions().IdentityInLog(identity) {
+		return 0, nil
+	}
+	return hold.Token, nil
+}
+
+// pageMax is the number of locks that the leader puts on one page at most.
+const pageMax = 1000
+
+// list returns a page of the locks that the caller may read. It skips pages without a readable
+// lock, because the cursor is a lock name and must not leak an unreadable one.
+func (s *API) list(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
+	if s.cfg.Policy == nil {
+		return s.query(ctx, q)
+	}
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	limit := int(cmp.Or(q.GetList().Limit, pageMax))
+	for {
+		r, err := s.query(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		r.Locks = slices.DeleteFunc(r.Locks, func(l *linkpb.LockInfo) bool { return s.mayNot(ctx, policy.Read, l.Lock) != "" })
+		cut := len(r.Locks) > limit
+		if cut {
+			r.Locks = r.Locks[:limit]
+		}
+		switch n := len(r.Locks); {
+		case r.Next == "" && !cut:
+			return r, nil
+		case n > 0:
+			r.Next = r.Locks[n-1].Lock
+			return r, nil
+		}
+		q = proto.CloneOf(q)
+		q.GetList().After, q.GetList().Limit = r.Next, pageMax
+	}
+}
+
+// May explains whether the policy allows a user something.
+func (d *Admin) May(_ context.Context, q *api.MayRequest) (*api.MayResponse, error) {
+	verb := policy.Verb(q.Verb)
+	if !slices.Contains(policy.Verbs, verb) {
+		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("verb must be take, read or force-release, got %.20q", q.Verb))
+	}
+	if complaint := command.ValidName(q.Lock); complaint != "" {
+		return nil, refused(api.Reason_REASON_INVALID, complaint)
+	}
+	switch {
+	case d.s.cfg.Policy != nil:
+	case verb == policy.ForceRelease:
+		return &api.MayResponse{Text: "the agent has no policy (--policy-file), so only administrators may force-release locks"}, nil
+	default:
+		return &api.MayResponse{Allowed: true, Text: "the agent has no policy (--policy-file), so every user of its socket may take and read every lock"}, nil
+	}
+	c := policy.Caller{TCP: true}
+	if !q.Http {
+		c = policy.Caller{UID: q.Uid, Groups: q.Groups, Unit: q.Unit, Pod: q.Pod, Unplaced: q.Unit == "" && q.Pod == ""}
+	}
+	decision := d.s.cfg.Policy.Decide(c, verb, q.Lock)
+	return &api.MayResponse{Allowed: decision.Allowed, Text: decision.String()}, nil
+}

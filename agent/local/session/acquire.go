@@ -1,0 +1,248 @@
+package session
+
+// The steps of an acquire: acquire validates it and passes it to addRequest (requests.go),
+// updateAcquire applies the cluster's answer, and reportHold sends the grant to the application.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/translate"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/telemetry/tracing"
+)
+
+// acquire checks the drain, rate limit, validity and policy, and then sends the request to the
+// leader. If terms is nil, the lock is exclusive.
+func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
+	if q.GetSeq() == 0 {
+		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "acquire: seq must be at least 1, got 0"})
+		return
+	}
+	if _, cancelled := s.repeated[repeatedKey{kind: repeatCancel, seq: q.Seq}]; cancelled {
+		delete(s.abandoned, q.Seq)
+		return // being cancelled: the cancel's answer also answers this acquire
+	}
+	if s.entries[q.Seq] == nil { // a retry is exempt from the drain and the rate limit
+		if s.host.draining {
+			s.refuseAcquire(q, t, DrainReason, drainText)
+			return
+		}
+		if later, ok := s.host.admits(s.opener.peer.Identity()); !ok {
+			s.refuseAcquire(q, t, api.Reason_REASON_RATE_LIMITED, translate.TooMany("requests of this user", s.host.cfg.Limits, later))
+			return
+		}
+	}
+	a := &command.Acquire{Lock: q.Lock, Try: q.Try, Priority: q.Priority, Metadata: pairsOf(q.Metadata)}
+	c := &command.Command{Session: s.id[:], Seq: q.Seq, Kind: &command.Command_Acquire{Acquire: a}}
+	if terms != nil {
+		c.SetTake(a, TermsOf(terms))
+	}
+	if complaint := command.Valid(c); complaint != "" { // checked here, because the link cannot carry invalid UTF-8
+		s.refuseAcquire(q, t, api.Reason_REASON_INVALID, complaint)
+		return
+	}
+	claim, why, detail := s.claim(q)
+	e := &entry{seq: q.Seq, acquire: true, lock: q.Lock, cmd: c, claim: claim}
+	if why == api.Reason_REASON_LIMIT && s.recount(e, q, t) {
+		return
+	}
+	if why != api.Reason_REASON_OK {
+		s.refuseAcquire(q, t, why, detail)
+		return
+	}
+	s.addRequest(e, t)
+}
+
+// refuseAcquire refuses an acquire without sending it to the cluster.
+func (s *session) refuseAcquire(q *api.Acquire, t *api.Trace, why api.Reason, detail string) {
+	s.noteSequence(q.Seq)
+	s.sendAnswer(&api.Answer{Seq: q.Seq, Reason: why, Detail: detail})
+	s.host.cfg.Metrics.Acquired(measure.Refused)
+	s.host.recordRefusal(contextOf(t), s.opener.peer, q.Lock, why, detail)
+}
+
+// updateAcquire applies the status that the cluster reports for an acquire: waiting, held or gone.
+func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duration) {
+	e.acquire = true
+	if st.Lock != "" {
+		e.lock = st.Lock
+	}
+	switch st.State {
+	case command.Standing_STATE_WAITING:
+		e.position = st.Position
+		e.spans.Waiting(e.lock, st.Position)
+		s.meter.queued(e)
+		if !e.answered {
+			e.answered = true
+			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: statusOf(s, e, st)})
+		}
+	case command.Standing_STATE_HELD:
+		news := st.Asked && (!e.asked || e.why != st.Reason || e.by != st.By)
+		e.held = true
+		e.note(st)
+		e.claim.Held()
+		e.spans.Granted(st.Token)
+		if st.Revoked {
+			s.revoke(e, now)
+		}
+		if news && e.reported && !e.lost {
+			s.sendUpdate(statusOf(s, e, st))
+		}
+		s.reportHold(e, now)
+	case command.Standing_STATE_GONE:
+		s.endAcquire(e, st, "")
+	}
+}
+
+// reportHold sends the grant to the application, if enough time is left before the holder deadline.
+// Otherwise it triggers a heartbeat, and extendDeadline retries after the renewal.
+func (s *session) reportHold(e *entry, now time.Duration) {
+	if !e.held || e.reported || e.lost {
+		return
+	}
+	s.unreported[e.seq] = e
+	if s.attaching != nil || s.unbound {
+		return
+	}
+	if s.deadline-now <= s.ttl/aheadFraction {
+		s.host.beatSoon = true
+		s.host.cfg.Wake()
+		e.spans.AddEvent(tracing.EventRenewing)
+		return
+	}
+	if e.revoked {
+		return // revoked before it was reported: the leader ends the hold
+	}
+	e.reported = true
+	delete(s.unreported, e.seq)
+	s.soonest = min(s.soonest, s.deadline)
+	s.meter.granted(e)
+	s.logHold(e, e.spans, "granted")
+	e.spans.End(tracing.OutcomeHeld, "", e.token)
+	e.spans = nil
+	st := statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
+	if e.answered {
+		s.sendUpdate(st)
+		return
+	}
+	e.answered = true
+	s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: st})
+}
+
+// endAcquire removes an acquire that no longer waits or holds, and tells the application.
+func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
+	s.drop(e)
+	as := statusOf(s, e, st)
+	e.ends(as.Reason)
+	s.meter.reportedEnd(e, as.Reason)
+	if e.lost {
+		return // the loss was already reported
+	}
+	if e.answered {
+		s.sendUpdate(as)
+		return
+	}
+	out := &api.Answer{Seq: e.seq, Reason: as.Reason, Detail: detail, Standing: as}
+	if as.Reason == api.Reason_REASON_LIMIT {
+		out.Detail = s.limitText()
+	}
+	s.sendAnswer(out)
+}
+
+// cancel handles the application's cancel of an acquire, whether it is still waiting or was granted
+// meanwhile.
+func (s *session) cancel(target uint64) {
+	if target == 0 {
+		return
+	}
+	if len(s.repeated) >= s.entriesMax() {
+		s.sendAnswer(&api.Answer{Seq: target, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d unanswered cancels, which is the limit: wait for their answers", s.entriesMax())})
+		return
+	}
+	s.noteSequence(target)
+	delete(s.abandoned, target)
+	s.undo(target)
+}
+
+// undo proposes the cancel of an acquire, and retries until it is applied.
+func (s *session) undo(target uint64) {
+	s.meter.ended(s.entries[target], measure.Released, measure.Cancelled)
+	s.forgetRequest(target)
+	s.repeatUntilApplied(repeatedKey{kind: repeatCancel, seq: target}, &command.Command{
+		Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: target}},
+	})
+}
+
+// statusOf describes the state of e to the application. A hold that reportHold has not sent yet
+// appears as "waiting", because the application must not rely on it yet.
+func statusOf(s *session, e *entry, st *command.Standing) *api.Standing {
+	out := &api.Standing{Seq: e.seq, Lock: e.lock, Position: e.position, Token: st.Token, Revoked: e.revoked}
+	switch {
+	case st.State == command.Standing_STATE_GONE:
+		out.State, out.Reason = api.Standing_STATE_GONE, translate.EndReason(st.Gone)
+	case e.lost:
+		out.State, out.Reason = api.Standing_STATE_GONE, api.Reason_REASON_LOST
+	case e.held && e.reported:
+		out.State, out.DeadlineNanos = api.Standing_STATE_HELD, uint64(s.deadline)
+		out.Mode, out.Permit = api.Mode(e.mode), e.permit
+		out.Asked, out.By, out.Why = e.asked, e.by, e.why
+		if e.revoked {
+			out.DeadlineNanos = uint64(min(s.deadline, e.frozenDeadline))
+		}
+		if e.revoked && e.listed {
+			// This revoked hold predates the agent's restart, so only the application knows its
+			// deadline. The session's deadline may have been extended since the revocation.
+			out.DeadlineNanos = 0
+		}
+	default:
+		out.State, out.Token = api.Standing_STATE_WAITING, 0
+	}
+	return out
+}
+
+// pairsOf converts metadata to the sorted pairs of a Raft command.
+func pairsOf(metadata map[string]string) (pairs []*command.Pair) {
+	for k, v := range metadata {
+		pairs = append(pairs, &command.Pair{Key: k, Value: v})
+	}
+	slices.SortFunc(pairs, func(x, y *command.Pair) int { return cmp.Compare(x.Key, y.Key) })
+	return pairs
+}
+
+// TermsOf converts a lock's mode, permits and minimum hold time from the API's type to the Raft
+// command's.
+func TermsOf(t *api.Terms) *command.Terms {
+	return &command.Terms{Mode: command.Mode(t.GetMode()), Permits: t.GetPermits(), LeastNanos: t.GetLeastNanos()}
+}
+
+// heldText returns the error text for a try-acquire of a lock that is already held.
+func heldText(r *command.Result) string {
+	if h := r.Holder; len(h.GetSession()) > 0 { // a lock released before its minimum hold time has no holder
+		text := fmt.Sprintf("lock is held by %q", h.Owner)
+		if h.Agent != "" {
+			text += fmt.Sprintf(" on %q", h.Agent)
+		}
+		return text
+	}
+	return r.Detail
+}
+
+// limitText returns the error text for an acquire that hit the session's lock limit or the lock's
+// queue limit.
+func (s *session) limitText() string {
+	claims := 0
+	for _, e := range s.entries {
+		if e.acquire && (e.held || e.answered) {
+			claims++
+		}
+	}
+	if claims != command.WaitsAndHoldsMaxFirst && claims < command.WaitsAndHoldsMax {
+		return translate.QueueFull
+	}
+	return fmt.Sprintf("this session holds or waits for %d locks, which is the limit for one session: release some, or open another session", claims)
+}

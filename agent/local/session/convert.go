@@ -1,0 +1,107 @@
+package session
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftlock/raftlock/agent/local/translate"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// convert changes the mode, the metadata or the minimum time of a hold; it fills in the token of c.
+// The command is retried until it is answered, because it may change the token and the application
+// must learn the new one.
+//
+// If the application repeats an answered request after a reconnect, it gets the same answer again.
+func (s *session) convert(hold, token, number uint64, c *command.Command) {
+	refuse := func(why api.Reason, detail string) {
+		s.sendConverted(&api.Converted{Hold: hold, Number: number, Reason: why, Detail: detail})
+	}
+	e := s.entries[hold]
+	if e == nil || !e.reported || e.lost || !e.isNamedBy(token) {
+		refuse(api.Reason_REASON_NOT_HELD, "the lock is no longer held")
+		return
+	}
+	if number != 0 && number == e.change && e.outcome != nil {
+		s.sendOutcome(e)
+		return
+	}
+	c.Session = s.id[:]
+	setToken(c, e.token)
+	if complaint := command.Valid(c); complaint != "" {
+		refuse(api.Reason_REASON_INVALID, complaint)
+		return
+	}
+	key := repeatedKey{kind: repeatConvert, seq: hold}
+	if other := s.repeated[key]; other != nil && !sameChange(other, c) {
+		refuse(api.Reason_REASON_HELD, "another change of this lock is in progress; wait for its answer")
+		return
+	}
+	e.change, e.outcome = number, nil
+	s.repeatUntilApplied(key, c)
+}
+
+// sameChange reports whether two commands make the same change to a hold, ignoring their tokens.
+func sameChange(a, b *command.Command) bool {
+	a, b = proto.CloneOf(a), proto.CloneOf(b)
+	setToken(a, 0)
+	setToken(b, 0)
+	return proto.Equal(a, b)
+}
+
+// setToken sets the token in a command that changes a hold.
+func setToken(c *command.Command, token uint64) {
+	switch k := c.Kind.(type) {
+	case *command.Command_Convert:
+		k.Convert.Token = token
+	case *command.Command_Describe:
+		k.Describe.Token = token
+	case *command.Command_SetMinimum:
+		k.SetMinimum.Token = token
+	}
+}
+
+// converted handles the answer to a convert.
+func (s *session) converted(seq uint64, r *command.Result) {
+	out := &api.Converted{Hold: seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r)}
+	e := s.entries[seq]
+	if e == nil {
+		s.sendConverted(out)
+		return
+	}
+	if len(r.Standings) == 1 {
+		e.note(r.Standings[0])
+	}
+	out.Number, e.outcome = e.change, out
+	s.sendOutcome(e)
+}
+
+// sendOutcome sends the result of a hold's last conversion, with its current status.
+func (s *session) sendOutcome(e *entry) {
+	out := proto.CloneOf(e.outcome)
+	out.Standing = statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
+	s.sendConverted(out)
+}
+
+func (s *session) sendConverted(c *api.Converted) {
+	if s.stream != nil {
+		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Converted{Converted: c}})
+	}
+}
+
+// note copies the token, mode and release request of a hold from the cluster's answer.
+func (e *entry) note(st *command.Standing) {
+	if e.token != st.Token {
+		e.former, e.token = e.token, st.Token
+	}
+	e.mode, e.permit = st.Mode, st.Permit
+	if st.Asked || st.Revoked {
+		e.asked, e.by, e.why = st.Asked, st.By, st.Reason
+	}
+}
+
+// isNamedBy reports whether token is the hold's current token, or its token before the last
+// conversion.
+func (e *entry) isNamedBy(token uint64) bool {
+	return token == e.token || token != 0 && token == e.former
+}

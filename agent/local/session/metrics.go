@@ -1,0 +1,183 @@
+package session
+
+import (
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/translate"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/telemetry/measure"
+)
+
+// measured tracks which metrics were recorded for a request, so that a repeated request is counted
+// once. A timestamp is 0 if the event happened before this agent restarted.
+type measured struct {
+	asked, queued, granted time.Duration
+	answered               bool
+	out                    bool // the request's outcome was counted
+	ended                  bool // the end of the hold was counted
+}
+
+// meter records the metrics and audit events of one session's requests.
+type meter struct {
+	s   *session
+	cfg *Config
+}
+
+// asked begins to measure a request that the application just made.
+func (t meter) asked(e *entry) { e.measured.asked = t.s.host.now }
+
+// answered measures the first answer to a request.
+func (t meter) answered(e *entry, why api.Reason) {
+	m := &e.measured
+	if m.answered || m.asked == 0 {
+		return
+	}
+	m.answered = true
+	t.cfg.Metrics.Answered(requestOf(e.cmd), reasons.Name(why), t.s.host.now-m.asked)
+}
+
+// queued records the metrics for an acquire that has entered the lock's queue.
+func (t meter) queued(e *entry) {
+	m := &e.measured
+	if m.asked == 0 || m.queued != 0 {
+		return
+	}
+	m.queued = t.s.host.now
+	t.answered(e, api.Reason_REASON_OK)
+	t.cfg.Metrics.AcquireAnswered(measure.Queued, m.queued-m.asked)
+}
+
+// granted records the metrics and audit event for a grant that is reported to the application.
+func (t meter) granted(e *entry) {
+	e.measured.granted = t.s.host.now
+	t.answered(e, api.Reason_REASON_OK)
+	t.finished(e, measure.Granted)
+	t.s.recordTaken(e)
+}
+
+// finished counts the outcome of an acquire, unless that was done before.
+func (t meter) finished(e *entry, outcome string) {
+	m := &e.measured
+	if m.out || !e.acquire {
+		return
+	}
+	m.out = true
+	outcome = translate.OutcomeAt(outcome, t.s.host.reach)
+	t.cfg.Metrics.Acquired(outcome)
+	switch {
+	case m.queued != 0:
+		t.cfg.Metrics.Waited(translate.OutcomeOfWait(outcome), t.s.host.now-m.queued)
+	case m.asked != 0:
+		t.cfg.Metrics.AcquireAnswered(outcome, t.s.host.now-m.asked)
+	}
+}
+
+// ended records how a hold ended. If the application never saw a grant, it records the acquire's
+// outcome instead.
+func (t meter) ended(e *entry, how, outcome string) {
+	if e == nil || !e.acquire {
+		return
+	}
+	if !e.reported {
+		if why, ok := unansweredAs[outcome]; ok {
+			t.answered(e, why)
+		}
+		t.finished(e, outcome)
+		return
+	}
+	m := &e.measured
+	if m.ended {
+		return
+	}
+	m.ended = true
+	t.s.recordEnd(e, how)
+	t.cfg.Metrics.Released(how)
+	if m.granted != 0 {
+		t.cfg.Metrics.HeldFor(how, t.s.host.now-m.granted)
+	}
+}
+
+// hungUp records that the application closed its stream. SDKs send their first acquire only after
+// the open is answered, so an open that is abandoned for lack of a leader counts as a failed
+// acquire.
+func (t meter) hungUp() {
+	if s := t.s; s.attaching.GetOpen() != nil && len(s.entries) == 0 && s.host.reach != api.Reason_REASON_OK {
+		t.cfg.Metrics.Acquired(measure.Failed)
+	}
+}
+
+// unansweredAs gives the reason label in metrics for a request that ended without an answer.
+var unansweredAs = map[string]api.Reason{
+	measure.Cancelled: api.Reason_REASON_CANCELLED,
+	measure.Ended:     api.Reason_REASON_SESSION_ENDED,
+}
+
+// reportedEnd is like ended, for an end that the cluster reported.
+func (t meter) reportedEnd(e *entry, why api.Reason) {
+	t.answered(e, why)
+	if e.acquire && !e.reported && !e.measured.out {
+		t.s.host.recordRefusal(e.spans.Context(), t.s.opener.peer, e.lock, why, "")
+	}
+	how := measure.Released
+	switch {
+	case why == api.Reason_REASON_LOST:
+		how = measure.Lost
+	case why == api.Reason_REASON_REVOKED || e.revoked && why != api.Reason_REASON_RELEASED:
+		how = measure.Revoked
+	case why == api.Reason_REASON_SESSION_ENDED, why == api.Reason_REASON_EXPIRED:
+		how = measure.SessionEnded
+	}
+	t.ended(e, how, translate.Outcome(why))
+}
+
+// measureDropped records the end of all holds and waits of a dropped session. It records nothing if
+// the session has only moved to another agent.
+func (s *session) measureDropped(why api.Reason) {
+	if why == api.Reason_REASON_SUPERSEDED {
+		return
+	}
+	for _, e := range s.entries {
+		s.meter.ended(e, measure.SessionEnded, measure.Ended)
+	}
+}
+
+// holds reports whether s has any hold that heartbeats renew. Revoked holds do not count, because
+// their deadline is frozen.
+func (s *session) holds() bool {
+	for _, e := range s.entries {
+		if e.reported && !e.lost && !e.revoked {
+			return true
+		}
+	}
+	return false
+}
+
+// Census says how many sessions, waits and holds an agent has now.
+type Census struct {
+	// Sessions counts attached sessions, Waits queued acquires, and Holds the holds whose deadline
+	// has not passed.
+	Sessions, Waits, Holds int
+}
+
+// Census scans every session, so it is meant for scrapes and not for the request path.
+func (h *Host) Census() Census {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var c Census
+	now := h.cfg.Clock()
+	for _, s := range h.sessions {
+		if s.attachment != 0 {
+			c.Sessions++
+		}
+		for _, e := range s.entries {
+			switch {
+			case e.reported && !e.lost && now < s.holdDeadline(e):
+				c.Holds++
+			case e.acquire && !e.held && e.position > 0:
+				c.Waits++
+			}
+		}
+	}
+	return c
+}

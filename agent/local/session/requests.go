@@ -1,0 +1,162 @@
+package session
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/translate"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/telemetry/tracing"
+)
+
+// addRequest stores a new request and sends it to the leader, or handles the retry of an unfinished
+// request.
+func (s *session) addRequest(e *entry, t *api.Trace) {
+	s.noteSequence(e.seq)
+	old := s.entries[e.seq]
+	if old == nil {
+		e.spans = s.startSpans(e, t)
+		s.meter.asked(e)
+	} else if old.spans == nil && !old.reported {
+		old.spans = s.startSpans(e, t) // the request predates this agent's restart
+	}
+	if old != nil {
+		// This is a retry after a reconnect. If the grant was already reported, answer locally.
+		// Otherwise resend the request, and the cluster replays its first answer.
+		if old.cmd == nil {
+			old.claim.End()
+			old.cmd, old.claim = e.cmd, e.claim
+		}
+		old.answered = old.reported
+		if old.reported {
+			st := statusOf(s, old, &command.Standing{State: command.Standing_STATE_HELD, Token: old.token})
+			s.sendAnswer(&api.Answer{Seq: old.seq, Reason: api.Reason_REASON_OK, Standing: st})
+			return
+		}
+		if old.sentOn == nil || old.sentOn != s.host.up {
+			s.sendRequest(old) // otherwise its answer is in flight
+		}
+		return
+	}
+	if len(s.entries) >= s.entriesMax() {
+		s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d locks and unanswered requests, which is the limit: release some, or open another session", s.entriesMax())})
+		e.ends(api.Reason_REASON_LIMIT)
+		e.claim.End()
+		s.meter.reportedEnd(e, api.Reason_REASON_LIMIT)
+		s.restoreTTL(e)
+		return
+	}
+	s.entries[e.seq] = e
+	s.sendRequest(e)
+}
+
+// sendRequest sends an entry's command, if it has one and the session is attached.
+func (s *session) sendRequest(e *entry) {
+	if e.cmd == nil || e.awaitsRecount || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
+		return
+	}
+	e.sent++
+	e.sentOn = s.host.up
+	s.propose(e.cmd, pending{what: proposeRequest, seq: e.seq, trace: e.spans.Sent(s.host.up.Link)})
+}
+
+// propose adds the session's id, attachment and acknowledgements to a command, and sends it to the
+// leader. p is stored for handling the answer. The Host must have a link.
+func (s *session) propose(c *command.Command, p pending) {
+	// Copy c, because the link may still be encoding it from an earlier send. Kind is never modified.
+	out := &command.Command{Session: s.id[:], Attachment: s.attachment, Seq: c.Seq, AckMark: s.ackMark, AckAbove: s.ackAbove, Kind: c.Kind}
+	if c.GetOpen() != nil || c.GetResume() != nil {
+		out.Attachment = c.Attachment
+	}
+	s.ackTold, s.ackAboveTold = s.ackMark, len(s.ackAbove)
+	p.session, p.attachment = s.id, s.attachment
+	s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
+}
+
+// setTTL proposes a new TTL. A smaller TTL lowers the holder deadline before the proposal is sent.
+// A larger TTL applies only to heartbeats sent after the answer.
+func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
+	if q.Seq == 0 {
+		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "set_ttl: seq must be at least 1, got 0"})
+		return
+	}
+	c := &command.Command{
+		Session: s.id[:], Seq: q.Seq,
+		Kind: &command.Command_SetTtl{SetTtl: &command.SetTTL{TtlNanos: q.TtlNanos}},
+	}
+	if complaint := command.Valid(c); complaint != "" { // an invalid TTL must not shorten the holder deadline
+		s.noteSequence(c.Seq)
+		s.sendAnswer(&api.Answer{Seq: c.Seq, Reason: api.Reason_REASON_INVALID, Detail: complaint})
+		return
+	}
+	s.lowerDeadline(bounded(q.TtlNanos), now)
+	s.addRequest(&entry{seq: q.Seq, cmd: c}, t)
+}
+
+// forgetRequest drops a request that the application has abandoned. A TTL change is kept until it
+// is answered, because it may still be applied, and meanwhile the holder deadline must not use the
+// old TTL.
+func (s *session) forgetRequest(seq uint64) {
+	if e := s.entries[seq]; e == nil || e.cmd.GetSetTtl() == nil {
+		s.remove(seq, tracing.OutcomeCancelled, api.Reason_REASON_CANCELLED)
+	}
+}
+
+// requestAnswered handles the result of a request that the application made.
+func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration) {
+	if len(r.Standings) == 1 && e.acquire && r.Code == command.Code_CODE_HELD {
+		s.endAcquire(e, r.Standings[0], heldText(r))
+		return
+	}
+	if len(r.Standings) == 1 && e.acquire {
+		s.updateAcquire(e, r.Standings[0], now)
+		return
+	}
+	out := &api.Answer{Seq: e.seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r)}
+	s.drop(e)
+	e.ends(out.Reason)
+	s.meter.reportedEnd(e, out.Reason)
+	if c := e.cmd.GetRelease(); c != nil {
+		if held := s.entries[c.Hold]; held != nil && held.isNamedBy(c.Token) {
+			held.releasing = e.spans
+			s.meter.ended(held, measure.Released, measure.Cancelled)
+			s.logHold(held, e.spans, "released")
+			s.remove(c.Hold, tracing.OutcomeGone, api.Reason_REASON_RELEASED)
+		}
+	}
+	out.TtlNanos = r.TtlNanos
+	switch {
+	case e.cmd.GetSetTtl() == nil:
+	case r.Code == command.Code_CODE_OK:
+		s.noteTTLInForce(time.Duration(r.TtlNanos))
+		if s.holds() {
+			s.host.cfg.Metrics.Renewed(1)
+		}
+	case r.Code == command.Code_CODE_INVALID, r.Code == command.Code_CODE_LIMIT:
+		s.restoreTTL(e)
+	default:
+		// The TTL change may or may not have been applied. Use the smaller TTL until a later answer
+		// settles it.
+		s.inForce = min(s.inForce, s.ttl)
+		out.Unknown = true // the application must keep the smaller TTL's heartbeat rate
+	}
+	s.sendAnswer(out)
+}
+
+// leaderQueueFull handles the outcome QUEUE_FULL, which applied nothing. A request that was sent
+// only once is refused, and the application may retry. Everything else is resent at the next tick.
+func (s *session) leaderQueueFull(p pending) {
+	e := s.entries[p.seq]
+	if p.what != proposeRequest || e == nil || e.sent > 1 {
+		// An earlier attempt may have been applied. A reconcile finds out.
+		s.retry = true
+		return
+	}
+	s.meter.reportedEnd(e, api.Reason_REASON_QUEUE_FULL)
+	s.remove(p.seq, tracing.OutcomeRefused, api.Reason_REASON_QUEUE_FULL)
+	s.sendAnswer(&api.Answer{Seq: p.seq, Reason: api.Reason_REASON_QUEUE_FULL, Detail: "the leader's queue is full; try again later"})
+	s.restoreTTL(e)
+}
