@@ -46,7 +46,7 @@ TEST_TIMEOUT ?= 35m
 AT_ONCE ?= $(shell echo $$((2 * $$(nproc))))
 
 # The race detector runs only on packages with goroutines. The core (fsm, lease) has none.
-RACE_DIRS     ?= agent consensus gossip internal link sdk/go sim trust uds
+RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go sim trust uds
 RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
 
 FUZZ_TIME  ?= 20s
@@ -378,7 +378,7 @@ generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## regenerate the code of eve
 
 .PHONY: reference
 reference: ## regenerate docs/reference-*.md, from the help of the programs
-	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./internal/cli ./internal/sidecar
+	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./cmd/internal/cli ./cmd/internal/sidecar
 
 .PHONY: verify
 verify: lint verify-generated verify-tidy verify-structure ## run linters, and check generated code, modules and structure; changes nothing

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 GO=${GO:-go}
 
 files() {
-	GOOS=$1 GOARCH=arm64 "$GO" list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}} {{join .GoFiles " "}}{{end}}' ./cmd/... | sort
+	GOOS=$1 GOARCH=arm64 "$GO" list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}} {{join .GoFiles " "}}{{end}}' ./cmd/raftlock ./cmd/sidecar | sort
 }
 
 linux=$(files linux) darwin=$(files darwin)

@@ -1,6 +1,6 @@
 // Package reference writes the reference page of a command from the command itself, so
-// that the page always says the same as --help. It is for the tests of internal/cli and
-// internal/sidecar. They fail if a page in docs/ differs from what this package would write
+// that the page always says the same as --help. It is for the tests of cmd/internal/cli and
+// cmd/internal/sidecar. They fail if a page in docs/ differs from what this package would write
 // now. "make reference" runs the same tests, but lets them write the pages.
 //
 // The same commands and flags always give the same text. The package does not check

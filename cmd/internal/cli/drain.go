@@ -1,0 +1,200 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/cmd/internal/runner"
+)
+
+const (
+	// drainInterval is the interval at which the agent is polled.
+	drainInterval = time.Second
+	// heldShown is how many of the held locks are printed.
+	heldShown = 10
+)
+
+// drain is one run of "raftlock admin drain".
+type drain struct {
+	*admin
+	cancel      bool
+	wait        time.Duration // negative: forever
+	revokeAfter time.Duration // negative: never
+	printed     string        // the last report
+}
+
+func newDrain(a *admin) *cobra.Command {
+	d := &drain{admin: a}
+	cmd := &cobra.Command{
+		Use:   "drain",
+		Short: "Prepare this host's agent to be stopped",
+		Long: `The agent refuses new sessions and locks, lets holders finish, and hands over leadership
+and its vote. The command returns when the agent can be stopped. While the cluster cannot
+spare this host, the agent keeps granting locks and the command waits.
+
+The drain lasts until a restart or --cancel. Safe to interrupt and repeat.
+
+Exit status 75: --wait expired; do not stop the agent yet.`,
+		Example: `  raftlock admin drain && systemctl reboot
+  raftlock admin drain --revoke-after 10m --wait 15m
+  raftlock admin drain --cancel`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			given := cmd.Flags().Changed
+			switch {
+			case d.cancel && (given("wait") || given("revoke-after")):
+				return exit(runner.ExitUsage, errors.New("--cancel cannot be combined with --wait or --revoke-after"))
+			case d.wait < 0:
+				return exit(runner.ExitUsage, fmt.Errorf("--wait must not be negative, got %v", d.wait))
+			case d.revokeAfter < 0:
+				return exit(runner.ExitUsage, fmt.Errorf("--revoke-after must not be negative, got %v", d.revokeAfter))
+			}
+			if !given("wait") {
+				d.wait = -1
+			}
+			if !given("revoke-after") {
+				d.revokeAfter = -1
+			}
+			runner.SurviveLostOutput() // SIGPIPE while printing progress would leave the drain half done
+			ctx, done := interruptible(cmd.Context())
+			defer done()
+			cmd.SetContext(ctx)
+			return withSignalStatus(ctx, d.run(cmd))
+		},
+	}
+	durationVar(cmd.Flags(), &d.wait, "wait", "w", 0, "how long to wait (default: forever)")
+	durationVar(cmd.Flags(), &d.revokeAfter, "revoke-after", "", 0, "revoke remaining locks after this time (default: never)")
+	cmd.Flags().BoolVar(&d.cancel, "cancel", false, "end the drain")
+	return cmd
+}
+
+// run polls the agent until the drain is complete.
+func (d *drain) run(cmd *cobra.Command) error {
+	begun := time.Now()
+	turn := begun // when the agent began to refuse new locks; zero while it waits for another host
+	for {
+		spent := time.Since(begun)
+		now, err := d.ask(cmd, d.revokeAfter >= 0 && !turn.IsZero() && time.Since(turn) >= d.revokeAfter)
+		switch {
+		case err != nil && cmd.Context().Err() != nil:
+			return d.interrupted()
+		case err != nil:
+			return err
+		case d.cancel:
+			return d.report(cmd, true, "the agent accepts new locks again", nil, map[string]any{"draining": false})
+		case now.GetReady():
+			return d.end(cmd, now)
+		case now.GetWaitsForTurn():
+			turn = time.Time{}
+		case turn.IsZero():
+			turn = time.Now()
+		}
+		d.progress(cmd, now)
+		if d.wait >= 0 && spent >= d.wait {
+			return d.end(cmd, now)
+		}
+		pause := drainInterval
+		if d.wait >= 0 {
+			pause = min(pause, d.wait-spent)
+		}
+		select {
+		case <-time.After(pause):
+		case <-cmd.Context().Done():
+			return d.interrupted()
+		}
+	}
+}
+
+func (d *drain) interrupted() error {
+	return exit(runner.ExitNotAcquired, errors.New("the agent stays drained; run the command again to wait further, or with --cancel to end the drain"))
+}
+
+func (d *drain) ask(cmd *cobra.Command, revoke bool) (*raftlockv1.DrainResponse, error) {
+	var resp *raftlockv1.DrainResponse
+	err := d.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
+		resp, err = c.Drain(ctx, &raftlockv1.DrainRequest{Cancel: d.cancel, Revoke: revoke})
+		return err
+	})
+	return resp, err
+}
+
+// durations matches texts such as "1m30s".
+var durations = regexp.MustCompile(`\b(\d+[hms])+\b`)
+
+// progress prints what still blocks the drain, if that has changed. Durations in the text are ignored
+// in the comparison, because they always change.
+func (d *drain) progress(cmd *cobra.Command, now *raftlockv1.DrainResponse) {
+	var lines []string
+	if now.GetWaitsForTurn() {
+		lines = append(lines, "waiting for another host; until then this one goes on granting locks")
+	}
+	if now.GetHolds() > 0 {
+		lines = append(lines, fmt.Sprintf("locks that are still held on this host: %d", now.GetHolds()))
+	}
+	for i, h := range now.GetHeld() {
+		if i == heldShown {
+			lines = append(lines, fmt.Sprintf("  and %d more", now.GetHolds()-heldShown))
+			break
+		}
+		lines = append(lines, "  "+holdText(h))
+	}
+	if now.GetVotes() && len(now.GetOutlook()) > 0 {
+		lines = append(lines, "this agent still votes:")
+	}
+	for _, line := range now.GetOutlook() {
+		lines = append(lines, "  "+line)
+	}
+	for i, line := range lines {
+		lines[i] = plain(line)
+	}
+	text := strings.Join(lines, "\n")
+	if ageless := durations.ReplaceAllString(text, ""); ageless != d.printed && text != "" {
+		d.printed = ageless
+		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) // a failed write is harmless: the exit status has the result
+	}
+}
+
+func holdText(h *raftlockv1.LocalHold) string {
+	text := fmt.Sprintf("%s: %s", h.GetLock(), h.GetOwner())
+	if h.GetPid() != 0 {
+		text += fmt.Sprintf(", process %d", h.GetPid())
+	}
+	if h.GetToken() != 0 {
+		text += fmt.Sprintf(", token %d", h.GetToken())
+	}
+	if h.GetRevoked() {
+		text += ", was asked to give it up"
+	}
+	return text
+}
+
+// end prints the result.
+func (d *drain) end(cmd *cobra.Command, now *raftlockv1.DrainResponse) error {
+	text, outlook := "this agent can be stopped", now.GetOutlook()
+	if !now.GetReady() {
+		text, outlook = "this agent should not be stopped yet", nil // d.progress has printed the reason
+	} else if now.GetWaits() > 0 {
+		outlook = append(outlook, fmt.Sprintf("requests that wait for a lock here: %d; they keep their place if the agent is back soon", now.GetWaits()))
+	}
+	held := make([]map[string]any, 0, len(now.GetHeld()))
+	for _, h := range now.GetHeld() {
+		held = append(held, map[string]any{
+			"lock": h.GetLock(), "token": h.GetToken(), "owner": h.GetOwner(), "pid": h.GetPid(), "revoked": h.GetRevoked(),
+		})
+	}
+	if d.json {
+		outlook = now.GetOutlook()
+	}
+	return d.report(cmd, now.GetReady(), text, outlook, map[string]any{
+		"draining": true, "ready": now.GetReady(), "holds": now.GetHolds(), "waits": now.GetWaits(), "held": held,
+		"votes": now.GetVotes(), "leads": now.GetLeads(),
+	})
+}

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/raftlock/raftlock/cmd/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// exitOutput is the exit status if the output could not be written: EX_IOERR in
+// sysexits.h.
+const exitOutput = 74
+
+// exitInput is the exit status if a given file cannot be used: EX_DATAERR in sysexits.h.
+const exitInput = 65
+
+// exits lists the exit statuses that all commands share, as help prints them. Statuses 1 and 2
+// differ by command, so each command's help explains them.
+var exits = []struct {
+	status string
+	means  string
+}{
+	{"0", "done"},
+	{"64", "invalid flag, argument or name"},
+	{"65", "unreadable or damaged file"},
+	{"69", "no agent on the socket"},
+	{"74", "output could not be written"},
+	{"75", "lock held by another, or no quorum: retry later"},
+	{"76", "lock lost, or not held by the caller"},
+	{"77", "permission denied"},
+	{"126", "command not executable"},
+	{"127", "command not found"},
+	{"128+n", "signal n ended the command or the wait"},
+}
+
+func exitsText() string {
+	var b strings.Builder
+	for _, e := range exits {
+		fmt.Fprintf(&b, "  %-7s%s\n", e.status, e.means)
+	}
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// adviceTable lists for each error the exit status and what to do next. The first row that
+// matches the error is used.
+var adviceTable = []struct {
+	err  error
+	code int
+	next string
+}{
+	{raftlock.ErrInvalid, runner.ExitUsage, "fix the request; retrying will not help"},
+	{raftlock.ErrDenied, runner.ExitDenied, "ask this host's administrator for access"},
+	{raftlock.ErrNoQuorum, runner.ExitNotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
+	{raftlock.ErrNoLeader, runner.ExitNotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
+	{raftlock.ErrRateLimited, runner.ExitNotAcquired, "try again later"},
+	{raftlock.ErrQueueFull, runner.ExitNotAcquired, "try again later"},
+	{raftlock.ErrLimit, runner.ExitNotAcquired, "try again when there are fewer locks, waiters or sessions"},
+	{raftlock.ErrUnsupported, runner.ExitNotAcquired, runner.UpgradeHint},
+	{raftlock.ErrHeld, runner.ExitNotAcquired, "raftlock get shows the holder; a longer --wait waits for it"},
+	{raftlock.ErrNotHeld, runner.ExitLost, "its TTL ran out, or it was released; take it again with raftlock acquire"},
+	{raftlock.ErrNotOwner, runner.ExitLost, "raftlock get shows the holder; raftlock acquire waits for it"},
+	{raftlock.ErrStaleToken, runner.ExitLost, "the lock has since been granted again; raftlock get shows the token"},
+	{raftlock.ErrRevoked, runner.ExitLost, "an administrator revoked it; stop the work that it protects"},
+	{raftlock.ErrLost, runner.ExitLost, "stop the work that the lock protects; take it again with raftlock acquire"},
+	{raftlock.ErrExpired, runner.ExitLost, "stop the work that the lock protects; take it again with raftlock acquire"},
+}
+
+// explain turns the error of a request into an exitError. It chooses the exit status and
+// adds what to do next.
+func (g *global) explain(err error) error {
+	var exit *exitError
+	if err == nil || errors.As(err, &exit) {
+		return err
+	}
+	for _, o := range adviceTable {
+		if errors.Is(err, o.err) {
+			return &exitError{code: o.code, err: withAdvice(err, o.next)}
+		}
+	}
+	if isWriteError(err) {
+		return &exitError{code: exitOutput, err: fmt.Errorf("the agent has answered, but the output could not be written: %w", err)}
+	}
+	var told *raftlock.Error
+	if errors.As(err, &told) && told.Detail != "" {
+		// Only the agent sets Detail, so the agent is running and needs no hint about the socket.
+		return &exitError{code: runner.ExitNotAcquired, err: fmt.Errorf("%w; check raftlock status, then try again", err)}
+	}
+	next := runner.NoAgentHint(g.socket) + socketHint(g.socket, err.Error())
+	return &exitError{code: runner.ExitNoAgent, err: fmt.Errorf("%w; %s", err, next)}
+}
+
+func isWriteError(err error) bool {
+	file, ok := errors.AsType[*fs.PathError](err)
+	return ok && file.Op == "write"
+}
+
+// withAdvice appends next to err, unless the agent's message already has advice (after a
+// semicolon).
+func withAdvice(err error, next string) error {
+	var told *raftlock.Error
+	if errors.As(err, &told) && strings.Contains(told.Detail, "; ") {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, next)
+}

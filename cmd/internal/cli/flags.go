@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/raftlock/raftlock/cmd/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// notGiven is the default of a numeric flag, and means that the flag was not set.
+const notGiven = -1
+
+func metadataFlag(f *pflag.FlagSet, metadata *map[string]string) {
+	f.StringToStringVar(metadata, "metadata", nil, "`key=value` for raftlock get; repeatable")
+	f.Lookup("metadata").DefValue = "" // not "[]"
+}
+
+func conflictFlag(f *pflag.FlagSet, status *int) {
+	f.IntVarP(status, "conflict-exit-code", "E", runner.ExitNotAcquired, "exit status if the lock is held")
+}
+
+// checkExitStatuses refuses numbers that cannot be exit statuses.
+func checkExitStatuses(all ...int) error {
+	for _, status := range all {
+		if status != notGiven && (status < 0 || status > 255) {
+			return fmt.Errorf("exit status must be between 0 and 255, got %d", status)
+		}
+	}
+	return nil
+}
+
+// checkPermits refuses --permits 0. If a script computes 0 permits, it must not silently get an
+// exclusive lock.
+func checkPermits(cmd *cobra.Command, permits int) error {
+	if permits == 0 && cmd.Flags().Changed("permits") {
+		return errors.New("--permits must be at least 1, got 0")
+	}
+	return nil
+}
+
+// checkTTL refuses a --ttl that no agent accepts. 0 stands for the default.
+func checkTTL(ttl time.Duration) error {
+	if ttl != 0 && (ttl < raftlock.TTLMin || ttl > raftlock.TTLMax) {
+		return exit(runner.ExitUsage, fmt.Errorf("--ttl must be between %v and %v, got %v", raftlock.TTLMin, raftlock.TTLMax, ttl))
+	}
+	return nil
+}
+
+// oneLock checks the arguments of commands that take the name of one lock.
+func oneLock(cmd *cobra.Command, args []string) error {
+	switch len(args) {
+	case 0:
+		return fmt.Errorf("%s takes one lock name, got none", cmd.CommandPath())
+	case 1:
+		return nil
+	}
+	return fmt.Errorf("%s takes one lock name, got %d arguments: %q", cmd.CommandPath(), len(args), args)
+}

@@ -1,0 +1,268 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/cmd/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+func newGet(g *global) *cobra.Command {
+	var stale bool
+	cmd := g.addRequestFlags(&cobra.Command{
+		Use:   "get NAME",
+		Short: "Show who holds a lock",
+		Long: `Shows the holders, whether their processes still run, and the queue. Expected waits are
+estimated from recent hold times. A free lock has the state "free" and exit status 0.
+The read is linearizable unless --stale is set.`,
+		SuggestFor: []string{"show", "info", "who", "holder"},
+		Example: `  raftlock get nightly-report
+  raftlock get nightly-report --json | jq .token`,
+		Args:              oneLock,
+		ValidArgsFunction: g.lockNames,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return g.read(cmd, func(ctx context.Context, c *raftlock.Client) error {
+				info, err := c.Get(ctx, args[0], append(options(stale), raftlock.WithPeople())...)
+				if err != nil {
+					return err
+				}
+				if g.json {
+					return printJSON(cmd.OutOrStdout(), info)
+				}
+				return printLock(cmd.OutOrStdout(), info)
+			})
+		},
+	})
+	staleFlag(cmd, &stale)
+	return cmd
+}
+
+func staleFlag(cmd *cobra.Command, stale *bool) {
+	cmd.Flags().BoolVar(stale, "stale", false, "read the local copy, which may be old; voters answer without a quorum")
+}
+
+func options(stale bool) []raftlock.ReadOption {
+	if stale {
+		return []raftlock.ReadOption{raftlock.Stale()}
+	}
+	return nil
+}
+
+func printLock(w io.Writer, l raftlock.LockInfo) error {
+	state := "free"
+	if l.Held {
+		state = cmp.Or(severalText(l), "held by "+who(l.Owner, l.Session, l.Agent))
+	}
+	if kept := runner.KeptText(l); kept != "" {
+		state = kept + ", after " + who(l.Owner, l.Session, l.Agent)
+	}
+	if l.Revoked {
+		state += ", revoked"
+	}
+	if l.Stale {
+		state += " (stale)"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "lock:     %s\nstate:    %s\n", plain(l.Name), plain(state))
+	if l.Held {
+		fmt.Fprintf(&b, "token:    %d\nttl:      %v\n", l.Token, l.TTL)
+	}
+	if l.Holders > 1 || l.Shared || l.Permit != nil {
+		for _, h := range l.HeldBy {
+			text := holderText(h)
+			if l.Shared && h.Session != "" { // shared holders all have the same token
+				text += ", session " + h.Session
+			}
+			fmt.Fprintf(&b, "holder:   %s\n", plain(text))
+		}
+	} else if len(l.HeldBy) == 1 && runner.KeptText(l) == "" {
+		if process := processText(l.HeldBy[0]); process != "" {
+			fmt.Fprintf(&b, "process:  %s\n", process)
+		}
+		if other := waitsForText(l.HeldBy[0]); other != "" {
+			fmt.Fprintf(&b, "waits:    for %s\n", plain(other))
+		}
+	}
+	fmt.Fprintf(&b, "waiters:  %d\n", l.Waiters)
+	for i, w := range l.Queue {
+		fmt.Fprintf(&b, "%8d: %s\n", i+1, plain(waiterText(w)))
+	}
+	if queue := runner.QueueText(l); queue != "" {
+		fmt.Fprintf(&b, "queue:    %s\n", plain(queue))
+	}
+	for _, k := range sortedKeys(l.Metadata) {
+		fmt.Fprintf(&b, "metadata: %s=%s\n", plain(k), plain(l.Metadata[k]))
+	}
+	if user := otherUser(l.Owner, l.User); user != "" && l.Holders <= 1 {
+		fmt.Fprintf(&b, "user:     %s\n", plain(user))
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// printLong prints each lock as printLock does, with an empty line between two of them.
+func printLong(w io.Writer, locks []raftlock.LockInfo) error {
+	for i, l := range locks {
+		if i > 0 {
+			if _, err := fmt.Fprintln(w); err != nil {
+				return err
+			}
+		}
+		if err := printLock(w, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// printLocks prints a table. At a terminal it ends with the column USER, if a holder's name does not
+// tell its user. Scripts always get the same columns.
+func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
+	t := newLongTable(w)
+	withUser := isTerminal(w) && slices.ContainsFunc(locks, func(l raftlock.LockInfo) bool { return otherUser(l.Owner, l.User) != "" })
+	row := func(cells ...string) {
+		if !withUser {
+			cells = cells[:len(cells)-1]
+		}
+		fmt.Fprintln(t, strings.Join(cells, "\t"))
+	}
+	row("NAME", "HOLDER", "TOKEN", "WAITERS", "AGENT", "TTL", "STATE", "USER")
+	for _, l := range locks {
+		owner, token, agent, ttl, state := "-", "-", "-", "-", "free"
+		if l.Held {
+			owner, token, agent, ttl, state = plain(who(l.Owner, l.Session, "")), strconv.FormatUint(l.Token, 10), cmp.Or(plain(agentOf(l)), "-"), l.TTL.String(), "held"
+		}
+		switch {
+		case l.Revoked:
+			state = "revoked"
+		case isKept(l):
+			state = "kept"
+		case l.Held:
+			state = cmp.Or(severalText(l), state)
+		}
+		row(plain(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, cmp.Or(plain(l.User), "-"))
+	}
+	return t.Flush()
+}
+
+// agentOf returns the agent of a lock's holder. For a plain lock, that is where it was taken.
+func agentOf(l raftlock.LockInfo) string {
+	_, takenAt, _ := strings.Cut(l.User, "@")
+	return cmp.Or(l.Agent, takenAt)
+}
+
+// isKept reports whether a lock is taken only for its minimum time. Stale reads and backups do not
+// have the time that is left, but every holder has a TTL.
+func isKept(l raftlock.LockInfo) bool { return l.Kept > 0 || l.Held && l.Session == "" && l.TTL == 0 }
+
+// severalText returns the number of holders of a shared lock or semaphore as text, and "" for an
+// exclusive lock.
+func severalText(l raftlock.LockInfo) string {
+	switch holders := max(1, l.Holders); {
+	case l.Shared:
+		return fmt.Sprintf("shared by %d", holders)
+	case l.Permit != nil:
+		return fmt.Sprintf("permits taken: %d", holders)
+	}
+	return ""
+}
+
+// holderText describes one of several holders.
+func holderText(h raftlock.Holder) string {
+	text := who(h.Owner, h.Session, h.Agent) + fmt.Sprintf(", token %d", h.Token)
+	if h.Permit != nil {
+		text += fmt.Sprintf(", permit %d", *h.Permit)
+	}
+	if user := otherUser(h.Owner, h.User); user != "" {
+		text += ", user " + user
+	}
+	if process := processText(h); process != "" {
+		text += ", " + process
+	}
+	if other := waitsForText(h); other != "" {
+		text += ", waits for " + other
+	}
+	return text
+}
+
+// processText describes the state of the holder's process. It returns "" if the state is unknown.
+func processText(h raftlock.Holder) string {
+	ends := fmt.Sprintf("; its lease ends in %v", h.LeaseLeft.Round(time.Second))
+	switch h.Process {
+	case "running":
+		return "running"
+	case "silent":
+		return "does not respond" + ends
+	case "unreachable":
+		return "on a host that does not respond" + ends
+	case "gone":
+		return "gone; its place stays taken for its minimum time"
+	}
+	return ""
+}
+
+// waitsForText names the other lock that a holder is waiting for, and that lock's holder.
+func waitsForText(h raftlock.Holder) string {
+	if h.WaitsFor == "" || h.WaitsForOwner == "" {
+		return h.WaitsFor
+	}
+	return h.WaitsFor + ", held by " + h.WaitsForOwner
+}
+
+func waiterText(w raftlock.Waiter) string {
+	text := who(w.Owner, w.Session, w.Agent)
+	if user := otherUser(w.Owner, w.User); user != "" {
+		text += ", user " + user
+	}
+	if w.Priority != 0 {
+		text += fmt.Sprintf(", priority %d", w.Priority)
+	}
+	if w.Waited >= time.Second {
+		text += fmt.Sprintf(", has waited at least %v", w.Waited.Truncate(time.Second))
+	}
+	if w.ExpectedWait > 0 {
+		text += fmt.Sprintf(", expected wait %v", w.ExpectedWait.Round(time.Second))
+	}
+	return text
+}
+
+// otherUser returns the user, or "" if the owner has the same name, as that of a session has.
+func otherUser(owner, user string) string {
+	if user == owner {
+		return ""
+	}
+	return user
+}
+
+// who formats a holder or waiter from whichever fields are set. agent is empty for a lock taken
+// without a session.
+func who(owner, session, agent string) string {
+	name := cmp.Or(owner, "somebody")
+	if owner == "" && session != "" {
+		name = "session " + session[:min(8, len(session))]
+	}
+	if agent != "" {
+		name += " on " + agent
+	}
+	return name
+}
+
+// plain replaces characters that are not printable. The text comes from other users and
+// could otherwise control the terminal.
+func plain(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !strconv.IsPrint(r) {
+			return '\uFFFD'
+		}
+		return r
+	}, s)
+}

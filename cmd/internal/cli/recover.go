@@ -1,0 +1,292 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/cmd/internal/runner"
+)
+
+const (
+	// restartTimeout is how long a command waits for this host's agent to restart and join the new cluster.
+	// systemd restarts it after 2 s.
+	restartTimeout = time.Minute
+	// restartInterval is the interval between attempts to reach the agent.
+	restartInterval = 500 * time.Millisecond
+
+	aboveUsage = "start above this `token`: the highest that any resource has seen"
+	// mayStillRun is the split-brain warning, printed before a cluster without a leader is
+	// replaced.
+	mayStillRun = "Hosts that do not answer may still run behind a network partition. Two clusters would then grant the same locks: make sure that these hosts are off."
+)
+
+func newRecover(a *admin) *cobra.Command {
+	req := &raftlockv1.RecoverRequest{}
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Start a new cluster after permanent loss of quorum",
+		Long: `The command shows what is left, asks, and starts a new cluster from this host's state.
+Reachable hosts follow. The agent exits and must be restarted; old files are kept.
+Read docs/recover.md first: the last changes are lost, and without --now all holders
+lose their locks.
+
+Danger: if the lost hosts still run behind a partition, two clusters grant the same locks.
+If they can return with their disks, start them instead.
+
+Exit status 75: refused, nothing changed; the output says what to do.`,
+		Example: `  raftlock admin recover
+  raftlock admin recover --now`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, done := interruptible(cmd.Context())
+			defer done()
+			cmd.SetContext(ctx)
+			return withSignalStatus(ctx, a.recover(cmd, req, yes))
+		},
+	}
+	cmd.Flags().BoolVar(&req.Now, "now", false, "do not wait for old leases to expire (dangerous unless the lost hosts are off)")
+	cmd.Flags().BoolVar(&req.Empty, "empty", false, "start without locks, if no copy is left; also pass --above")
+	cmd.Flags().Uint64Var(&req.Above, "above", 0, aboveUsage)
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip confirmation")
+	return cmd
+}
+
+// refusalOf returns an error if the agent refuses to make a new cluster, or would ignore --above.
+func refusalOf(look *raftlockv1.RecoverResponse, above uint64) error {
+	switch {
+	case look.GetRefusal() != "":
+		return exit(runner.ExitNotAcquired, errors.New(look.GetRefusal()))
+	case look.GetTokensAbove() < above:
+		return exit(runner.ExitNotAcquired, errors.New("this host's agent runs an older version, which ignores --above: upgrade and restart it first"))
+	}
+	return nil
+}
+
+func (a *admin) recover(cmd *cobra.Command, req *raftlockv1.RecoverRequest, yes bool) error {
+	left, err := a.whatIsLeft(cmd, req)
+	if err != nil {
+		return err
+	}
+	if !a.json && len(left.GetSurvivors()) > 0 {
+		if err := printLeft(cmd.OutOrStdout(), left, req); err != nil {
+			return err
+		}
+	}
+	if err := refusalOf(left, req.Above); err != nil {
+		return err
+	}
+	if !yes && !confirmed(cmd, "Are the others lost for good? Type yes to make a new cluster: ") {
+		return exit(runner.ExitUsage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
+	}
+	if wait := time.Duration(left.GetLeaseLeftNanos()); wait > 0 && !req.Now {
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "waiting %s for the last lease; to change nothing, interrupt now\n", roundUp(wait))
+	}
+	var made *raftlockv1.RecoverResponse
+	err = a.connected(func(c raftlockv1.AdminClient) (err error) {
+		made, err = c.Recover(cmd.Context(), req)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return a.followUp(cmd, left.GetBelongsTo(), made)
+}
+
+// followUp prints the result of a recovery or restore, and waits for this host's agent to restart.
+// parent is the ID of the replaced cluster.
+func (a *admin) followUp(cmd *cobra.Command, parent string, made *raftlockv1.RecoverResponse) error {
+	if !a.json {
+		if err := printMade(cmd.OutOrStdout(), parent, made); err != nil {
+			return err
+		}
+	}
+	wait := time.Duration(made.GetLeaseLeftNanos())
+	if wait > 0 {
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "the new cluster waits %s for the last lease of the old one\n", roundUp(wait))
+	}
+	if err := a.awaitReturn(cmd, made.GetClusterId(), restartTimeout+wait); err != nil || !a.json {
+		return err
+	}
+	return printJSON(cmd.OutOrStdout(), map[string]any{
+		"cluster_id": made.GetClusterId(), "followers": append([]string{}, made.GetFollowers()...), "left_behind": leftBehind(made),
+		"tokens_above": made.GetTokensAbove(),
+	})
+}
+
+// whatIsLeft does a dry run of a recovery: the agent lists the surviving agents and changes
+// nothing.
+func (a *admin) whatIsLeft(cmd *cobra.Command, req *raftlockv1.RecoverRequest) (*raftlockv1.RecoverResponse, error) {
+	var left *raftlockv1.RecoverResponse
+	err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
+		left, err = c.Recover(ctx, &raftlockv1.RecoverRequest{Look: true, Now: req.Now, Empty: req.Empty, Above: req.Above})
+		return err
+	})
+	return left, err
+}
+
+func printLeft(w io.Writer, left *raftlockv1.RecoverResponse, req *raftlockv1.RecoverRequest) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "AGENT\tVOTES\tTERM\tINDEX\t")
+	var best *raftlockv1.Survivor
+	for _, s := range left.GetSurvivors() {
+		votes, term, index, note := "no", "-", "-", ""
+		if s.GetVoter() {
+			votes = "yes"
+		}
+		if s.GetIndex() > 0 {
+			term, index = fmt.Sprint(s.GetTerm()), fmt.Sprint(s.GetIndex())
+		}
+		if s.GetRecommended() {
+			best, note = s, "newest copy of the locks"
+		}
+		if s.GetHere() {
+			note = strings.Join(slices.DeleteFunc([]string{note, "this host"}, func(s string) bool { return s == "" }), ", ")
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", plain(s.GetName()), votes, term, index, note)
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	var lines []string
+	if missing := left.GetMissing(); len(missing) > 0 {
+		lines = append(lines, fmt.Sprintf("no answer from %d of %d voters: %s", len(missing), left.GetVoters(), plain(strings.Join(missing, ", "))))
+	}
+	if left.GetRefusal() == "" {
+		if best != nil && !req.Empty {
+			lines = append(lines, fmt.Sprintf("What was decided after index %d is forgotten: locks that were taken or released last.", best.GetIndex()))
+		} else {
+			lines = append(lines, "All locks are forgotten.")
+		}
+		if wait := time.Duration(left.GetLeaseLeftNanos()); wait > 0 {
+			lines = append(lines, fmt.Sprintf("Their holders may still work, for %s at most.", roundUp(wait)))
+			if best != nil && !req.Now {
+				lines = append(lines, "The command waits for that, so all jobs that hold a lock lose it, on the hosts that are left too.",
+					"With --now these go on. Use it only if the lost hosts are off.")
+			}
+		}
+		if len(left.GetSurvivors()) == 1 {
+			lines = append(lines, "This host sees no other agent of its cluster.")
+		}
+		lines = append(lines, mayStillRun, "If enough of the missing voters can come back with their disks, stop here and start them.")
+	}
+	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
+	return err
+}
+
+// roundUp rounds a time up to whole seconds.
+func roundUp(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }
+
+func printMade(w io.Writer, parent string, made *raftlockv1.RecoverResponse) error {
+	lines := []string{"a new cluster was made: " + made.GetClusterId()}
+	if f := made.GetFollowers(); len(f) > 0 {
+		lines = append(lines, "these hosts follow: "+strings.Join(f, ", "))
+	}
+	for _, name := range sortedKeys(made.GetLeftBehind()) {
+		lines = append(lines, name+" does not follow: "+made.GetLeftBehind()[name])
+	}
+	lines = append(lines, "each data directory keeps the old files in the subdirectory old-"+parent,
+		"an agent with an empty data directory needs a host of the new cluster in --join, or it may start a second cluster")
+	if token := made.GetTokensAbove(); token > 0 {
+		lines = append(lines, fmt.Sprintf("new tokens are above %d; save a new backup, because older ones do not know that", token))
+	}
+	for i, line := range lines {
+		lines[i] = plain(line)
+	}
+	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
+	return err
+}
+
+func leftBehind(made *raftlockv1.RecoverResponse) map[string]string {
+	if made.GetLeftBehind() == nil {
+		return map[string]string{} // JSON {} instead of null
+	}
+	return made.GetLeftBehind()
+}
+
+// awaitReturn waits until this host's agent has restarted, joined cluster clusterID and reached the
+// leader. It gives up after timeout.
+func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, timeout time.Duration) error {
+	_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "waiting until this host's agent is back")
+	for end := time.Now().Add(timeout); time.Now().Before(end) && cmd.Context().Err() == nil; {
+		now, err := a.whatIsLeft(cmd, &raftlockv1.RecoverRequest{})
+		if err == nil && now.GetBelongsTo() == clusterID && now.GetLeader() {
+			if a.json {
+				return nil
+			}
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), "this host's agent is back, and the new cluster works")
+			return err
+		}
+		select {
+		case <-time.After(restartInterval):
+		case <-cmd.Context().Done():
+		}
+	}
+	return exit(runner.ExitNotAcquired, fmt.Errorf("this host now belongs to cluster %s, but its agent is not back yet; restart the agent, and check raftlock status", plain(clusterID)))
+}
+
+func newFollow(a *admin) *cobra.Command {
+	return &cobra.Command{
+		Use:   "follow [CLUSTER_ID]",
+		Short: "Move this host to the recovered cluster",
+		Long: `Use it on a host that was unreachable during raftlock admin recover. The agent exits and
+must be restarted; old files are kept. CLUSTER_ID is needed only if several clusters were
+recovered from this one. Safe to repeat.`,
+		Example:           "  raftlock admin follow",
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var resp *raftlockv1.FollowResponse
+			err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
+				resp, err = c.Follow(ctx, &raftlockv1.FollowRequest{ClusterId: strings.Join(args, "")})
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if err := a.awaitReturn(cmd, resp.GetClusterId(), restartTimeout); err != nil || !a.json {
+				return err
+			}
+			return printJSON(cmd.OutOrStdout(), map[string]string{"cluster_id": resp.GetClusterId()})
+		},
+	}
+}
+
+func newDisown(a *admin) *cobra.Command {
+	return &cobra.Command{
+		Use:   "disown",
+		Short: "Let this host vote in its old cluster again",
+		Long: `After a recovery, returning voters wait, so that they do not revive the old cluster. If the
+recovery was a mistake, run this on each of them (docs/recover.md). Safe to repeat.
+
+Danger: both clusters can grant the same lock. Stop the new cluster's agents first.`,
+		Example:           "  raftlock admin disown",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var resp *raftlockv1.DisownResponse
+			err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
+				resp, err = c.Disown(ctx, &raftlockv1.DisownRequest{})
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return printJSON(cmd.OutOrStdout(), map[string]string{"disowned": resp.GetClusterId()})
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "this host votes in its old cluster again, and ignores cluster %s\n", plain(resp.GetClusterId()))
+			return err
+		},
+	}
+}

@@ -1,0 +1,389 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/cmd/internal/runner"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// These are the exit statuses of "raftlock status".
+const (
+	exitDegraded = 1
+	exitUnknown  = 2
+)
+
+func newStatus(g *global) *cobra.Command {
+	want := wantHealthy
+	cmd := g.addRequestFlags(&cobra.Command{
+		Use:   "status",
+		Short: "Show this agent and its cluster",
+		Long: `Shows health, leader, quorum, local sessions, the cluster's locks, keys, agents, unfinished
+changes and kernel limitations. Dead agents are only counted, except voters and standbys:
+raftlock members and --json list them.
+
+Exit status: 0 healthy; 1 degraded (a voter is missing, catching up, slow or short of disk space)
+or not granting locks; 2 no agent answers, or permission denied.
+
+In a liveness probe use --want alive, or one missing voter restarts all the others.`,
+		SuggestFor: []string{"health", "cluster"},
+		Example: `  raftlock status
+  raftlock status --want serving
+  raftlock status --json | jq .has_quorum`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !slices.Contains(wantValues, want) {
+				return exit(runner.ExitUsage, fmt.Errorf("--want must be one of %s, got %q", strings.Join(wantValues, ", "), want))
+			}
+			var s raftlock.Status
+			err := g.read(cmd, func(ctx context.Context, c *raftlock.Client) (err error) {
+				s, err = c.Status(ctx)
+				return err
+			})
+			if err != nil {
+				var cannot *exitError
+				errors.As(err, &cannot) // read returns no other errors
+				if want == wantAlive && agentAnswered(err) {
+					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: the agent is alive, but refused the status request: %s\n", cleanError(cannot.err.Error()))
+					return nil
+				}
+				return exit(exitUnknown, cannot.err)
+			}
+			v := summarize(s)
+			v.code = v.exitStatus(want, s)
+			return report(cmd.OutOrStdout(), s, v, g.json)
+		},
+	})
+	cmd.Flags().StringVar(&want, "want", want,
+		"exit with 0 if alive (it answers), serving (as /readyz: started, caught up, granting locks) or healthy (also no voter missing)")
+	// Registering fails only for a flag that does not exist.
+	_ = cmd.RegisterFlagCompletionFunc("want", cobra.FixedCompletions(wantValues, cobra.ShellCompDirectiveNoFileComp))
+	return cmd
+}
+
+// These are the values of --want.
+const (
+	wantAlive   = "alive"
+	wantServing = "serving"
+	wantHealthy = "healthy"
+)
+
+var wantValues = []string{wantAlive, wantServing, wantHealthy}
+
+// agentAnswered reports whether err is the agent's own response, such as a refusal under overload.
+// For a status request, only such errors have a Detail.
+func agentAnswered(err error) bool {
+	var told *raftlock.Error
+	return errors.As(err, &told) && told.Detail != ""
+}
+
+// exitStatus returns the exit status for a value of --want.
+func (v summary) exitStatus(want string, s raftlock.Status) int {
+	switch {
+	case want == wantAlive, want == wantServing && s.Conditions.Ready():
+		return 0
+	}
+	return v.code
+}
+
+// summary puts the verdict of package health into words.
+type summary struct {
+	code   int
+	text   string
+	voters int
+	alive  int
+	gone   []string // voters that are missing
+	lost   bool     // no quorum although other agents are reachable, so a recovery may be needed
+	role   string   // of the local agent
+}
+
+func summarize(s raftlock.Status) summary {
+	v := summary{}
+	for _, n := range s.Nodes {
+		if n.Name == s.Agent && (s.ServerID == "" || n.ServerID == "" || n.ServerID == s.ServerID) {
+			v.role = n.Role
+		}
+		if n.Role != "voter" {
+			continue
+		}
+		v.voters++
+		if n.Alive {
+			v.alive++
+		} else {
+			v.gone = append(v.gone, n.Name)
+		}
+	}
+	missing := ""
+	if len(v.gone) > 0 {
+		missing = " (missing: " + strings.Join(v.gone, ", ") + ")"
+	}
+	v.code = exitDegraded
+	switch s.Conditions.Worst() {
+	case "":
+		v.code, v.text = 0, "yes"
+	case health.NoCluster:
+		v.text = "no: " + cmp.Or(s.Doing, "this agent belongs to no cluster yet")
+	case health.Problem:
+		if v.text = "no: " + s.Doing; s.Conditions.Has(health.NoQuorum) {
+			v.text = "no: no quorum" + missing + "; " + s.Doing
+		}
+	case health.NoQuorum:
+		v.text = "no: no quorum, bring voters back" + missing + "; holds stay valid to their deadlines"
+		v.lost = len(v.gone) > 0 && slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent })
+	case health.NoLeader:
+		v.text = "no: no leader at the moment" + missing
+	case health.Draining:
+		v.text = "no: this agent is being drained; raftlock admin drain --cancel ends that"
+	case health.Full:
+		v.text = "no: the voters' disks are full, so new locks are refused; release locks, or free disk space"
+	case health.Starting:
+		v.text = "degraded: starting: " + s.Starting
+	case health.CatchingUp:
+		v.text = fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
+	case health.VoterMissing:
+		v.text = fmt.Sprintf("degraded: %d of %d voters missing: %s", len(v.gone), v.voters, strings.Join(v.gone, ", "))
+	case health.TooFewVoters:
+		v.text = fmt.Sprintf("degraded: only %d of %d voters", v.alive, s.VotersWanted)
+	case health.SlowVoter:
+		v.text = "degraded: slow disk or CPU on " + votersThat(s, func(n raftlock.Node) bool { return n.Slow })
+	case health.LowOnSpace:
+		v.text = "degraded: little disk space on " + votersThat(s, func(n raftlock.Node) bool { return n.LowOnSpace })
+	}
+	return v
+}
+
+// votersThat names the voters for which is returns true.
+func votersThat(s raftlock.Status, is func(raftlock.Node) bool) string {
+	var names []string
+	for _, n := range s.Nodes {
+		if n.Role == "voter" && is(n) {
+			names = append(names, n.Name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+func report(w io.Writer, s raftlock.Status, v summary, asJSON bool) error {
+	if asJSON {
+		if err := printJSON(w, s); err != nil {
+			return err
+		}
+		return exit(v.code, nil)
+	}
+	drained := ""
+	if s.Draining {
+		drained = ", being drained: it accepts no new locks"
+	}
+	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s%s%s\n",
+		plain(v.text), leaderText(s), plain(s.Agent), cmp.Or(v.role, "unknown"), plain(cmp.Or(s.Version, "not known")), drained, quorumText(s, v),
+		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), totalsLine(s.Totals), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
+	if err != nil {
+		return err
+	}
+	if err := printNodes(w, s.Nodes); err != nil {
+		return err
+	}
+	return exit(v.code, nil)
+}
+
+func leaderText(s raftlock.Status) string {
+	if s.LeaderName == "" && s.LeaderID == "" {
+		return "none known"
+	}
+	return fmt.Sprintf("%s (term %d)", plain(cmp.Or(s.LeaderName, s.LeaderID)), s.Term)
+}
+
+// quorumText says how many voters there are, and how many more may fail.
+func quorumText(s raftlock.Status, v summary) string {
+	if s.QuorumSize == 0 {
+		return "not known"
+	}
+	text := fmt.Sprintf("%s, %d there, %d needed", counted(v.voters, "voter", "voters"), v.alive, s.QuorumSize)
+	if s.HasQuorum { // without a leader, the count of live voters may be out of date
+		text += fmt.Sprintf(": %d more may fail", max(v.alive-int(s.QuorumSize), 0))
+	}
+	return text
+}
+
+// counted returns a number with its noun: "1 voter", or "3 voters".
+func counted[N int | uint64](n N, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
+}
+
+// changes returns the lines about an unfinished upgrade, the leader's planned changes and what blocks
+// them, and lost voters. It returns "" for a healthy cluster.
+func changes(s raftlock.Status, v summary) string {
+	var b strings.Builder
+	if others := otherVersions(s); len(others) > 0 {
+		fmt.Fprintf(&b, "upgrade:  %s: %s\n", upgradeState(s), plain(strings.Join(others, ", ")))
+	}
+	lines := slices.Clone(s.Outlook)
+	if others := outside(s); len(others) > 0 {
+		lines = append(lines, "not in this cluster: "+strings.Join(others, ", ")+"; raftlock status there says why")
+	}
+	if s.ClusterID == "" && len(s.Nodes) == 1 && !betweenHosts(s.Nodes) {
+		lines = append(lines, "no other host can reach this agent, because it listens on a loopback address: set bind and join, and start it again")
+	}
+	b.WriteString(titled("outlook:", lines))
+	if v.lost { // suggest recovery last: the lines above may offer an easier fix
+		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they are off for good, " +
+			"see \"When the majority is lost\" in recover.md\n")
+	}
+	return b.String()
+}
+
+// titled formats lines of the report, with the title in front of the first.
+func titled(title string, lines []string) string {
+	var b strings.Builder
+	for _, line := range lines {
+		fmt.Fprintf(&b, "%-9s %s\n", title, plain(line))
+		title = ""
+	}
+	return b.String()
+}
+
+// outside names the live agents that belong to another cluster or to none. After a recovery they may
+// need raftlock admin follow.
+func outside(s raftlock.Status) []string {
+	var out []string
+	for _, n := range s.Nodes {
+		switch {
+		case !s.HasQuorum || s.QuorumSize == 0 || !n.Alive || n.Role != "fresh" && n.Role != "unknown":
+		case len(out) == agentsNamed:
+			return append(out, "and others")
+		default:
+			out = append(out, n.Name)
+		}
+	}
+	return out
+}
+
+// agentsNamed is the maximum number of agents listed in one line.
+const agentsNamed = 5
+
+// versionOlder is the version shown for agents that are too old to report theirs.
+const versionOlder = "older"
+
+// upgradeState says what it means that versions differ. Only voters and standbys take part in an
+// upgrade.
+func upgradeState(s raftlock.Status) string {
+	versions := map[string]bool{}
+	for _, n := range s.Nodes {
+		if n.Alive && n.Version != "" && (n.Role == "voter" || n.Role == "standby") {
+			versions[n.Version] = true
+		}
+	}
+	if len(versions) != 1 || s.ClusterVersion < s.ClusterVersionPossible {
+		return "not finished"
+	}
+	if !versions[s.Version] {
+		return "this forwarder differs from the voters"
+	}
+	return "voters and standbys agree, but a forwarder differs"
+}
+
+// totalsLine returns the line about the locks of the whole cluster, or "" if they are not known.
+func totalsLine(t *raftlock.Totals) string {
+	if t == nil {
+		return ""
+	}
+	return fmt.Sprintf("locks:    %d in the cluster (%d plain, %d kept), with %s\n", t.Locks, t.Plain, t.Kept, counted(t.Waits, "wait", "waits"))
+}
+
+// otherVersions names the live agents whose version differs from the local agent's. It skips agents
+// whose version is not known yet, as just after their start.
+func otherVersions(s raftlock.Status) []string {
+	var out []string
+	for _, n := range s.Nodes {
+		switch {
+		case !n.Alive || n.Version == "" || n.Version == s.Version:
+		case len(out) == agentsNamed:
+			return append(out, "and others")
+		case n.Version == versionOlder:
+			out = append(out, n.Name+" runs an older version")
+		default:
+			out = append(out, n.Name+" runs "+n.Version)
+		}
+	}
+	return out
+}
+
+// column is an optional column in a table of agents.
+type column struct {
+	title string
+	of    func(raftlock.Node) string
+}
+
+// columns returns the optional columns: ZONE if any agent has a zone, and VERSION if live agents
+// differ in version.
+func columns(nodes []raftlock.Node) []column {
+	var out []column
+	zoned, versions := false, map[string]bool{}
+	for _, n := range nodes {
+		zoned = zoned || n.Zone != ""
+		if n.Alive && n.Version != "" {
+			versions[n.Version] = true
+		}
+	}
+	if zoned {
+		out = append(out, column{"ZONE", func(n raftlock.Node) string { return n.Zone }})
+	}
+	if len(versions) > 1 {
+		out = append(out, column{"VERSION", func(n raftlock.Node) string { return n.Version }})
+	}
+	return out
+}
+
+// printColumns prints the optional columns of a row, and the newline. n is nil for the header row.
+func printColumns(w io.Writer, all []column, n *raftlock.Node) {
+	for _, c := range all {
+		text := c.title
+		if n != nil {
+			text = cmp.Or(plain(c.of(*n)), "-")
+		}
+		fmt.Fprintf(w, "\t%s", text)
+	}
+	fmt.Fprintln(w)
+}
+
+// printNodes prints the table of agents. Dead agents other than voters and standbys are counted but
+// not listed, because gossip remembers even short-lived hosts for a day.
+func printNodes(w io.Writer, all []raftlock.Node) error {
+	nodes := slices.DeleteFunc(slices.Clone(all), func(n raftlock.Node) bool { return !n.Alive && n.Role != "voter" && n.Role != "standby" })
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	more := columns(nodes)
+	fmt.Fprint(t, "NODE\tROLE\tALIVE\tADDRESS\tID")
+	printColumns(t, more, nil)
+	for _, n := range nodes {
+		role, alive := n.Role, "no"
+		if n.Leader {
+			role += ", leader"
+		}
+		if n.Alive {
+			alive = "yes"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s", plain(n.Name), role, alive, plain(n.Address), cmp.Or(plain(n.ServerID), "-"))
+		printColumns(t, more, &n)
+	}
+	if dead := len(all) - len(nodes); dead > 0 {
+		fmt.Fprintf(t, "and %s: see raftlock members\n", counted(dead, "dead agent", "dead agents"))
+	}
+	return t.Flush()
+}
+
+func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }

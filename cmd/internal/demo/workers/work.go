@@ -1,0 +1,119 @@
+package workers
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/raftlock/raftlock/cmd/internal/demo/show"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/sdk/go/guard/httpguard"
+)
+
+// Keep workTime, restTime and ttl in sync with worker.py.
+const (
+	// workTime is how long a worker holds the lock, and restTime how long it rests afterwards.
+	workTime, restTime = 3 * time.Second, time.Second
+	// ttl is short, so that visitors need not wait long for the lock of a paused worker. It is
+	// longer than an election.
+	ttl          = 4 * time.Second
+	writeTimeout = 5 * time.Second
+)
+
+// Job says who a worker is, and where its agent and the logbook are.
+type Job struct {
+	Name, Agent, Logbook string
+}
+
+// report is what a worker prints, as one line of JSON.
+type report struct {
+	Doing show.Doing `json:"doing"`
+	Token uint64     `json:"token"`
+}
+
+// Work runs the Go worker. It reports each state change to out, and returns if that write fails
+// or no session can be opened.
+func Work(ctx context.Context, job Job, out io.Writer) error {
+	w := &goWorker{job: job, out: json.NewEncoder(out), logbook: http.Client{
+		Timeout: writeTimeout,
+		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", job.Logbook)
+		}},
+	}}
+	for {
+		session, err := raftlock.NewSession(ctx, raftlock.WithSocket(job.Agent), raftlock.WithTTL(ttl))
+		if err != nil {
+			return err
+		}
+		for err == nil {
+			err = w.turn(ctx, session)
+		}
+		if failed := w.say(show.Rests, 0); failed != nil {
+			return failed
+		}
+		// The session has probably expired already: this process was paused, or its agent was down.
+		closing, cancel := context.WithTimeout(ctx, restTime)
+		_ = session.Close(closing)
+		cancel()
+		time.Sleep(restTime)
+	}
+}
+
+type goWorker struct {
+	job     Job
+	out     *json.Encoder
+	logbook http.Client
+}
+
+func (w *goWorker) say(doing show.Doing, token uint64) error {
+	return w.out.Encode(report{doing, token})
+}
+
+// turn takes the lock once and writes. It returns an error if the worker needs a new session.
+func (w *goWorker) turn(ctx context.Context, session *raftlock.Session) error {
+	if err := w.say(show.Waits, 0); err != nil {
+		return err
+	}
+	lock, err := session.Lock(ctx, LockName, raftlock.WithMetadata(map[string]string{"worker": w.job.Name}))
+	if err != nil {
+		return err
+	}
+	token, err := lock.Token()
+	if err != nil {
+		return err
+	}
+	if err := w.say(show.Holds, token); err != nil {
+		return err
+	}
+	time.Sleep(workTime)
+	if err := w.write(ctx, token); err != nil {
+		return err
+	}
+	if err := lock.Unlock(ctx); err != nil {
+		return err
+	}
+	if err := w.say(show.Rests, 0); err != nil {
+		return err
+	}
+	time.Sleep(restTime)
+	return nil
+}
+
+// write writes to the logbook. A refused write is not an error: the page shows it.
+func (w *goWorker) write(ctx context.Context, token uint64) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://logbook/", nil)
+	if err != nil {
+		return err
+	}
+	httpguard.SetToken(r.Header, token)
+	r.Header.Set(workerHeader, w.job.Name)
+	answer, err := w.logbook.Do(r)
+	if err != nil {
+		return fmt.Errorf("logbook: %w", err)
+	}
+	return answer.Body.Close()
+}

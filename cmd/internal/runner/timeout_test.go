@@ -1,0 +1,59 @@
+package runner
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+	"time"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// beatsATTL is how many heartbeats an agent sends per TTL. For TTLs above 10 s it sends
+// them as often as for 10 s. The agent may go away right before a heartbeat.
+const beatsATTL = 9
+
+// left returns how much time is left, at least, until the holder deadline of a lock when an
+// agent or a leader goes away.
+func left(ttl time.Duration) time.Duration {
+	return ttl/100*98 - min(ttl, 10*time.Second)/beatsATTL
+}
+
+func patienceOfRun(ttl time.Duration) time.Duration {
+	c := Config{TTL: ttl, StopTimeout: DefaultStopTimeout(ttl)}
+	return left(ttl) - c.stopReserve()
+}
+
+// If an agent is away for 5 s, no job may be lost. And the times that the documentation
+// promises must be the real ones.
+func TestAgentMayBeAwayForAsLongAsPromised(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		of       string
+		ttl      time.Duration
+		patience time.Duration
+	}{
+		{"an SDK's session", raftlock.DefaultTTL, left(raftlock.DefaultTTL)},
+		{"`raftlock run`", DefaultTTL, patienceOfRun(DefaultTTL)},
+		{"`raftlock run --ttl 10s`", 10 * time.Second, patienceOfRun(10 * time.Second)},
+	} {
+		row := regexp.MustCompile(fmt.Sprintf(`(?m)^\| %s \| %.0f s (?:by default )?\| (\d+) s \|$`, regexp.QuoteMeta(c.of), c.ttl.Seconds()))
+		found := row.FindSubmatch(page)
+		if found == nil {
+			t.Errorf("no row of docs/guarantees.md is %s", row)
+			continue
+		}
+		promised, err := time.ParseDuration(string(found[1]) + "s")
+		if err != nil || promised > c.patience || promised < c.patience-time.Second {
+			t.Errorf("%s: %s are promised, there are %s", c.of, promised, c.patience)
+		}
+	}
+	// This is the number in the help of --ttl. An election takes up to 3 s.
+	if above, below := patienceOfRun(6*time.Second), patienceOfRun(5*time.Second); above < 3*time.Second || below >= 3*time.Second {
+		t.Errorf("a TTL of 6s leaves %s, one of 5s %s", above, below)
+	}
+}
