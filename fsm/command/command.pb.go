@@ -182,6 +182,10 @@ const (
 	Code_CODE_NOT_FOUND  Code = 19
 	// The caller cannot be identified as the process that opened the session.
 	Code_CODE_WRONG_PROCESS Code = 20
+	// The leader refuses a tenant's command without logging it: the tenant may not do this, or is
+	// over its rate.
+	Code_CODE_DENIED       Code = 21
+	Code_CODE_RATE_LIMITED Code = 22
 )
 
 // Enum value maps for Code.
@@ -208,6 +212,8 @@ var (
 		18: "CODE_NO_PROCESS",
 		19: "CODE_NOT_FOUND",
 		20: "CODE_WRONG_PROCESS",
+		21: "CODE_DENIED",
+		22: "CODE_RATE_LIMITED",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED":    0,
@@ -231,6 +237,8 @@ var (
 		"CODE_NO_PROCESS":     18,
 		"CODE_NOT_FOUND":      19,
 		"CODE_WRONG_PROCESS":  20,
+		"CODE_DENIED":         21,
+		"CODE_RATE_LIMITED":   22,
 	}
 )
 
@@ -283,6 +291,8 @@ const (
 	// An end, a leave or a reconcile: the waits and holds that one command ends. The command
 	// has ended that many. Repeat it for the others.
 	Limit_LIMIT_ENDED Limit = 7
+	// The memory quota of a tenant.
+	Limit_LIMIT_TENANT_MEMORY Limit = 8
 )
 
 // Enum value maps for Limit.
@@ -296,6 +306,7 @@ var (
 		5: "LIMIT_ANSWERS",
 		6: "LIMIT_PROCESSES",
 		7: "LIMIT_ENDED",
+		8: "LIMIT_TENANT_MEMORY",
 	}
 	Limit_value = map[string]int32{
 		"LIMIT_UNSPECIFIED":     0,
@@ -306,6 +317,7 @@ var (
 		"LIMIT_ANSWERS":         5,
 		"LIMIT_PROCESSES":       6,
 		"LIMIT_ENDED":           7,
+		"LIMIT_TENANT_MEMORY":   8,
 	}
 )
 
@@ -3983,7 +3995,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04Mode\x12\x12\n" +
 	"\x0eMODE_EXCLUSIVE\x10\x00\x12\x0f\n" +
 	"\vMODE_SHARED\x10\x01\x12\x0f\n" +
-	"\vMODE_PERMIT\x10\x02*\xa9\x03\n" +
+	"\vMODE_PERMIT\x10\x02*\xd1\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aCODE_OK\x10\x01\x12\r\n" +
@@ -4007,7 +4019,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x12CODE_WRONG_CLUSTER\x10\x11\x12\x13\n" +
 	"\x0fCODE_NO_PROCESS\x10\x12\x12\x12\n" +
 	"\x0eCODE_NOT_FOUND\x10\x13\x12\x16\n" +
-	"\x12CODE_WRONG_PROCESS\x10\x14*\xb7\x01\n" +
+	"\x12CODE_WRONG_PROCESS\x10\x14\x12\x0f\n" +
+	"\vCODE_DENIED\x10\x15\x12\x15\n" +
+	"\x11CODE_RATE_LIMITED\x10\x16*\xd0\x01\n" +
 	"\x05Limit\x12\x15\n" +
 	"\x11LIMIT_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eLIMIT_SESSIONS\x10\x01\x12\x18\n" +
@@ -4016,7 +4030,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x15LIMIT_HOLDS_AND_WAITS\x10\x04\x12\x11\n" +
 	"\rLIMIT_ANSWERS\x10\x05\x12\x13\n" +
 	"\x0fLIMIT_PROCESSES\x10\x06\x12\x0f\n" +
-	"\vLIMIT_ENDED\x10\a*\xaa\x01\n" +
+	"\vLIMIT_ENDED\x10\a\x12\x17\n" +
+	"\x13LIMIT_TENANT_MEMORY\x10\b*\xaa\x01\n" +
 	"\x04Gone\x12\x14\n" +
 	"\x10GONE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rGONE_RELEASED\x10\x01\x12\x12\n" +

@@ -143,6 +143,10 @@ const (
 	Welcome_REFUSAL_VERSION       Welcome_Refusal = 3
 	// A newer link of the same incarnation was seen.
 	Welcome_REFUSAL_OLD_LINK Welcome_Refusal = 4
+	// The token belongs to no tenant, or the cluster does not accept tenants yet.
+	Welcome_REFUSAL_DENIED Welcome_Refusal = 5
+	// The tenant has as many sidecars as its quota allows, or they connect too often.
+	Welcome_REFUSAL_QUOTA Welcome_Refusal = 6
 )
 
 // Enum value maps for Welcome_Refusal.
@@ -153,6 +157,8 @@ var (
 		2: "REFUSAL_WRONG_CLUSTER",
 		3: "REFUSAL_VERSION",
 		4: "REFUSAL_OLD_LINK",
+		5: "REFUSAL_DENIED",
+		6: "REFUSAL_QUOTA",
 	}
 	Welcome_Refusal_value = map[string]int32{
 		"REFUSAL_UNSPECIFIED":   0,
@@ -160,6 +166,8 @@ var (
 		"REFUSAL_WRONG_CLUSTER": 2,
 		"REFUSAL_VERSION":       3,
 		"REFUSAL_OLD_LINK":      4,
+		"REFUSAL_DENIED":        5,
+		"REFUSAL_QUOTA":         6,
 	}
 )
 
@@ -187,7 +195,7 @@ func (x Welcome_Refusal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Welcome_Refusal.Descriptor instead.
 func (Welcome_Refusal) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{6, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{7, 0}
 }
 
 type LockChange_What int32
@@ -251,7 +259,7 @@ func (x LockChange_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LockChange_What.Descriptor instead.
 func (LockChange_What) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type Proposed_Outcome int32
@@ -306,7 +314,7 @@ func (x Proposed_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Proposed_Outcome.Descriptor instead.
 func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26, 0}
 }
 
 // The status of a list, as far as the answering agent knows for certain.
@@ -363,7 +371,7 @@ func (x FoundingAnswer_Standing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundingAnswer_Standing.Descriptor instead.
 func (FoundingAnswer_Standing) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57, 0}
 }
 
 type SnapshotRequest struct {
@@ -525,6 +533,71 @@ func (x *UpBatch) GetFrames() []*Up {
 	return nil
 }
 
+// Login is the first message on the tenants' port. A Welcome answers it.
+type Login struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Token string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// Its agent is the sidecar's own name, without the tenant. Its cluster_id is empty until the sidecar
+	// has stored one.
+	Hello *Hello `protobuf:"bytes,2,opt,name=hello,proto3" json:"hello,omitempty"`
+	// Random. The hello's incarnation has to be derived from it (link.Incarnation), so that a sidecar
+	// cannot claim the incarnation of another agent.
+	Secret        []byte `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Login) Reset() {
+	*x = Login{}
+	mi := &file_link_linkpb_link_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Login) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Login) ProtoMessage() {}
+
+func (x *Login) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Login.ProtoReflect.Descriptor instead.
+func (*Login) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Login) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *Login) GetHello() *Hello {
+	if x != nil {
+		return x.Hello
+	}
+	return nil
+}
+
+func (x *Login) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
 type DownBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Welcome       *Welcome               `protobuf:"bytes,1,opt,name=welcome,proto3" json:"welcome,omitempty"`
@@ -535,7 +608,7 @@ type DownBatch struct {
 
 func (x *DownBatch) Reset() {
 	*x = DownBatch{}
-	mi := &file_link_linkpb_link_proto_msgTypes[3]
+	mi := &file_link_linkpb_link_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +620,7 @@ func (x *DownBatch) String() string {
 func (*DownBatch) ProtoMessage() {}
 
 func (x *DownBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[3]
+	mi := &file_link_linkpb_link_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +633,7 @@ func (x *DownBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownBatch.ProtoReflect.Descriptor instead.
 func (*DownBatch) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{3}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DownBatch) GetWelcome() *Welcome {
@@ -595,7 +668,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_link_linkpb_link_proto_msgTypes[4]
+	mi := &file_link_linkpb_link_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +680,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[4]
+	mi := &file_link_linkpb_link_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +693,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{4}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Hello) GetVersionMin() uint32 {
@@ -695,7 +768,7 @@ type HelloServer struct {
 
 func (x *HelloServer) Reset() {
 	*x = HelloServer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[5]
+	mi := &file_link_linkpb_link_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +780,7 @@ func (x *HelloServer) String() string {
 func (*HelloServer) ProtoMessage() {}
 
 func (x *HelloServer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[5]
+	mi := &file_link_linkpb_link_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +793,7 @@ func (x *HelloServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloServer.ProtoReflect.Descriptor instead.
 func (*HelloServer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{5}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HelloServer) GetId() string {
@@ -780,13 +853,15 @@ type Welcome struct {
 	Term     uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	// NOT_LEADER: where the leader was last seen.
 	LeaderAddress string `protobuf:"bytes,5,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
+	// Only on the tenants' port.
+	Tenant        *TenantWelcome `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_link_linkpb_link_proto_msgTypes[6]
+	mi := &file_link_linkpb_link_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +873,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[6]
+	mi := &file_link_linkpb_link_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +886,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{6}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Welcome) GetRefusal() Welcome_Refusal {
@@ -849,6 +924,270 @@ func (x *Welcome) GetLeaderAddress() string {
 	return ""
 }
 
+func (x *Welcome) GetTenant() *TenantWelcome {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+// TenantWelcome tells a tenant's sidecar what other agents learn from gossip and from questions.
+// Without a valid token, it has only the detail.
+type TenantWelcome struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the link is refused, for people.
+	Detail    string `protobuf:"bytes,1,opt,name=detail,proto3" json:"detail,omitempty"`
+	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The clusters from which this one was recovered.
+	Ancestors []string `protobuf:"bytes,3,rep,name=ancestors,proto3" json:"ancestors,omitempty"`
+	// NOT_LEADER: this server cannot reach a majority of the voters.
+	NoQuorum bool   `protobuf:"varint,4,opt,name=no_quorum,json=noQuorum,proto3" json:"no_quorum,omitempty"`
+	Tenant   string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The sidecar's name in the cluster, "tenant/pod". Its commands have to use this one.
+	Agent string `protobuf:"bytes,6,opt,name=agent,proto3" json:"agent,omitempty"`
+	// The tenant's lock names begin with one of these. The empty prefix stands for all locks.
+	Prefixes []string `protobuf:"bytes,7,rep,name=prefixes,proto3" json:"prefixes,omitempty"`
+	// How many links of all tenants the leader has. The more, the longer a sidecar waits between attempts.
+	Links uint32 `protobuf:"varint,8,opt,name=links,proto3" json:"links,omitempty"`
+	// When the token expires, in Unix seconds. 0: never.
+	Expires       int64 `protobuf:"varint,9,opt,name=expires,proto3" json:"expires,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantWelcome) Reset() {
+	*x = TenantWelcome{}
+	mi := &file_link_linkpb_link_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantWelcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantWelcome) ProtoMessage() {}
+
+func (x *TenantWelcome) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantWelcome.ProtoReflect.Descriptor instead.
+func (*TenantWelcome) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TenantWelcome) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *TenantWelcome) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *TenantWelcome) GetAncestors() []string {
+	if x != nil {
+		return x.Ancestors
+	}
+	return nil
+}
+
+func (x *TenantWelcome) GetNoQuorum() bool {
+	if x != nil {
+		return x.NoQuorum
+	}
+	return false
+}
+
+func (x *TenantWelcome) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TenantWelcome) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *TenantWelcome) GetPrefixes() []string {
+	if x != nil {
+		return x.Prefixes
+	}
+	return nil
+}
+
+func (x *TenantWelcome) GetLinks() uint32 {
+	if x != nil {
+		return x.Links
+	}
+	return 0
+}
+
+func (x *TenantWelcome) GetExpires() int64 {
+	if x != nil {
+		return x.Expires
+	}
+	return 0
+}
+
+// TenantUse says how much of its quotas a tenant uses, as the leader counts.
+type TenantUse struct {
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	Name                 string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Sidecars             uint32                 `protobuf:"varint,2,opt,name=sidecars,proto3" json:"sidecars,omitempty"`
+	SidecarsMax          uint32                 `protobuf:"varint,3,opt,name=sidecars_max,json=sidecarsMax,proto3" json:"sidecars_max,omitempty"`
+	MemoryBytes          uint64                 `protobuf:"varint,4,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryBytesMax       uint64                 `protobuf:"varint,5,opt,name=memory_bytes_max,json=memoryBytesMax,proto3" json:"memory_bytes_max,omitempty"`
+	RequestsPerSecondMax uint32                 `protobuf:"varint,6,opt,name=requests_per_second_max,json=requestsPerSecondMax,proto3" json:"requests_per_second_max,omitempty"`
+	// Since the leadership began.
+	Requests uint64 `protobuf:"varint,7,opt,name=requests,proto3" json:"requests,omitempty"`
+	// The same, by cause: "denied", or the name of a quota.
+	Refusals      map[string]uint64 `protobuf:"bytes,8,rep,name=refusals,proto3" json:"refusals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantUse) Reset() {
+	*x = TenantUse{}
+	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantUse) ProtoMessage() {}
+
+func (x *TenantUse) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantUse.ProtoReflect.Descriptor instead.
+func (*TenantUse) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TenantUse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TenantUse) GetSidecars() uint32 {
+	if x != nil {
+		return x.Sidecars
+	}
+	return 0
+}
+
+func (x *TenantUse) GetSidecarsMax() uint32 {
+	if x != nil {
+		return x.SidecarsMax
+	}
+	return 0
+}
+
+func (x *TenantUse) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *TenantUse) GetMemoryBytesMax() uint64 {
+	if x != nil {
+		return x.MemoryBytesMax
+	}
+	return 0
+}
+
+func (x *TenantUse) GetRequestsPerSecondMax() uint32 {
+	if x != nil {
+		return x.RequestsPerSecondMax
+	}
+	return 0
+}
+
+func (x *TenantUse) GetRequests() uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *TenantUse) GetRefusals() map[string]uint64 {
+	if x != nil {
+		return x.Refusals
+	}
+	return nil
+}
+
+// GetTenant asks for the use of the link's own tenant.
+type GetTenant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetTenant) Reset() {
+	*x = GetTenant{}
+	mi := &file_link_linkpb_link_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetTenant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetTenant) ProtoMessage() {}
+
+func (x *GetTenant) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetTenant.ProtoReflect.Descriptor instead.
+func (*GetTenant) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{10}
+}
+
 type Up struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Frame:
@@ -863,7 +1202,7 @@ type Up struct {
 
 func (x *Up) Reset() {
 	*x = Up{}
-	mi := &file_link_linkpb_link_proto_msgTypes[7]
+	mi := &file_link_linkpb_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -875,7 +1214,7 @@ func (x *Up) String() string {
 func (*Up) ProtoMessage() {}
 
 func (x *Up) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[7]
+	mi := &file_link_linkpb_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -888,7 +1227,7 @@ func (x *Up) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Up.ProtoReflect.Descriptor instead.
 func (*Up) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{7}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Up) GetFrame() isUp_Frame {
@@ -975,7 +1314,7 @@ type Beat struct {
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_link_linkpb_link_proto_msgTypes[8]
+	mi := &file_link_linkpb_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1326,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[8]
+	mi := &file_link_linkpb_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1339,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{8}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Beat) GetNumber() uint64 {
@@ -1081,7 +1420,7 @@ type Vitals struct {
 
 func (x *Vitals) Reset() {
 	*x = Vitals{}
-	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	mi := &file_link_linkpb_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1432,7 @@ func (x *Vitals) String() string {
 func (*Vitals) ProtoMessage() {}
 
 func (x *Vitals) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[9]
+	mi := &file_link_linkpb_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1445,7 @@ func (x *Vitals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
 func (*Vitals) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{9}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Vitals) GetDiskDelayNanos() uint64 {
@@ -1148,7 +1487,7 @@ type Propose struct {
 
 func (x *Propose) Reset() {
 	*x = Propose{}
-	mi := &file_link_linkpb_link_proto_msgTypes[10]
+	mi := &file_link_linkpb_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1499,7 @@ func (x *Propose) String() string {
 func (*Propose) ProtoMessage() {}
 
 func (x *Propose) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[10]
+	mi := &file_link_linkpb_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1512,7 @@ func (x *Propose) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Propose.ProtoReflect.Descriptor instead.
 func (*Propose) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{10}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Propose) GetId() uint64 {
@@ -1222,7 +1561,7 @@ type Trace struct {
 
 func (x *Trace) Reset() {
 	*x = Trace{}
-	mi := &file_link_linkpb_link_proto_msgTypes[11]
+	mi := &file_link_linkpb_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1573,7 @@ func (x *Trace) String() string {
 func (*Trace) ProtoMessage() {}
 
 func (x *Trace) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[11]
+	mi := &file_link_linkpb_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1586,7 @@ func (x *Trace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trace.ProtoReflect.Descriptor instead.
 func (*Trace) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{11}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Trace) GetTraceparent() string {
@@ -1274,6 +1613,7 @@ type Query struct {
 	//	*Query_List
 	//	*Query_Sessions
 	//	*Query_Watch
+	//	*Query_Tenant
 	Query isQuery_Query `protobuf_oneof:"query"`
 	// The read is for a release or renewal that names no version. It has its own limit, so other
 	// reads cannot crowd it out.
@@ -1286,7 +1626,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_link_linkpb_link_proto_msgTypes[12]
+	mi := &file_link_linkpb_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1638,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[12]
+	mi := &file_link_linkpb_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1651,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{12}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Query) GetId() uint64 {
@@ -1371,6 +1711,15 @@ func (x *Query) GetWatch() *WatchLocks {
 	return nil
 }
 
+func (x *Query) GetTenant() *GetTenant {
+	if x != nil {
+		if x, ok := x.Query.(*Query_Tenant); ok {
+			return x.Tenant
+		}
+	}
+	return nil
+}
+
 func (x *Query) GetUpkeep() bool {
 	if x != nil {
 		return x.Upkeep
@@ -1405,6 +1754,10 @@ type Query_Watch struct {
 	Watch *WatchLocks `protobuf:"bytes,7,opt,name=watch,proto3,oneof"`
 }
 
+type Query_Tenant struct {
+	Tenant *GetTenant `protobuf:"bytes,9,opt,name=tenant,proto3,oneof"`
+}
+
 func (*Query_Get) isQuery_Query() {}
 
 func (*Query_List) isQuery_Query() {}
@@ -1412,6 +1765,8 @@ func (*Query_List) isQuery_Query() {}
 func (*Query_Sessions) isQuery_Query() {}
 
 func (*Query_Watch) isQuery_Query() {}
+
+func (*Query_Tenant) isQuery_Query() {}
 
 type GetLock struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1424,7 +1779,7 @@ type GetLock struct {
 
 func (x *GetLock) Reset() {
 	*x = GetLock{}
-	mi := &file_link_linkpb_link_proto_msgTypes[13]
+	mi := &file_link_linkpb_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1791,7 @@ func (x *GetLock) String() string {
 func (*GetLock) ProtoMessage() {}
 
 func (x *GetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[13]
+	mi := &file_link_linkpb_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1804,7 @@ func (x *GetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLock.ProtoReflect.Descriptor instead.
 func (*GetLock) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{13}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetLock) GetLock() string {
@@ -1478,7 +1833,7 @@ type WatchLocks struct {
 
 func (x *WatchLocks) Reset() {
 	*x = WatchLocks{}
-	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	mi := &file_link_linkpb_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1845,7 @@ func (x *WatchLocks) String() string {
 func (*WatchLocks) ProtoMessage() {}
 
 func (x *WatchLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	mi := &file_link_linkpb_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1858,7 @@ func (x *WatchLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLocks.ProtoReflect.Descriptor instead.
 func (*WatchLocks) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{14}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchLocks) GetAfter() *Position {
@@ -1525,7 +1880,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_link_linkpb_link_proto_msgTypes[15]
+	mi := &file_link_linkpb_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1537,7 +1892,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[15]
+	mi := &file_link_linkpb_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1550,7 +1905,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{15}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -1583,7 +1938,7 @@ type LockChanges struct {
 
 func (x *LockChanges) Reset() {
 	*x = LockChanges{}
-	mi := &file_link_linkpb_link_proto_msgTypes[16]
+	mi := &file_link_linkpb_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1950,7 @@ func (x *LockChanges) String() string {
 func (*LockChanges) ProtoMessage() {}
 
 func (x *LockChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[16]
+	mi := &file_link_linkpb_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1963,7 @@ func (x *LockChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockChanges.ProtoReflect.Descriptor instead.
 func (*LockChanges) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{16}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LockChanges) GetChanges() []*LockChange {
@@ -1655,7 +2010,7 @@ type LockChange struct {
 
 func (x *LockChange) Reset() {
 	*x = LockChange{}
-	mi := &file_link_linkpb_link_proto_msgTypes[17]
+	mi := &file_link_linkpb_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +2022,7 @@ func (x *LockChange) String() string {
 func (*LockChange) ProtoMessage() {}
 
 func (x *LockChange) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[17]
+	mi := &file_link_linkpb_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +2035,7 @@ func (x *LockChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockChange.ProtoReflect.Descriptor instead.
 func (*LockChange) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LockChange) GetPosition() *Position {
@@ -1744,7 +2099,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_link_linkpb_link_proto_msgTypes[18]
+	mi := &file_link_linkpb_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1756,7 +2111,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[18]
+	mi := &file_link_linkpb_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1769,7 +2124,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{18}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -1843,7 +2198,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_link_linkpb_link_proto_msgTypes[19]
+	mi := &file_link_linkpb_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +2210,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[19]
+	mi := &file_link_linkpb_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +2223,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{19}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListSessions) GetAgent() string {
@@ -1914,7 +2269,7 @@ type Down struct {
 
 func (x *Down) Reset() {
 	*x = Down{}
-	mi := &file_link_linkpb_link_proto_msgTypes[20]
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2281,7 @@ func (x *Down) String() string {
 func (*Down) ProtoMessage() {}
 
 func (x *Down) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[20]
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2294,7 @@ func (x *Down) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Down.ProtoReflect.Descriptor instead.
 func (*Down) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{20}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Down) GetFrame() isDown_Frame {
@@ -2034,7 +2389,7 @@ type BeatAnswer struct {
 
 func (x *BeatAnswer) Reset() {
 	*x = BeatAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[21]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2401,7 @@ func (x *BeatAnswer) String() string {
 func (*BeatAnswer) ProtoMessage() {}
 
 func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[21]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2414,7 @@ func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatAnswer.ProtoReflect.Descriptor instead.
 func (*BeatAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BeatAnswer) GetNumber() uint64 {
@@ -2117,7 +2472,7 @@ type Proposed struct {
 
 func (x *Proposed) Reset() {
 	*x = Proposed{}
-	mi := &file_link_linkpb_link_proto_msgTypes[22]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2484,7 @@ func (x *Proposed) String() string {
 func (*Proposed) ProtoMessage() {}
 
 func (x *Proposed) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[22]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2497,7 @@ func (x *Proposed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proposed.ProtoReflect.Descriptor instead.
 func (*Proposed) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Proposed) GetId() uint64 {
@@ -2214,7 +2569,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_link_linkpb_link_proto_msgTypes[23]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2581,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[23]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2594,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{23}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Notice) GetSession() []byte {
@@ -2352,7 +2707,7 @@ type QueryAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Ok    bool                   `protobuf:"varint,2,opt,name=ok,proto3" json:"ok,omitempty"`
-	// If ok is false: why the read failed. Try again.
+	// If ok is false: why the read failed. Try again, unless refusal is set.
 	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The answer comes from a replica that has not proved that it leads, so it may be out of date.
 	Stale bool        `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
@@ -2364,14 +2719,17 @@ type QueryAnswer struct {
 	NextSession []byte         `protobuf:"bytes,9,opt,name=next_session,json=nextSession,proto3" json:"next_session,omitempty"`
 	Changes     *LockChanges   `protobuf:"bytes,10,opt,name=changes,proto3" json:"changes,omitempty"`
 	// Older leaders leave it out.
-	Counts        *LockCounts `protobuf:"bytes,11,opt,name=counts,proto3" json:"counts,omitempty"`
+	Counts *LockCounts `protobuf:"bytes,11,opt,name=counts,proto3" json:"counts,omitempty"`
+	Tenant *TenantUse  `protobuf:"bytes,12,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If ok is false and the leader refuses a tenant's read: CODE_DENIED, CODE_INVALID or CODE_RATE_LIMITED.
+	Refusal       command.Code `protobuf:"varint,13,opt,name=refusal,proto3,enum=raftlock.command.v1.Code" json:"refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueryAnswer) Reset() {
 	*x = QueryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2741,7 @@ func (x *QueryAnswer) String() string {
 func (*QueryAnswer) ProtoMessage() {}
 
 func (x *QueryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2754,7 @@ func (x *QueryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryAnswer.ProtoReflect.Descriptor instead.
 func (*QueryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QueryAnswer) GetId() uint64 {
@@ -2476,6 +2834,20 @@ func (x *QueryAnswer) GetCounts() *LockCounts {
 	return nil
 }
 
+func (x *QueryAnswer) GetTenant() *TenantUse {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *QueryAnswer) GetRefusal() command.Code {
+	if x != nil {
+		return x.Refusal
+	}
+	return command.Code(0)
+}
+
 // LockCounts is fsm.Counts.
 type LockCounts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2489,7 +2861,7 @@ type LockCounts struct {
 
 func (x *LockCounts) Reset() {
 	*x = LockCounts{}
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2873,7 @@ func (x *LockCounts) String() string {
 func (*LockCounts) ProtoMessage() {}
 
 func (x *LockCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2886,7 @@ func (x *LockCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockCounts.ProtoReflect.Descriptor instead.
 func (*LockCounts) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LockCounts) GetLocks() uint64 {
@@ -2558,7 +2930,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2942,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2955,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SessionInfo) GetSession() []byte {
@@ -2646,7 +3018,7 @@ type LockInfo struct {
 
 func (x *LockInfo) Reset() {
 	*x = LockInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +3030,7 @@ func (x *LockInfo) String() string {
 func (*LockInfo) ProtoMessage() {}
 
 func (x *LockInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +3043,7 @@ func (x *LockInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
 func (*LockInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LockInfo) GetLock() string {
@@ -2778,7 +3150,7 @@ type LockHolder struct {
 
 func (x *LockHolder) Reset() {
 	*x = LockHolder{}
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +3162,7 @@ func (x *LockHolder) String() string {
 func (*LockHolder) ProtoMessage() {}
 
 func (x *LockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +3175,7 @@ func (x *LockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockHolder.ProtoReflect.Descriptor instead.
 func (*LockHolder) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LockHolder) GetHolder() *command.Holder {
@@ -2873,7 +3245,7 @@ type LockWaiter struct {
 
 func (x *LockWaiter) Reset() {
 	*x = LockWaiter{}
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +3257,7 @@ func (x *LockWaiter) String() string {
 func (*LockWaiter) ProtoMessage() {}
 
 func (x *LockWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +3270,7 @@ func (x *LockWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockWaiter.ProtoReflect.Descriptor instead.
 func (*LockWaiter) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LockWaiter) GetWaiter() *command.Holder {
@@ -2962,7 +3334,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3346,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3359,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Question) GetFrom() string {
@@ -3114,7 +3486,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3126,7 +3498,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3139,7 +3511,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Order) GetOrder() isOrder_Order {
@@ -3214,7 +3586,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3598,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3611,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Transfer) GetTo() string {
@@ -3267,7 +3639,7 @@ type OrderAnswer struct {
 
 func (x *OrderAnswer) Reset() {
 	*x = OrderAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3651,7 @@ func (x *OrderAnswer) String() string {
 func (*OrderAnswer) ProtoMessage() {}
 
 func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3664,7 @@ func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderAnswer.ProtoReflect.Descriptor instead.
 func (*OrderAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OrderAnswer) GetOk() bool {
@@ -3324,7 +3696,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3708,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3721,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Recovery) GetRecovery() isRecovery_Recovery {
@@ -3402,7 +3774,7 @@ type Survey struct {
 
 func (x *Survey) Reset() {
 	*x = Survey{}
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3414,7 +3786,7 @@ func (x *Survey) String() string {
 func (*Survey) ProtoMessage() {}
 
 func (x *Survey) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3427,7 +3799,7 @@ func (x *Survey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survey.ProtoReflect.Descriptor instead.
 func (*Survey) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
 }
 
 // Follow tells an agent to leave the lost cluster, and to belong to the one that was made
@@ -3444,7 +3816,7 @@ type Follow struct {
 
 func (x *Follow) Reset() {
 	*x = Follow{}
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3828,7 @@ func (x *Follow) String() string {
 func (*Follow) ProtoMessage() {}
 
 func (x *Follow) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +3841,7 @@ func (x *Follow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Follow.ProtoReflect.Descriptor instead.
 func (*Follow) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Follow) GetParent() string {
@@ -3525,7 +3897,7 @@ type RecoveryAnswer struct {
 
 func (x *RecoveryAnswer) Reset() {
 	*x = RecoveryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3909,7 @@ func (x *RecoveryAnswer) String() string {
 func (*RecoveryAnswer) ProtoMessage() {}
 
 func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3922,7 @@ func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryAnswer.ProtoReflect.Descriptor instead.
 func (*RecoveryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RecoveryAnswer) GetOk() bool {
@@ -3642,7 +4014,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +4026,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +4039,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Term) GetElection() bool {
@@ -3710,7 +4082,7 @@ type Twin struct {
 
 func (x *Twin) Reset() {
 	*x = Twin{}
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +4094,7 @@ func (x *Twin) String() string {
 func (*Twin) ProtoMessage() {}
 
 func (x *Twin) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +4107,7 @@ func (x *Twin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Twin.ProtoReflect.Descriptor instead.
 func (*Twin) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Twin) GetServerId() string {
@@ -3768,7 +4140,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +4152,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +4165,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
 }
 
 type MembersAnswer struct {
@@ -3818,7 +4190,7 @@ type MembersAnswer struct {
 
 func (x *MembersAnswer) Reset() {
 	*x = MembersAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3830,7 +4202,7 @@ func (x *MembersAnswer) String() string {
 func (*MembersAnswer) ProtoMessage() {}
 
 func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3843,7 +4215,7 @@ func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersAnswer.ProtoReflect.Descriptor instead.
 func (*MembersAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *MembersAnswer) GetServers() []*RaftServer {
@@ -3935,7 +4307,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4319,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4332,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RaftServer) GetServerId() string {
@@ -4084,7 +4456,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4468,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4481,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Answer) GetClusterId() string {
@@ -4272,7 +4644,7 @@ type TermAnswer struct {
 
 func (x *TermAnswer) Reset() {
 	*x = TermAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4284,7 +4656,7 @@ func (x *TermAnswer) String() string {
 func (*TermAnswer) ProtoMessage() {}
 
 func (x *TermAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4297,7 +4669,7 @@ func (x *TermAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermAnswer.ProtoReflect.Descriptor instead.
 func (*TermAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TermAnswer) GetTerm() uint64 {
@@ -4389,7 +4761,7 @@ type LogEnd struct {
 
 func (x *LogEnd) Reset() {
 	*x = LogEnd{}
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4401,7 +4773,7 @@ func (x *LogEnd) String() string {
 func (*LogEnd) ProtoMessage() {}
 
 func (x *LogEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4414,7 +4786,7 @@ func (x *LogEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEnd.ProtoReflect.Descriptor instead.
 func (*LogEnd) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LogEnd) GetTerm() uint64 {
@@ -4447,7 +4819,7 @@ type Founding struct {
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4459,7 +4831,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4472,7 +4844,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Founding) GetFounding() isFounding_Founding {
@@ -4559,7 +4931,7 @@ type FoundingList struct {
 
 func (x *FoundingList) Reset() {
 	*x = FoundingList{}
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4571,7 +4943,7 @@ func (x *FoundingList) String() string {
 func (*FoundingList) ProtoMessage() {}
 
 func (x *FoundingList) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4584,7 +4956,7 @@ func (x *FoundingList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingList.ProtoReflect.Descriptor instead.
 func (*FoundingList) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FoundingList) GetClusterId() string {
@@ -4619,7 +4991,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4631,7 +5003,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4644,7 +5016,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FoundingMember) GetName() string {
@@ -4678,7 +5050,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +5062,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +5075,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Promise) GetList() *FoundingList {
@@ -4724,7 +5096,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4736,7 +5108,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4749,7 +5121,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Abandon) GetClusterId() string {
@@ -4770,7 +5142,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4782,7 +5154,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4795,7 +5167,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Start) GetClusterId() string {
@@ -4818,7 +5190,7 @@ type Inquire struct {
 
 func (x *Inquire) Reset() {
 	*x = Inquire{}
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4830,7 +5202,7 @@ func (x *Inquire) String() string {
 func (*Inquire) ProtoMessage() {}
 
 func (x *Inquire) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4843,7 +5215,7 @@ func (x *Inquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquire.ProtoReflect.Descriptor instead.
 func (*Inquire) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Inquire) GetClusterId() string {
@@ -4878,7 +5250,7 @@ type FoundingAnswer struct {
 
 func (x *FoundingAnswer) Reset() {
 	*x = FoundingAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4890,7 +5262,7 @@ func (x *FoundingAnswer) String() string {
 func (*FoundingAnswer) ProtoMessage() {}
 
 func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4903,7 +5275,7 @@ func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingAnswer.ProtoReflect.Descriptor instead.
 func (*FoundingAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FoundingAnswer) GetOk() bool {
@@ -4962,7 +5334,11 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04part\x18\x02 \x01(\fR\x04part\"f\n" +
 	"\aUpBatch\x12-\n" +
 	"\x05hello\x18\x01 \x01(\v2\x17.raftlock.link.v1.HelloR\x05hello\x12,\n" +
-	"\x06frames\x18\x02 \x03(\v2\x14.raftlock.link.v1.UpR\x06frames\"p\n" +
+	"\x06frames\x18\x02 \x03(\v2\x14.raftlock.link.v1.UpR\x06frames\"d\n" +
+	"\x05Login\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12-\n" +
+	"\x05hello\x18\x02 \x01(\v2\x17.raftlock.link.v1.HelloR\x05hello\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\fR\x06secret\"p\n" +
 	"\tDownBatch\x123\n" +
 	"\awelcome\x18\x01 \x01(\v2\x19.raftlock.link.v1.WelcomeR\awelcome\x12.\n" +
 	"\x06frames\x18\x02 \x03(\v2\x16.raftlock.link.v1.DownR\x06frames\"\xeb\x01\n" +
@@ -4984,19 +5360,46 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\tforwarder\x18\x04 \x01(\bR\tforwarder\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\rR\aversion\x12#\n" +
 	"\rversion_first\x18\x06 \x01(\rR\fversionFirst\x12\x1a\n" +
-	"\bsoftware\x18\a \x01(\tR\bsoftware\"\xbb\x02\n" +
+	"\bsoftware\x18\a \x01(\tR\bsoftware\"\x9b\x03\n" +
 	"\aWelcome\x12;\n" +
 	"\arefusal\x18\x01 \x01(\x0e2!.raftlock.link.v1.Welcome.RefusalR\arefusal\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1b\n" +
 	"\tserver_id\x18\x03 \x01(\tR\bserverId\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12%\n" +
-	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\"\x80\x01\n" +
+	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\x127\n" +
+	"\x06tenant\x18\x06 \x01(\v2\x1f.raftlock.link.v1.TenantWelcomeR\x06tenant\"\xa7\x01\n" +
 	"\aRefusal\x12\x17\n" +
 	"\x13REFUSAL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REFUSAL_NOT_LEADER\x10\x01\x12\x19\n" +
 	"\x15REFUSAL_WRONG_CLUSTER\x10\x02\x12\x13\n" +
 	"\x0fREFUSAL_VERSION\x10\x03\x12\x14\n" +
-	"\x10REFUSAL_OLD_LINK\x10\x04\"\xa3\x01\n" +
+	"\x10REFUSAL_OLD_LINK\x10\x04\x12\x12\n" +
+	"\x0eREFUSAL_DENIED\x10\x05\x12\x11\n" +
+	"\rREFUSAL_QUOTA\x10\x06\"\xfb\x01\n" +
+	"\rTenantWelcome\x12\x16\n" +
+	"\x06detail\x18\x01 \x01(\tR\x06detail\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x1c\n" +
+	"\tancestors\x18\x03 \x03(\tR\tancestors\x12\x1b\n" +
+	"\tno_quorum\x18\x04 \x01(\bR\bnoQuorum\x12\x16\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05agent\x18\x06 \x01(\tR\x05agent\x12\x1a\n" +
+	"\bprefixes\x18\a \x03(\tR\bprefixes\x12\x14\n" +
+	"\x05links\x18\b \x01(\rR\x05links\x12\x18\n" +
+	"\aexpires\x18\t \x01(\x03R\aexpires\"\x82\x03\n" +
+	"\tTenantUse\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bsidecars\x18\x02 \x01(\rR\bsidecars\x12!\n" +
+	"\fsidecars_max\x18\x03 \x01(\rR\vsidecarsMax\x12!\n" +
+	"\fmemory_bytes\x18\x04 \x01(\x04R\vmemoryBytes\x12(\n" +
+	"\x10memory_bytes_max\x18\x05 \x01(\x04R\x0ememoryBytesMax\x125\n" +
+	"\x17requests_per_second_max\x18\x06 \x01(\rR\x14requestsPerSecondMax\x12\x1a\n" +
+	"\brequests\x18\a \x01(\x04R\brequests\x12E\n" +
+	"\brefusals\x18\b \x03(\v2).raftlock.link.v1.TenantUse.RefusalsEntryR\brefusals\x1a;\n" +
+	"\rRefusalsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\v\n" +
+	"\tGetTenant\"\xa3\x01\n" +
 	"\x02Up\x12,\n" +
 	"\x04beat\x18\x01 \x01(\v2\x16.raftlock.link.v1.BeatH\x00R\x04beat\x125\n" +
 	"\apropose\x18\x02 \x01(\v2\x19.raftlock.link.v1.ProposeH\x00R\apropose\x12/\n" +
@@ -5028,14 +5431,15 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vtraceparent\x18\x01 \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\x02 \x01(\tR\n" +
-	"tracestate\"\xbc\x02\n" +
+	"tracestate\"\xf3\x02\n" +
 	"\x05Query\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12-\n" +
 	"\x03get\x18\x03 \x01(\v2\x19.raftlock.link.v1.GetLockH\x00R\x03get\x121\n" +
 	"\x04list\x18\x04 \x01(\v2\x1b.raftlock.link.v1.ListLocksH\x00R\x04list\x12<\n" +
 	"\bsessions\x18\x05 \x01(\v2\x1e.raftlock.link.v1.ListSessionsH\x00R\bsessions\x124\n" +
-	"\x05watch\x18\a \x01(\v2\x1c.raftlock.link.v1.WatchLocksH\x00R\x05watch\x12\x16\n" +
+	"\x05watch\x18\a \x01(\v2\x1c.raftlock.link.v1.WatchLocksH\x00R\x05watch\x125\n" +
+	"\x06tenant\x18\t \x01(\v2\x1b.raftlock.link.v1.GetTenantH\x00R\x06tenant\x12\x16\n" +
 	"\x06upkeep\x18\x06 \x01(\bR\x06upkeep\x12\x16\n" +
 	"\x06counts\x18\b \x01(\bR\x06countsB\a\n" +
 	"\x05query\"5\n" +
@@ -5125,7 +5529,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05moved\x18\x05 \x01(\bH\x00R\x05moved\x12\x18\n" +
 	"\x06ending\x18\x06 \x01(\bH\x00R\x06ending\x12\x1a\n" +
 	"\astirred\x18\a \x01(\bH\x00R\astirredB\b\n" +
-	"\x06notice\"\x84\x03\n" +
+	"\x06notice\"\xee\x03\n" +
 	"\vQueryAnswer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x0e\n" +
 	"\x02ok\x18\x02 \x01(\bR\x02ok\x12\x16\n" +
@@ -5138,7 +5542,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\fnext_session\x18\t \x01(\fR\vnextSession\x127\n" +
 	"\achanges\x18\n" +
 	" \x01(\v2\x1d.raftlock.link.v1.LockChangesR\achanges\x124\n" +
-	"\x06counts\x18\v \x01(\v2\x1c.raftlock.link.v1.LockCountsR\x06counts\"b\n" +
+	"\x06counts\x18\v \x01(\v2\x1c.raftlock.link.v1.LockCountsR\x06counts\x123\n" +
+	"\x06tenant\x18\f \x01(\v2\x1b.raftlock.link.v1.TenantUseR\x06tenant\x123\n" +
+	"\arefusal\x18\r \x01(\x0e2\x19.raftlock.command.v1.CodeR\arefusal\"b\n" +
 	"\n" +
 	"LockCounts\x12\x14\n" +
 	"\x05locks\x18\x01 \x01(\x04R\x05locks\x12\x14\n" +
@@ -5370,7 +5776,7 @@ func file_link_linkpb_link_proto_rawDescGZIP() []byte {
 }
 
 var file_link_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_link_linkpb_link_proto_goTypes = []any{
 	(Membership)(0),              // 0: raftlock.link.v1.Membership
 	(Memory)(0),                  // 1: raftlock.link.v1.Memory
@@ -5381,156 +5787,168 @@ var file_link_linkpb_link_proto_goTypes = []any{
 	(*SnapshotRequest)(nil),      // 6: raftlock.link.v1.SnapshotRequest
 	(*SnapshotPart)(nil),         // 7: raftlock.link.v1.SnapshotPart
 	(*UpBatch)(nil),              // 8: raftlock.link.v1.UpBatch
-	(*DownBatch)(nil),            // 9: raftlock.link.v1.DownBatch
-	(*Hello)(nil),                // 10: raftlock.link.v1.Hello
-	(*HelloServer)(nil),          // 11: raftlock.link.v1.HelloServer
-	(*Welcome)(nil),              // 12: raftlock.link.v1.Welcome
-	(*Up)(nil),                   // 13: raftlock.link.v1.Up
-	(*Beat)(nil),                 // 14: raftlock.link.v1.Beat
-	(*Vitals)(nil),               // 15: raftlock.link.v1.Vitals
-	(*Propose)(nil),              // 16: raftlock.link.v1.Propose
-	(*Trace)(nil),                // 17: raftlock.link.v1.Trace
-	(*Query)(nil),                // 18: raftlock.link.v1.Query
-	(*GetLock)(nil),              // 19: raftlock.link.v1.GetLock
-	(*WatchLocks)(nil),           // 20: raftlock.link.v1.WatchLocks
-	(*Position)(nil),             // 21: raftlock.link.v1.Position
-	(*LockChanges)(nil),          // 22: raftlock.link.v1.LockChanges
-	(*LockChange)(nil),           // 23: raftlock.link.v1.LockChange
-	(*ListLocks)(nil),            // 24: raftlock.link.v1.ListLocks
-	(*ListSessions)(nil),         // 25: raftlock.link.v1.ListSessions
-	(*Down)(nil),                 // 26: raftlock.link.v1.Down
-	(*BeatAnswer)(nil),           // 27: raftlock.link.v1.BeatAnswer
-	(*Proposed)(nil),             // 28: raftlock.link.v1.Proposed
-	(*Notice)(nil),               // 29: raftlock.link.v1.Notice
-	(*QueryAnswer)(nil),          // 30: raftlock.link.v1.QueryAnswer
-	(*LockCounts)(nil),           // 31: raftlock.link.v1.LockCounts
-	(*SessionInfo)(nil),          // 32: raftlock.link.v1.SessionInfo
-	(*LockInfo)(nil),             // 33: raftlock.link.v1.LockInfo
-	(*LockHolder)(nil),           // 34: raftlock.link.v1.LockHolder
-	(*LockWaiter)(nil),           // 35: raftlock.link.v1.LockWaiter
-	(*Question)(nil),             // 36: raftlock.link.v1.Question
-	(*Order)(nil),                // 37: raftlock.link.v1.Order
-	(*Transfer)(nil),             // 38: raftlock.link.v1.Transfer
-	(*OrderAnswer)(nil),          // 39: raftlock.link.v1.OrderAnswer
-	(*Recovery)(nil),             // 40: raftlock.link.v1.Recovery
-	(*Survey)(nil),               // 41: raftlock.link.v1.Survey
-	(*Follow)(nil),               // 42: raftlock.link.v1.Follow
-	(*RecoveryAnswer)(nil),       // 43: raftlock.link.v1.RecoveryAnswer
-	(*Term)(nil),                 // 44: raftlock.link.v1.Term
-	(*Twin)(nil),                 // 45: raftlock.link.v1.Twin
-	(*Members)(nil),              // 46: raftlock.link.v1.Members
-	(*MembersAnswer)(nil),        // 47: raftlock.link.v1.MembersAnswer
-	(*RaftServer)(nil),           // 48: raftlock.link.v1.RaftServer
-	(*Answer)(nil),               // 49: raftlock.link.v1.Answer
-	(*TermAnswer)(nil),           // 50: raftlock.link.v1.TermAnswer
-	(*LogEnd)(nil),               // 51: raftlock.link.v1.LogEnd
-	(*Founding)(nil),             // 52: raftlock.link.v1.Founding
-	(*FoundingList)(nil),         // 53: raftlock.link.v1.FoundingList
-	(*FoundingMember)(nil),       // 54: raftlock.link.v1.FoundingMember
-	(*Promise)(nil),              // 55: raftlock.link.v1.Promise
-	(*Abandon)(nil),              // 56: raftlock.link.v1.Abandon
-	(*Start)(nil),                // 57: raftlock.link.v1.Start
-	(*Inquire)(nil),              // 58: raftlock.link.v1.Inquire
-	(*FoundingAnswer)(nil),       // 59: raftlock.link.v1.FoundingAnswer
-	(*command.Command)(nil),      // 60: raftlock.command.v1.Command
-	(*command.Holder)(nil),       // 61: raftlock.command.v1.Holder
-	(command.Gone)(0),            // 62: raftlock.command.v1.Gone
-	(command.EndReason)(0),       // 63: raftlock.command.v1.EndReason
-	(*command.Pair)(nil),         // 64: raftlock.command.v1.Pair
-	(*command.Result)(nil),       // 65: raftlock.command.v1.Result
-	(*command.Standing)(nil),     // 66: raftlock.command.v1.Standing
-	(*command.Process)(nil),      // 67: raftlock.command.v1.Process
+	(*Login)(nil),                // 9: raftlock.link.v1.Login
+	(*DownBatch)(nil),            // 10: raftlock.link.v1.DownBatch
+	(*Hello)(nil),                // 11: raftlock.link.v1.Hello
+	(*HelloServer)(nil),          // 12: raftlock.link.v1.HelloServer
+	(*Welcome)(nil),              // 13: raftlock.link.v1.Welcome
+	(*TenantWelcome)(nil),        // 14: raftlock.link.v1.TenantWelcome
+	(*TenantUse)(nil),            // 15: raftlock.link.v1.TenantUse
+	(*GetTenant)(nil),            // 16: raftlock.link.v1.GetTenant
+	(*Up)(nil),                   // 17: raftlock.link.v1.Up
+	(*Beat)(nil),                 // 18: raftlock.link.v1.Beat
+	(*Vitals)(nil),               // 19: raftlock.link.v1.Vitals
+	(*Propose)(nil),              // 20: raftlock.link.v1.Propose
+	(*Trace)(nil),                // 21: raftlock.link.v1.Trace
+	(*Query)(nil),                // 22: raftlock.link.v1.Query
+	(*GetLock)(nil),              // 23: raftlock.link.v1.GetLock
+	(*WatchLocks)(nil),           // 24: raftlock.link.v1.WatchLocks
+	(*Position)(nil),             // 25: raftlock.link.v1.Position
+	(*LockChanges)(nil),          // 26: raftlock.link.v1.LockChanges
+	(*LockChange)(nil),           // 27: raftlock.link.v1.LockChange
+	(*ListLocks)(nil),            // 28: raftlock.link.v1.ListLocks
+	(*ListSessions)(nil),         // 29: raftlock.link.v1.ListSessions
+	(*Down)(nil),                 // 30: raftlock.link.v1.Down
+	(*BeatAnswer)(nil),           // 31: raftlock.link.v1.BeatAnswer
+	(*Proposed)(nil),             // 32: raftlock.link.v1.Proposed
+	(*Notice)(nil),               // 33: raftlock.link.v1.Notice
+	(*QueryAnswer)(nil),          // 34: raftlock.link.v1.QueryAnswer
+	(*LockCounts)(nil),           // 35: raftlock.link.v1.LockCounts
+	(*SessionInfo)(nil),          // 36: raftlock.link.v1.SessionInfo
+	(*LockInfo)(nil),             // 37: raftlock.link.v1.LockInfo
+	(*LockHolder)(nil),           // 38: raftlock.link.v1.LockHolder
+	(*LockWaiter)(nil),           // 39: raftlock.link.v1.LockWaiter
+	(*Question)(nil),             // 40: raftlock.link.v1.Question
+	(*Order)(nil),                // 41: raftlock.link.v1.Order
+	(*Transfer)(nil),             // 42: raftlock.link.v1.Transfer
+	(*OrderAnswer)(nil),          // 43: raftlock.link.v1.OrderAnswer
+	(*Recovery)(nil),             // 44: raftlock.link.v1.Recovery
+	(*Survey)(nil),               // 45: raftlock.link.v1.Survey
+	(*Follow)(nil),               // 46: raftlock.link.v1.Follow
+	(*RecoveryAnswer)(nil),       // 47: raftlock.link.v1.RecoveryAnswer
+	(*Term)(nil),                 // 48: raftlock.link.v1.Term
+	(*Twin)(nil),                 // 49: raftlock.link.v1.Twin
+	(*Members)(nil),              // 50: raftlock.link.v1.Members
+	(*MembersAnswer)(nil),        // 51: raftlock.link.v1.MembersAnswer
+	(*RaftServer)(nil),           // 52: raftlock.link.v1.RaftServer
+	(*Answer)(nil),               // 53: raftlock.link.v1.Answer
+	(*TermAnswer)(nil),           // 54: raftlock.link.v1.TermAnswer
+	(*LogEnd)(nil),               // 55: raftlock.link.v1.LogEnd
+	(*Founding)(nil),             // 56: raftlock.link.v1.Founding
+	(*FoundingList)(nil),         // 57: raftlock.link.v1.FoundingList
+	(*FoundingMember)(nil),       // 58: raftlock.link.v1.FoundingMember
+	(*Promise)(nil),              // 59: raftlock.link.v1.Promise
+	(*Abandon)(nil),              // 60: raftlock.link.v1.Abandon
+	(*Start)(nil),                // 61: raftlock.link.v1.Start
+	(*Inquire)(nil),              // 62: raftlock.link.v1.Inquire
+	(*FoundingAnswer)(nil),       // 63: raftlock.link.v1.FoundingAnswer
+	nil,                          // 64: raftlock.link.v1.TenantUse.RefusalsEntry
+	(*command.Command)(nil),      // 65: raftlock.command.v1.Command
+	(*command.Holder)(nil),       // 66: raftlock.command.v1.Holder
+	(command.Gone)(0),            // 67: raftlock.command.v1.Gone
+	(command.EndReason)(0),       // 68: raftlock.command.v1.EndReason
+	(*command.Pair)(nil),         // 69: raftlock.command.v1.Pair
+	(*command.Result)(nil),       // 70: raftlock.command.v1.Result
+	(*command.Standing)(nil),     // 71: raftlock.command.v1.Standing
+	(command.Code)(0),            // 72: raftlock.command.v1.Code
+	(*command.Process)(nil),      // 73: raftlock.command.v1.Process
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
-	10, // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
-	13, // 1: raftlock.link.v1.UpBatch.frames:type_name -> raftlock.link.v1.Up
-	12, // 2: raftlock.link.v1.DownBatch.welcome:type_name -> raftlock.link.v1.Welcome
-	26, // 3: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
-	11, // 4: raftlock.link.v1.Hello.server:type_name -> raftlock.link.v1.HelloServer
-	2,  // 5: raftlock.link.v1.Welcome.refusal:type_name -> raftlock.link.v1.Welcome.Refusal
-	14, // 6: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
-	16, // 7: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
-	18, // 8: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
-	15, // 9: raftlock.link.v1.Beat.vitals:type_name -> raftlock.link.v1.Vitals
-	60, // 10: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
-	17, // 11: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
-	19, // 12: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
-	24, // 13: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
-	25, // 14: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
-	20, // 15: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
-	21, // 16: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
-	23, // 17: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
-	21, // 18: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
-	21, // 19: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
-	3,  // 20: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	61, // 21: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	62, // 22: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	63, // 23: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	64, // 24: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
-	27, // 25: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
-	28, // 26: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
-	29, // 27: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
-	30, // 28: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
-	0,  // 29: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
-	4,  // 30: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	65, // 31: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
-	17, // 32: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	61, // 33: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	66, // 34: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	63, // 35: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
-	33, // 36: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
-	32, // 37: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
-	22, // 38: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
-	31, // 39: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
-	67, // 40: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	61, // 41: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	64, // 42: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
-	34, // 43: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
-	35, // 44: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	61, // 45: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	61, // 46: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
-	44, // 47: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	52, // 48: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
-	46, // 49: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
-	18, // 50: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
-	37, // 51: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
-	40, // 52: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
-	38, // 53: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
-	41, // 54: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
-	42, // 55: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
-	50, // 56: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	51, // 57: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	51, // 58: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	45, // 59: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	48, // 60: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	48, // 61: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	15, // 62: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
-	50, // 63: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	59, // 64: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	47, // 65: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	30, // 66: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	39, // 67: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	43, // 68: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	1,  // 69: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	51, // 70: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	55, // 71: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	56, // 72: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	57, // 73: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	58, // 74: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	54, // 75: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	53, // 76: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 77: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 78: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	36, // 79: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 80: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	9,  // 81: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	49, // 82: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 83: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	81, // [81:84] is the sub-list for method output_type
-	78, // [78:81] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	11, // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
+	17, // 1: raftlock.link.v1.UpBatch.frames:type_name -> raftlock.link.v1.Up
+	11, // 2: raftlock.link.v1.Login.hello:type_name -> raftlock.link.v1.Hello
+	13, // 3: raftlock.link.v1.DownBatch.welcome:type_name -> raftlock.link.v1.Welcome
+	30, // 4: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
+	12, // 5: raftlock.link.v1.Hello.server:type_name -> raftlock.link.v1.HelloServer
+	2,  // 6: raftlock.link.v1.Welcome.refusal:type_name -> raftlock.link.v1.Welcome.Refusal
+	14, // 7: raftlock.link.v1.Welcome.tenant:type_name -> raftlock.link.v1.TenantWelcome
+	64, // 8: raftlock.link.v1.TenantUse.refusals:type_name -> raftlock.link.v1.TenantUse.RefusalsEntry
+	18, // 9: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
+	20, // 10: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
+	22, // 11: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
+	19, // 12: raftlock.link.v1.Beat.vitals:type_name -> raftlock.link.v1.Vitals
+	65, // 13: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
+	21, // 14: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
+	23, // 15: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
+	28, // 16: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
+	29, // 17: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
+	24, // 18: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
+	16, // 19: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
+	25, // 20: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
+	27, // 21: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
+	25, // 22: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
+	25, // 23: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
+	3,  // 24: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
+	66, // 25: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	67, // 26: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	68, // 27: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	69, // 28: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	31, // 29: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
+	32, // 30: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
+	33, // 31: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
+	34, // 32: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
+	0,  // 33: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
+	4,  // 34: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
+	70, // 35: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	21, // 36: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
+	66, // 37: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	71, // 38: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	68, // 39: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	37, // 40: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
+	36, // 41: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
+	26, // 42: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
+	35, // 43: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
+	15, // 44: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
+	72, // 45: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
+	73, // 46: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	66, // 47: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	69, // 48: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	38, // 49: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
+	39, // 50: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
+	66, // 51: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	66, // 52: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	48, // 53: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
+	56, // 54: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	50, // 55: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
+	22, // 56: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
+	41, // 57: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
+	44, // 58: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
+	42, // 59: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
+	45, // 60: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
+	46, // 61: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
+	54, // 62: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
+	55, // 63: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	55, // 64: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	49, // 65: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	52, // 66: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	52, // 67: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	19, // 68: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	54, // 69: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	63, // 70: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	51, // 71: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	34, // 72: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	43, // 73: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	47, // 74: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	1,  // 75: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	55, // 76: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	59, // 77: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	60, // 78: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	61, // 79: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	62, // 80: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	58, // 81: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	57, // 82: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	5,  // 83: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	8,  // 84: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	40, // 85: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	6,  // 86: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	10, // 87: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	53, // 88: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	7,  // 89: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	87, // [87:90] is the sub-list for method output_type
+	84, // [84:87] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }
@@ -5538,35 +5956,36 @@ func file_link_linkpb_link_proto_init() {
 	if File_link_linkpb_link_proto != nil {
 		return
 	}
-	file_link_linkpb_link_proto_msgTypes[7].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[11].OneofWrappers = []any{
 		(*Up_Beat)(nil),
 		(*Up_Propose)(nil),
 		(*Up_Query)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[9].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[10].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[12].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[13].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[14].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[16].OneofWrappers = []any{
 		(*Query_Get)(nil),
 		(*Query_List)(nil),
 		(*Query_Sessions)(nil),
 		(*Query_Watch)(nil),
+		(*Query_Tenant)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[20].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[24].OneofWrappers = []any{
 		(*Down_Beat)(nil),
 		(*Down_Proposed)(nil),
 		(*Down_Notice)(nil),
 		(*Down_Query)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[23].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[27].OneofWrappers = []any{
 		(*Notice_Standing)(nil),
 		(*Notice_Ended)(nil),
 		(*Notice_Moved)(nil),
 		(*Notice_Ending)(nil),
 		(*Notice_Stirred)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[27].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[28].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[30].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[31].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[32].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[34].OneofWrappers = []any{
 		(*Question_Term)(nil),
 		(*Question_Founding)(nil),
 		(*Question_Members)(nil),
@@ -5574,17 +5993,17 @@ func file_link_linkpb_link_proto_init() {
 		(*Question_Order)(nil),
 		(*Question_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[31].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[35].OneofWrappers = []any{
 		(*Order_Remove)(nil),
 		(*Order_FinishUpgrade)(nil),
 		(*Order_Transfer)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[34].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[38].OneofWrappers = []any{
 		(*Recovery_Survey)(nil),
 		(*Recovery_Follow)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[41].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[43].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[45].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[47].OneofWrappers = []any{
 		(*Answer_Term)(nil),
 		(*Answer_Founding)(nil),
 		(*Answer_Members)(nil),
@@ -5592,7 +6011,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Answer_Order)(nil),
 		(*Answer_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[46].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[50].OneofWrappers = []any{
 		(*Founding_Promise)(nil),
 		(*Founding_Abandon)(nil),
 		(*Founding_Start)(nil),
@@ -5604,7 +6023,7 @@ func file_link_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_linkpb_link_proto_rawDesc), len(file_link_linkpb_link_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   54,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

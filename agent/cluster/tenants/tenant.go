@@ -1,0 +1,38 @@
+package tenants
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Tenant is one entry of the tenants file. It is never modified: a reload makes a new one.
+type Tenant struct {
+	Name string
+	// Prefixes has at least one element. The empty prefix stands for all locks.
+	Prefixes []string
+	Quotas   Quotas
+}
+
+// Quotas limit what a tenant takes from the cluster. All are positive.
+type Quotas struct {
+	Sidecars          int
+	Memory            int64 // bytes of the replicated state
+	RequestsPerSecond int
+}
+
+// Has reports whether the tenant may use a lock, or all locks that begin with name.
+func (t *Tenant) Has(name string) bool {
+	return slices.ContainsFunc(t.Prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// Login is what a valid token proves.
+type Login struct {
+	Tenant *Tenant
+	// Pod is the pod that the token was issued for, or empty for a token from the tenants file.
+	Pod string
+	// Credential tells an operator which token and certificate are in use. It is no secret.
+	Credential string
+	// Expires is zero for a token that does not expire.
+	Expires time.Time
+}
