@@ -34,25 +34,25 @@ import (
 
 // Agent is RaftLock on one host. See the package comment.
 type Agent struct {
-	cfg       Config
-	bootstrap *membership.Bootstrap
-	twins     *membership.Twins
-	names     *membership.Names
-	peers     *membership.Peers
-	recovery  *recovery.Recovery
-	raft      *replica.Server
-	member    *replica.Switch
-	sessions  *session.Host
-	plain     *plain.Client
-	watching  *watch.Hub
-	router    *route.Router
-	stale     *query.Stale
-	vitals    *vitals.Meter
-	progress  progress
-	census    census
-	startup   startup
-	startedAt time.Duration
-	wasReady  atomic.Bool // see Started
+	cfg        Config
+	bootstrap  *membership.Bootstrap
+	duplicates *membership.Duplicates
+	names      *membership.Names
+	peers      *membership.Peers
+	recovery   *recovery.Recovery
+	raft       *replica.Server
+	member     *replica.Switch
+	sessions   *session.Host
+	plain      *plain.Client
+	watching   *watch.Hub
+	router     *route.Router
+	stale      *query.Stale
+	vitals     *vitals.Meter
+	progress   progress
+	census     census
+	startup    startup
+	startedAt  time.Duration
+	wasReady   atomic.Bool // see Started
 
 	publishing sync.Mutex // keeps an older state from being published after a newer one
 
@@ -109,17 +109,17 @@ func New(cfg Config) (*Agent, error) {
 		ReplaceSooner: cfg.ReplaceSooner, Open: cfg.Open, Space: a.vitals.MeasureSpace, Transport: cfg.Transport, Consensus: a.consensus(),
 	})
 	self := membership.Self{Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation}
-	a.twins = membership.NewTwins(membership.TwinsConfig{
+	a.duplicates = membership.NewDuplicates(membership.DuplicatesConfig{
 		Self: self, Network: cfg.Network, Gossip: cfg.Gossip, Store: cfg.Store, Votes: func() bool { return a.Node() != nil }, Log: cfg.Log,
 	})
 	a.peers = a.newPeers(self)
 	a.member = replica.NewSwitch(replica.SwitchConfig{
-		Self: self, Server: a.raft, ClusterID: a.ClusterID, Members: a.membersNow, Twins: a.twins, Record: a.bootstrap, Log: cfg.Log,
+		Self: self, Server: a.raft, ClusterID: a.ClusterID, Members: a.membersNow, Duplicates: a.duplicates, Record: a.bootstrap, Log: cfg.Log,
 		TryDisk: a.tryDisk, Marked: a.sessions.BeatSoon, Switched: a.publish,
 	})
 	if a.recovery, err = recovery.New(recovery.Config{
 		Self: self, Expect: cfg.Bootstrap.Expect, Forwarder: cfg.Bootstrap.Forwarder, ClusterID: a.bootstrap.ClusterID, Members: a.bootstrap.Members,
-		Reached: func() bool { return a.Reach() == api.Reason_REASON_OK }, Strangers: cfg.Bootstrap.Strangers, Remembered: a.peers.Addresses,
+		Reached: func() bool { return a.Reach() == api.Reason_REASON_OK }, ForeignTargets: cfg.Bootstrap.ForeignTargets, Remembered: a.peers.Addresses,
 		LeaseLeft: func() time.Duration { return max(a.sessions.LeaseLeft(), a.plain.LeaseLeft()) },
 		Network:   cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Disk: cfg.Store,
 		Clock: cfg.Clock, Wall: cfg.Wall, Rand: cfg.Rand, Stop: func(err error) { a.stop(err) }, Log: cfg.Log,
@@ -220,8 +220,8 @@ func (a *Agent) Doing() string {
 	if problem := a.problem.Load(); problem != nil {
 		return *problem
 	}
-	if twin := a.twins.Address(); twin != "" {
-		return "another agent runs on a copy of this data directory, at " + twin +
+	if duplicate := a.duplicates.Address(); duplicate != "" {
+		return "another agent runs on a copy of this data directory, at " + duplicate +
 			": stop one of them, and start it with an empty --data-dir and the other one in --join"
 	}
 	if decide := a.recovery.Doing(); decide != "" {
@@ -346,7 +346,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	part("bootstrap", a.belong)
 	part("router", a.router.Run)
 	part("ticker", a.tick)
-	part("twins", a.twins.Watch)
+	part("duplicates", a.duplicates.Watch)
 	part("names", a.names.Watch)
 	part("remember peers", a.peers.Remember)
 	part("search peers", a.peers.Search)
@@ -379,7 +379,7 @@ func (a *Agent) belong(ctx context.Context) error {
 		return err
 	}
 	if d.Kind != membership.Follow {
-		if err := a.twins.AwaitNone(ctx, d.Members); err != nil {
+		if err := a.duplicates.AwaitNone(ctx, d.Members); err != nil {
 			return err
 		}
 		if err := a.recovery.AwaitMayVote(ctx); err != nil {

@@ -54,7 +54,7 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	out := &linkpb.Answer{ClusterId: a.ClusterID(), ServerId: a.ServerID(), Agent: a.cfg.Name, Incarnation: a.cfg.Incarnation}
 	switch q := q.Question.(type) {
 	case *linkpb.Question_Term:
-		a.twins.Heard(q.Term.GetTwin())
+		a.duplicates.Heard(q.Term.GetTwin())
 		out.Answer = &linkpb.Answer_Term{Term: a.raft.AnswerTerm(ctx, q.Term)}
 	case *linkpb.Question_Founding:
 		f := a.bootstrap.Answer(q.Founding)

@@ -21,7 +21,7 @@ func (c *cluster) dies(m *member) {
 	}
 }
 
-// caughtUp waits until every voter trusts its memory, as all do soon after a start.
+// caughtUp waits until every voter has verified its log, as all do soon after a start.
 func (c *cluster) caughtUp() {
 	for _, m := range c.members {
 		until(c.t, "has verified its log", m.node.LogVerified)

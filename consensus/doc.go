@@ -31,7 +31,7 @@
 //   - A leadership changes the list of members (members.go), and knows which of them answer
 //     and follow (contacts.go).
 //   - A voter must verify its log after each start, because its disk may have been restored from a
-//     backup (memory.go, which names the other files about this).
+//     backup (verification.go, which names the other files about this).
 //
 // Goroutines: Node owns them all. Close ends them and waits for them, except for drain,
 // which ends by itself right after raft. Four run as long as the node:

@@ -10,32 +10,32 @@ import (
 )
 
 // Unlike plain Raft, a candidate ignores the vote of a server whose log may have lost entries (see
-// Memory). It checks on the goroutine that waits for that vote, so nothing else is delayed.
+// LogStatus). It checks on the goroutine that waits for that vote, so nothing else is delayed.
 
 // RequestPreVote asks a voter whether this server could win an election. The pre-vote is ignored if
-// either server's log may have lost entries (MemoryDoubted). Just after stepping down (giveup.go),
+// either server's log may have lost entries (LogSuspect). Just after stepping down (giveup.go),
 // this server sends nothing, and the empty response counts as a refusal.
 func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
 	end := LogEnd{q.LastLogTerm, q.LastLogIndex}
-	own := make(chan Memory, 1)
-	if !t.node.spawn(func() { own <- t.node.CheckMemory(context.Background(), end) }) {
+	own := make(chan LogStatus, 1)
+	if !t.node.spawn(func() { own <- t.node.CheckLog(context.Background(), end) }) {
 		return ErrClosed
 	}
 	var err error
 	if !t.node.yields.Load() {
 		err = t.preVoting.RequestPreVote(id, to, q, a)
 	}
-	theirs := MemoryDoubted
+	theirs := LogSuspect
 	if err == nil && a.Granted {
-		theirs = t.node.memoryOf(id, to, end)
+		theirs = t.node.logStatusOf(id, to, end)
 	}
 	ours := <-own
-	if ours == MemoryDoubted || theirs == MemoryDoubted {
+	if ours == LogSuspect || theirs == LogSuspect {
 		a.Granted = false
 		return err
 	}
-	unverified := ours == MemoryBestKnown || theirs == MemoryBestKnown
-	if t.node.memory.preVotes.winsUnverified(id, q.Term, unverified, t.node.majority(), t.node.cfg.ElectionTimeout) {
+	unverified := ours == LogBestKnown || theirs == LogBestKnown
+	if t.node.verification.preVotes.winsUnverified(id, q.Term, unverified, t.node.majority(), t.node.cfg.ElectionTimeout) {
 		if unused := t.node.unusedTerm(q.Term); unused != q.Term {
 			a.Term, a.Granted = unused, false // raft adopts the later term and starts a new election
 		}
@@ -48,35 +48,35 @@ func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *ra
 // (deadleader.go).
 func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	if !t.node.LogVerified() {
-		t.node.memory.unverifiedTerm.Store(q.Term)
+		t.node.verification.unverifiedTerm.Store(q.Term)
 	}
 	err := t.preVoting.RequestVote(id, to, q, a)
 	if err != nil || !a.Granted {
 		return err
 	}
-	switch t.node.memoryOf(id, to, LogEnd{q.LastLogTerm, q.LastLogIndex}) {
-	case MemoryDoubted:
+	switch t.node.logStatusOf(id, to, LogEnd{q.LastLogTerm, q.LastLogIndex}) {
+	case LogSuspect:
 		a.Granted = false
-	case MemoryBestKnown:
+	case LogBestKnown:
 		if q.LeadershipTransfer && q.LastLogTerm <= t.node.leaderDied.Load() {
 			a.Granted = false // an early election needs verified logs: see deadleader.go
 			return nil
 		}
-		t.node.memory.unverifiedTerm.Store(q.Term) // this must be stored before raft counts the vote
+		t.node.verification.unverifiedTerm.Store(q.Term) // this must be stored before raft counts the vote
 	}
 	return nil
 }
 
-// memoryOf asks whether the voter's log may have lost entries, as after a disk restore. Without an
-// answer it returns MemoryDoubted, and the vote is ignored until the next election.
-func (n *Node) memoryOf(id raft.ServerID, at raft.ServerAddress, end LogEnd) Memory {
+// logStatusOf asks whether the voter's log may have lost entries, as after a disk restore. Without an
+// answer it returns LogSuspect, and the vote is ignored until the next election.
+func (n *Node) logStatusOf(id raft.ServerID, at raft.ServerAddress, end LogEnd) LogStatus {
 	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ElectionTimeout)
 	defer cancel()
 	a, err := n.cfg.Asker.AskVoter(ctx, id, string(at), &end)
 	if err != nil {
-		return MemoryDoubted
+		return LogSuspect
 	}
-	return a.Memory
+	return a.Log
 }
 
 // majority returns how many voters are a majority.

@@ -231,7 +231,7 @@ func (a asker) AskVoter(ctx context.Context, to ServerID, _ string, candidate *L
 		v := Voter{LogEnd: n.LogEnd(), SilentIn: n.SilentIn()}
 		v.Leader, _ = n.LeaderAddr()
 		if candidate != nil {
-			v.Memory = n.CheckMemory(ctx, *candidate)
+			v.Log = n.CheckLog(ctx, *candidate)
 		}
 		return v
 	})

@@ -17,7 +17,7 @@ const tokensAhead = 1 << 51
 // disk restore has lost grants. It runs right after a new leader's Establish, if the leader or a
 // server that voted for it had an unverified log. That includes a restarted single voter.
 func (n *Node) jumpTokens(l *Leadership) error {
-	if n.memory.unverifiedTerm.Load() != l.term && n.LogVerified() {
+	if n.verification.unverifiedTerm.Load() != l.term && n.LogVerified() {
 		return nil
 	}
 	seconds := uint64(max(n.cfg.Wall().Unix(), 0))
@@ -37,6 +37,6 @@ func (n *Node) jumpTokens(l *Leadership) error {
 		return nil
 	}
 	n.log.Info("advanced the fencing token counter after a restart of most voters, so that no token repeats even if a disk was restored from a backup", key.Term, l.term)
-	n.memory.verified.Store(true)
+	n.verification.verified.Store(true)
 	return nil
 }

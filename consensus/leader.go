@@ -34,6 +34,6 @@ type Asker interface {
 	AskTerm(ctx context.Context, server ServerID, address string) (term uint64, err error)
 	// AskVoter asks a voter where its log ends. If candidate is not nil, it also asks
 	// whether the voter's vote counts for a candidate whose log ends there
-	// (Node.CheckMemory).
+	// (Node.CheckLog).
 	AskVoter(ctx context.Context, server ServerID, address string, candidate *LogEnd) (Voter, error)
 }

@@ -36,8 +36,8 @@ type Node struct {
 	raft    *hraft.Raft
 	started atomic.Bool // true once the field raft is set; code that raft may call while it starts must check this
 
-	contacts contacts
-	memory   memory
+	contacts     contacts
+	verification verification
 	// leaderDied is the last term in which this node started an early election to replace a dead or
 	// silent leader.
 	leaderDied atomic.Uint64
@@ -95,7 +95,7 @@ func Open(cfg Config) (*Node, error) {
 		<-drained
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	n.memory.verified.Store(!cfg.Added && !n.HasState()) // a new cluster's first members have no entries to lose
+	n.verification.verified.Store(!cfg.Added && !n.HasState()) // a new cluster's first members have no entries to lose
 	n.started.Store(true)
 	n.spawn(n.noteApplied)
 	n.spawn(n.replaceSilent)

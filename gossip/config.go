@@ -63,9 +63,9 @@ type Config struct {
 	Guard Guard
 	// Plaintext: Guard also accepts agents without a key.
 	Plaintext bool
-	// Stranger is the error (matched with errors.Is) that Guard's connections return if the peer
+	// ErrForeign is the error (matched with errors.Is) that Guard's connections return if the peer
 	// answers, but does not belong to this cluster.
-	Stranger error
+	ErrForeign error
 
 	Log *slog.Logger
 	// Reports returns whether to log joins, leaves and failures at level info instead of debug.

@@ -2,8 +2,8 @@
 // what they say about themselves. It uses Serf, which uses memberlist. It knows nothing
 // about locks, Raft or links.
 //
-// A Pool is one agent's membership in the gossip pool. It publishes the agent's metadata (its
-// card) in Serf's tags. It never stops trying to join the other agents. And it keeps a copy of
+// A Pool is one agent's membership in the gossip pool. It publishes the agent's metadata
+// in Serf's tags. It never stops trying to join the other agents. And it keeps a copy of
 // what Serf knows, which can be read at any time:
 //
 //	pool, err := gossip.New(config)
@@ -28,7 +28,7 @@
 //     logged.
 //   - If there is a Guard, only agents that it accepts take part. A connection has 5 s to
 //     authenticate, and at most 128 may be unauthenticated at a time.
-//   - Strangers names the join targets that answer, but do not belong to this cluster.
+//   - ForeignTargets names the join targets that answer, but do not belong to this cluster.
 //
 // # What it does not promise
 //
@@ -51,7 +51,7 @@
 //   - drain takes Serf's events and does nothing else, because Serf holds locks while
 //     an event waits;
 //   - watchMembers copies Serf's members into the view when they change, and warns if a name is used twice;
-//   - sendCard passes published values to Serf, which waits until they are broadcast;
+//   - sendMetadata passes published values to Serf, which waits until they are broadcast;
 //   - the joiner has one for each join target;
 //   - the exchanger syncs the full state with a few other agents, soon after
 //     this agent has found any;

@@ -33,17 +33,17 @@ func newDuplicateNames(after time.Duration) *duplicateNames {
 	return &duplicateNames{after: after, since: make(map[string]time.Time), surelySince: make(map[string]time.Time), warned: make(map[string]time.Time)}
 }
 
-func (t *duplicateNames) check(now time.Time, twins map[string][]sighting, log *slog.Logger) {
-	gone := func(name string, _ time.Time) bool { return len(twins[name]) == 0 }
+func (t *duplicateNames) check(now time.Time, duplicates map[string][]sighting, log *slog.Logger) {
+	gone := func(name string, _ time.Time) bool { return len(duplicates[name]) == 0 }
 	maps.DeleteFunc(t.since, gone)
 	maps.DeleteFunc(t.warned, gone)
-	maps.DeleteFunc(t.surelySince, func(name string, _ time.Time) bool { return len(findDifferentAgents(twins[name])) == 0 })
+	maps.DeleteFunc(t.surelySince, func(name string, _ time.Time) bool { return len(findDifferentAgents(duplicates[name])) == 0 })
 	warnings := 0
-	for _, name := range slices.Sorted(maps.Keys(twins)) {
+	for _, name := range slices.Sorted(maps.Keys(duplicates)) {
 		if _, ok := t.since[name]; !ok {
 			t.since[name] = now
 		}
-		if _, ok := t.surelySince[name]; !ok && len(findDifferentAgents(twins[name])) > 0 {
+		if _, ok := t.surelySince[name]; !ok && len(findDifferentAgents(duplicates[name])) > 0 {
 			t.surelySince[name] = now
 		}
 		last, ok := t.warned[name]
@@ -52,7 +52,7 @@ func (t *duplicateNames) check(now time.Time, twins map[string][]sighting, log *
 		}
 		t.warned[name] = now
 		warnings++
-		warnDuplicate(name, twins[name], log)
+		warnDuplicate(name, duplicates[name], log)
 	}
 }
 
@@ -81,12 +81,14 @@ func warnDuplicate(name string, starts []sighting, log *slog.Logger) {
 		two = starts[:2]
 	}
 	one, other := two[0], two[1]
-	if one.card.serverID == other.card.serverID && one.card.serverID != "" {
+	if one.metadata.serverID == other.metadata.serverID && one.metadata.serverID != "" {
 		message = "two agents have one name and one server id: one data directory was copied or is used twice; stop one agent"
 	}
 	log.Warn(message, slog.String(key.Agent, name), slog.Int("living", len(starts)),
-		slog.String("one", describe(one)), slog.String("one_server_id", one.card.serverID),
-		slog.String("other", describe(other)), slog.String("other_server_id", other.card.serverID))
+		slog.String("one", describe(one)), slog.String("one_server_id", one.metadata.serverID),
+		slog.String("other", describe(other)), slog.String("other_server_id", other.metadata.serverID))
 }
 
-func describe(s sighting) string { return s.card.address + " (gossip " + addressText(s.gossip) + ")" }
+func describe(s sighting) string {
+	return s.metadata.address + " (gossip " + addressText(s.gossip) + ")"
+}

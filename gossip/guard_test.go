@@ -71,7 +71,7 @@ func (g *testGuard) Dial(ctx context.Context, addr string, dial func(context.Con
 	if g.plaintext {
 		return dial(ctx, addr)
 	}
-	return nil, fmt.Errorf("it has another key: %w", errStranger)
+	return nil, fmt.Errorf("it has another key: %w", errForeign)
 }
 
 func (g *testGuard) Accept(conn net.Conn) (net.Conn, error) {
@@ -83,13 +83,13 @@ func (g *testGuard) Accept(conn net.Conn) (net.Conn, error) {
 		return &peeked{Conn: conn, first: opening[:1]}, nil
 	case opening[0] != testKeysMark:
 		_, _ = conn.Write([]byte{testRefusal})
-		err = errStranger
+		err = errForeign
 	default:
 		if _, err = io.ReadFull(conn, opening[1:]); err == nil && g.shares(opening) {
 			_, err = conn.Write([]byte{testAcceptance})
 			return conn, err
 		}
-		err = errStranger
+		err = errForeign
 	}
 	_ = conn.Close()
 	return nil, err
@@ -124,7 +124,7 @@ func (g *testGuard) Unseal(packet []byte) ([]byte, error) {
 	defer g.mu.Unlock()
 	if !ok {
 		g.refused++
-		return nil, errStranger
+		return nil, errForeign
 	}
 	g.accepted++
 	if !sealed {
@@ -168,7 +168,7 @@ func (g *testGuard) set(keys ...string) {
 // guarded is testConfig with a guard.
 func guarded(name string, log *journal, guard *testGuard, join ...string) Config {
 	c := testConfig(name, newIP(), join...)
-	c.Guard, c.Plaintext, c.Stranger, c.Log = guard, guard.plaintext, errStranger, log.logger()
+	c.Guard, c.Plaintext, c.ErrForeign, c.Log = guard, guard.plaintext, errForeign, log.logger()
 	return c
 }
 
@@ -193,13 +193,13 @@ func TestOnlyAgentsWithACommonKeyMeet(t *testing.T) {
 		r.sees("a", "b", "c")
 	}
 	want := map[*runner][]string{other: {a.GossipAddress()}, c: {other.GossipAddress(), plain.GossipAddress()}, a: nil, b: nil}
-	for r, strangers := range want {
-		eventually(t, r.cfg.Name+" knowing its strangers", func() bool {
-			found, complete := r.Strangers()
+	for r, foreignTargets := range want {
+		eventually(t, r.cfg.Name+" knowing its foreign targets", func() bool {
+			found, complete := r.ForeignTargets()
 			for i := range found {
 				found[i], _, _ = strings.Cut(found[i], ": ")
 			}
-			return complete && slices.Equal(found, strangers)
+			return complete && slices.Equal(found, foreignTargets)
 		})
 	}
 	other.sees("other")
@@ -277,14 +277,14 @@ func TestWhoGetsPlaintext(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			now := card{name: "b", incarnation: 2, address: "10.0.0.2:7950", keys: packKeyIDs(tt.keys)}
+			now := metadata{name: "b", incarnation: 2, address: "10.0.0.2:7950", keys: packKeyIDs(tt.keys)}
 			// The former start of the same agent had no key.
-			former := card{name: "b", incarnation: 1, address: "10.0.0.2:7950"}
+			former := metadata{name: "b", incarnation: 1, address: "10.0.0.2:7950"}
 			var members []serf.Member
-			for _, c := range []card{now, former} {
+			for _, c := range []metadata{now, former} {
 				members = append(members, serf.Member{Name: c.node(), Tags: c.tags(), Status: serf.StatusAlive, Addr: []byte{10, 0, 0, 2}, Port: 7946})
 			}
-			p.updateView(members, newUnreadableCards(p.log))
+			p.updateView(members, newInvalidTags(p.log))
 			if got := p.getsPlaintext(now.node()); got != tt.want {
 				t.Errorf("plaintext %v, want %v", got, tt.want)
 			}

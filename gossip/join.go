@@ -20,7 +20,7 @@ const (
 	// headStart staggers the first attempts to join each target. One successful join usually
 	// reveals all other targets, which then need not be dialled.
 	headStart = 50 * time.Millisecond
-	// askAgainAfter is the pause before a new stranger is dialled a second time. An agent that is stopping
+	// askAgainAfter is the pause before a new foreign target is dialled a second time. An agent that is stopping
 	// hangs up during the handshake just like one without a key, but it does so only once.
 	askAgainAfter = 100 * time.Millisecond
 )
@@ -36,10 +36,10 @@ type joiner struct {
 	// dial joins the agent at one ip:port.
 	dial func(address string) error
 
-	mu          sync.Mutex // guards the rest
-	untried     int        // targets whose first attempt has not ended
-	lastWarning time.Time
-	strangers   strangers
+	mu             sync.Mutex // guards the rest
+	untried        int        // targets whose first attempt has not ended
+	lastWarning    time.Time
+	foreignTargets foreignTargets
 }
 
 // targetAddresses has a join target's resolved addresses, split by whether a live member is there.
@@ -49,7 +49,7 @@ type targetAddresses struct {
 
 func newJoiner(p *Pool, dial func(string) error) *joiner {
 	return &joiner{pool: p, dial: dial, untried: len(p.targets),
-		strangers: strangers{log: p.log, known: make(map[netip.AddrPort]stranger)}}
+		foreignTargets: foreignTargets{log: p.log, known: make(map[netip.AddrPort]foreignTarget)}}
 }
 
 func (j *joiner) run(ctx context.Context) {
@@ -133,14 +133,14 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 			continue // cancelled, or an earlier join has revealed this member
 		}
 		failed := j.dial(at.String())
-		if j.pool.isStranger(failed) && !j.knowsStranger(at) && sleep(ctx, askAgainAfter) {
+		if j.pool.isForeign(failed) && !j.knowsForeignTarget(at) && sleep(ctx, askAgainAfter) {
 			failed = j.dial(at.String())
 		}
-		isStranger := j.pool.isStranger(failed)
+		isForeign := j.pool.isForeign(failed)
 		j.mu.Lock()
-		j.strangers.note(at, isStranger, failed)
+		j.foreignTargets.note(at, isForeign, failed)
 		j.mu.Unlock()
-		if failed != nil && !isStranger && j.mayTryDefaultPort(ctx, at) {
+		if failed != nil && !isForeign && j.mayTryDefaultPort(ctx, at) {
 			failed = j.dial(netip.AddrPortFrom(at.Addr(), defaultPort).String())
 		}
 		if failed != nil {
@@ -151,10 +151,10 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 	return err
 }
 
-func (j *joiner) knowsStranger(at netip.AddrPort) bool {
+func (j *joiner) knowsForeignTarget(at netip.AddrPort) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	_, known := j.strangers.known[at]
+	_, known := j.foreignTargets.known[at]
 	return known
 }
 
@@ -169,8 +169,8 @@ func (j *joiner) report(first bool, err error) {
 	if j.untried > 0 {
 		return
 	}
-	j.pool.targetsWereTried(j.strangers.list())
-	if err != nil && j.alone() && len(j.strangers.known) == 0 {
+	j.pool.targetsWereTried(j.foreignTargets.list())
+	if err != nil && j.alone() && len(j.foreignTargets.known) == 0 {
 		j.warnUnreachable(err)
 	}
 }

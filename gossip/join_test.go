@@ -26,7 +26,7 @@ type story struct {
 	mu     sync.Mutex
 	names  map[string][]netip.Addr
 	answer map[string]bool
-	// strange has the addresses at which a stranger answers.
+	// strange has the addresses at which a foreign target answers.
 	strange map[string]bool
 	// off has the addresses at which a dial times out.
 	off    []string
@@ -45,7 +45,7 @@ func (s *story) dial(address string) error {
 		s.mu.Lock()
 	}
 	if s.strange[address] {
-		return fmt.Errorf("it has another key: %w", errStranger)
+		return fmt.Errorf("it has another key: %w", errForeign)
 	}
 	if !s.answer[address] {
 		return errors.New("refused")
@@ -90,10 +90,10 @@ func (s *story) see(addresses ...string) {
 	var members []serf.Member
 	for _, a := range addresses {
 		ip := at(a)
-		c := card{name: "m" + strconv.Itoa(int(ip.Addr().As4()[3])), incarnation: 1, address: "10.0.0.1:7950"}
+		c := metadata{name: "m" + strconv.Itoa(int(ip.Addr().As4()[3])), incarnation: 1, address: "10.0.0.1:7950"}
 		members = append(members, serf.Member{Name: c.node(), Tags: c.tags(), Status: serf.StatusAlive, Addr: ip.Addr().AsSlice(), Port: ip.Port()})
 	}
-	s.pool.updateView(members, newUnreadableCards(s.pool.log))
+	s.pool.updateView(members, newInvalidTags(s.pool.log))
 }
 
 // joins runs a joiner with the default pauses in a test bubble.
@@ -110,7 +110,7 @@ func joinsFrom(t *testing.T, port int, targets []string, tell func(*testing.T, *
 		c := DefaultConfig()
 		c.Port = port
 		c.Name, c.Incarnation, c.Bind, c.PeerAddress, c.Join, c.Log = "a", 42, "10.0.0.1", "10.0.0.1:7950", targets, s.log.logger()
-		c.SameCluster, c.Stranger = s.sameCluster, errStranger
+		c.SameCluster, c.ErrForeign = s.sameCluster, errForeign
 		var err error
 		if s.pool, err = New(c); err != nil {
 			t.Fatal(err)

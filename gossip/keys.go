@@ -58,8 +58,8 @@ func (k keyIDs) shares(other keyIDs) bool {
 func (p *Pool) watchKeys(ctx context.Context) {
 	for {
 		changed := p.guard.Changed()
-		if keys := packKeyIDs(p.guard.Keys()); keys != p.card().keys {
-			p.publish(func(c *card) { c.keys = keys })
+		if keys := packKeyIDs(p.guard.Keys()); keys != p.metadata().keys {
+			p.publish(func(c *metadata) { c.keys = keys })
 		}
 		select {
 		case <-changed:

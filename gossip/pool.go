@@ -77,10 +77,10 @@ type Pool struct {
 	// stopped has the names of the agents that have left, by server id, as long as Serf
 	// keeps them.
 	stopped map[string]string
-	// strangers maps join targets that belong to another cluster to their errors. targetsTried is
+	// foreignTargets maps join targets that belong to another cluster to their errors. targetsTried is
 	// true once every target has been tried.
-	strangers    map[netip.AddrPort]string
-	targetsTried bool
+	foreignTargets map[netip.AddrPort]string
+	targetsTried   bool
 
 	// Tests change these, for shorter intervals and other results of name lookups.
 	tune           func(*serf.Config)
@@ -106,7 +106,7 @@ func New(cfg Config) (*Pool, error) {
 		refresh:        refreshInterval,
 		duplicateAfter: duplicateAfter,
 		lookup:         lookupHost,
-		self: sighting{alive: true, card: card{
+		self: sighting{alive: true, metadata: metadata{
 			name:        cfg.Name,
 			incarnation: cfg.Incarnation,
 			address:     cfg.PeerAddress,
@@ -116,7 +116,7 @@ func New(cfg Config) (*Pool, error) {
 	if p.guard == nil {
 		p.guard = noGuard{}
 	}
-	p.self.card.keys = packKeyIDs(p.guard.Keys())
+	p.self.metadata.keys = packKeyIDs(p.guard.Keys())
 	for _, text := range cfg.Join {
 		t, _ := parseTarget(text) // Validate parsed it
 		p.targets = append(p.targets, t)
@@ -135,7 +135,7 @@ func (p *Pool) Members() []Member { return slices.Clone(p.view.Load().members) }
 // each such agent may be a voter.
 func (p *Pool) All() []Member { return slices.Clone(p.view.Load().all) }
 
-// Changed returns a channel that is closed at the next change in the result of All or Strangers.
+// Changed returns a channel that is closed at the next change in the result of All or ForeignTargets.
 func (p *Pool) Changed() <-chan struct{} { return p.view.Load().changed }
 
 // Address returns the newest known peer address of a Raft server. If several agents claim the id,
@@ -200,13 +200,13 @@ func (p *Pool) Publish(serverID, clusterID string, noRaft bool) {
 			slog.Int("server_id_bytes", len(serverID)), slog.Int("cluster_id_bytes", len(clusterID)))
 		return
 	}
-	p.publish(func(c *card) { c.serverID, c.clusterID, c.noRaft = serverID, clusterID, noRaft && !c.forwarder })
+	p.publish(func(c *metadata) { c.serverID, c.clusterID, c.noRaft = serverID, clusterID, noRaft && !c.forwarder })
 }
 
-// publish changes this agent's card, and tells the others.
-func (p *Pool) publish(change func(*card)) {
+// publish changes this agent's metadata, and tells the others.
+func (p *Pool) publish(change func(*metadata)) {
 	p.mu.Lock()
-	change(&p.self.card)
+	change(&p.self.metadata)
 	report := p.updateViewLocked()
 	p.mu.Unlock()
 	report()
@@ -217,20 +217,20 @@ func (p *Pool) publish(change func(*card)) {
 func (p *Pool) newViewLocked() *view {
 	v := newView(p.self, p.seen, p.reachable)
 	v.targetsTried = p.targetsTried
-	for _, at := range slices.SortedFunc(maps.Keys(p.strangers), netip.AddrPort.Compare) {
+	for _, at := range slices.SortedFunc(maps.Keys(p.foreignTargets), netip.AddrPort.Compare) {
 		if !v.reachable[at] {
-			v.strangers = append(v.strangers, p.strangers[at])
+			v.foreignTargets = append(v.foreignTargets, p.foreignTargets[at])
 		}
 	}
 	return v
 }
 
-// updateViewLocked replaces the view. If the result of All or Strangers changes, it wakes the
+// updateViewLocked replaces the view. If the result of All or ForeignTargets changes, it wakes the
 // callers of Changed. It returns a function that logs the changes. The caller must call
 // this function after it has released mu, because logging may be slow.
 func (p *Pool) updateViewLocked() (report func()) {
 	next, old := p.newViewLocked(), p.view.Load()
-	if slices.Equal(next.all, old.all) && slices.Equal(next.strangers, old.strangers) && next.targetsTried == old.targetsTried {
+	if slices.Equal(next.all, old.all) && slices.Equal(next.foreignTargets, old.foreignTargets) && next.targetsTried == old.targetsTried {
 		next.changed = old.changed
 		p.view.Store(next)
 		return func() {}
@@ -240,10 +240,10 @@ func (p *Pool) updateViewLocked() (report func()) {
 	return func() { p.logChanges(old.members, next.members) }
 }
 
-func (p *Pool) card() card {
+func (p *Pool) metadata() metadata {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.self.card
+	return p.self.metadata
 }
 
 // Run takes part in the gossip until ctx ends, and then tells the others that this
@@ -261,7 +261,7 @@ func (p *Pool) Run(ctx context.Context) error {
 	var drain, work sync.WaitGroup
 	drain.Go(func() { p.drain(events, s.ShutdownCh()) })
 	work.Go(func() { p.watchMembers(ctx, s) })
-	work.Go(func() { p.sendCard(ctx, s) })
+	work.Go(func() { p.sendMetadata(ctx, s) })
 	work.Go(func() { p.watchKeys(ctx) })
 	dial := func(address string) error {
 		// Bypass Serf's Join: it serializes calls, and blocks for seconds on a host that is powered
@@ -269,8 +269,8 @@ func (p *Pool) Run(ctx context.Context) error {
 		// never do.
 		_, err := s.Memberlist().Join([]string{address})
 		// memberlist flattens errors to text, so get the original error from the transport.
-		if stranger := network.takeStranger(address); err != nil && stranger != nil {
-			return stranger
+		if foreignTarget := network.takeForeignTarget(address); err != nil && foreignTarget != nil {
+			return foreignTarget
 		}
 		return err
 	}
@@ -312,7 +312,7 @@ func (p *Pool) drain(events <-chan serf.Event, shutdown <-chan struct{}) {
 // watchMembers copies Serf's members into the view.
 func (p *Pool) watchMembers(ctx context.Context, s *serf.Serf) {
 	duplicates := newDuplicateNames(p.duplicateAfter)
-	unreadable := newUnreadableCards(p.log)
+	unreadable := newInvalidTags(p.log)
 	for {
 		members := s.Members()
 		p.updateView(members, unreadable)
@@ -333,14 +333,14 @@ func (p *Pool) watchMembers(ctx context.Context, s *serf.Serf) {
 }
 
 // updateView makes a new view from Serf's members.
-func (p *Pool) updateView(members []serf.Member, unreadable *unreadableCards) {
-	own := p.card().node()
+func (p *Pool) updateView(members []serf.Member, unreadable *invalidTags) {
+	own := p.metadata().node()
 	seen := make([]sighting, 0, len(members))
 	reachable, stopped := make(map[netip.AddrPort]bool, len(members)), make(map[string]string)
 	for i := range members {
 		m := &members[i]
 		if m.Status != serf.StatusFailed && !isAlive(m) {
-			if c, err := readCard(m); err == nil {
+			if c, err := readMetadata(m); err == nil {
 				stopped[c.serverID] = c.name
 			}
 			continue
@@ -351,12 +351,12 @@ func (p *Pool) updateView(members []serf.Member, unreadable *unreadableCards) {
 		if m.Name == own {
 			continue
 		}
-		c, err := readCard(m)
+		c, err := readMetadata(m)
 		if err != nil {
 			unreadable.logOnce(m, err)
 			continue
 		}
-		seen = append(seen, sighting{card: c, gossip: addressOf(m), alive: isAlive(m)})
+		seen = append(seen, sighting{metadata: c, gossip: addressOf(m), alive: isAlive(m)})
 	}
 	p.mu.Lock()
 	p.seen, p.reachable, p.stopped = seen, reachable, stopped
@@ -365,8 +365,8 @@ func (p *Pool) updateView(members []serf.Member, unreadable *unreadableCards) {
 	report()
 }
 
-// sendCard passes this agent's latest tags to Serf, whose SetTags blocks until they are broadcast.
-func (p *Pool) sendCard(ctx context.Context, s *serf.Serf) {
+// sendMetadata passes this agent's latest tags to Serf, whose SetTags blocks until they are broadcast.
+func (p *Pool) sendMetadata(ctx context.Context, s *serf.Serf) {
 	sent := s.LocalMember().Tags
 	for {
 		select {
@@ -374,7 +374,7 @@ func (p *Pool) sendCard(ctx context.Context, s *serf.Serf) {
 		case <-ctx.Done():
 			return
 		}
-		tags := p.card().tags()
+		tags := p.metadata().tags()
 		if maps.Equal(sent, tags) {
 			continue
 		}

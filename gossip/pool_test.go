@@ -104,8 +104,8 @@ func TestPublishIsSeenByOthers(t *testing.T) {
 	if address, ok := b.Address("server-a"); !ok || address != a.cfg.PeerAddress {
 		t.Errorf("server-a is at %q, %v", address, ok)
 	}
-	if _, ok := b.Address("stranger"); ok {
-		t.Error("a stranger has an address")
+	if _, ok := b.Address("unknown"); ok {
+		t.Error("an unknown agent has an address")
 	}
 	a.Publish(strings.Repeat("x", idBytesMax+1), "", false)
 	if m := find(a.Members(), "a"); m.ServerID != "server-a" {
@@ -229,23 +229,23 @@ func TestNameTwiceIsWarnedOf(t *testing.T) {
 	c.Log = log.logger()
 	a := newRunner(t, c)
 	a.start()
-	one := newRunner(t, testConfig("twin", newIP(), a.GossipAddress()))
+	one := newRunner(t, testConfig("duplicate", newIP(), a.GossipAddress()))
 	one.Publish("one", "", false)
 	one.start()
-	other := newRunner(t, testConfig("twin", newIP(), a.GossipAddress()))
+	other := newRunner(t, testConfig("duplicate", newIP(), a.GossipAddress()))
 	other.Publish("other", "", false)
 	other.start()
 	eventually(t, "a warning of the name", func() bool {
-		return log.count("level=WARN", "two agents have one name", "agent=twin", one.cfg.PeerAddress, other.cfg.PeerAddress) == 1
+		return log.count("level=WARN", "two agents have one name", "agent=duplicate", one.cfg.PeerAddress, other.cfg.PeerAddress) == 1
 	})
-	a.sees("a", "twin")
+	a.sees("a", "duplicate")
 	for id, r := range map[string]*runner{"one": one, "other": other} {
 		if address, ok := a.Address(id); !ok || address != r.cfg.PeerAddress {
 			t.Errorf("server %s is at %q, %v", id, address, ok)
 		}
-		eventually(t, "both twins seen by "+id, func() bool {
+		eventually(t, "both duplicates seen by "+id, func() bool {
 			all := r.All()
-			return len(all) == 3 && all[1].Name == "twin" && all[1].ServerID == id && all[2].Name == "twin"
+			return len(all) == 3 && all[1].Name == "duplicate" && all[1].ServerID == id && all[2].Name == "duplicate"
 		})
 	}
 }
@@ -266,9 +266,9 @@ func TestGarbageIsLeftOut(t *testing.T) {
 	eventually(t, "a word about the odd one", func() bool { return log.count("level=WARN", "invalid tags", "odd#") == 1 })
 }
 
-// Even if every field has its full length, the card fits into the space that memberlist
+// Even if every field has its full length, the metadata fits into the space that memberlist
 // has for a node.
-func TestLongestCardFits(t *testing.T) {
+func TestLongestMetadataFits(t *testing.T) {
 	t.Parallel()
 	c := testConfig(strings.Repeat("n", nameBytesMax), newIP())
 	c.Incarnation = 1<<64 - 1

@@ -51,7 +51,7 @@ func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf,
 	at := netip.AddrPortFrom(advertise, uint16(sockets.port()))
 
 	p.mu.Lock()
-	p.self.gossip, p.self.card.started = at, time.Now().UnixMilli()
+	p.self.gossip, p.self.metadata.started = at, time.Now().UnixMilli()
 	report := p.updateViewLocked()
 	p.mu.Unlock()
 	report()
@@ -74,7 +74,7 @@ func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf,
 // serfConfig returns the configuration of Serf, without the parts that connect it to
 // this package.
 func (p *Pool) serfConfig(at netip.AddrPort) *serf.Config {
-	self := p.card()
+	self := p.metadata()
 	c := serf.DefaultConfig()
 	c.Init()
 	c.NodeName, c.Tags = self.node(), self.tags()
@@ -112,7 +112,7 @@ func (r nodeRetention) ReconnectTimeout(m *serf.Member, timeout time.Duration) t
 	if m.Status == serf.StatusLeft {
 		return min(timeout, keepLeft)
 	}
-	switch c, err := readCard(m); {
+	switch c, err := readMetadata(m); {
 	case err != nil:
 	case c.forwarder:
 		return min(timeout, keepForwarder)

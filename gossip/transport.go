@@ -34,9 +34,9 @@ const (
 type transport struct {
 	sockets sockets
 	guard   Guard
-	// isStranger reports whether an error means that the other side answered, but does not
+	// isForeign reports whether an error means that the other side answered, but does not
 	// belong to this cluster.
-	isStranger func(error) bool
+	isForeign func(error) bool
 	// plaintext reports whether the packets for a node are not sealed.
 	plaintext func(node string) bool
 	log       *slog.Logger
@@ -46,9 +46,9 @@ type transport struct {
 	packets   chan *memberlist.Packet
 	streams   chan net.Conn
 	undecided *undecided.Conns
-	// strangers maps a join address to the error that showed that it belongs to another cluster.
-	// takeStranger removes the entry.
-	strangers sync.Map
+	// foreignTargets maps a join address to the error that showed that it belongs to another cluster.
+	// takeForeignTarget removes the entry.
+	foreignTargets sync.Map
 
 	shutdown sync.Once
 	closing  chan struct{} // closed when Shutdown begins
@@ -59,7 +59,7 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 func newTransport(running context.Context, sockets sockets, p *Pool) *transport {
 	return &transport{
-		sockets: sockets, guard: p.guard, isStranger: p.isStranger, plaintext: p.getsPlaintext, log: p.log, running: running,
+		sockets: sockets, guard: p.guard, isForeign: p.isForeign, plaintext: p.getsPlaintext, log: p.log, running: running,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), undecided: undecided.New(undecidedMax),
 		closing: make(chan struct{}),
 	}
@@ -127,23 +127,23 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	})
 	if err != nil {
-		t.noteStranger(a, err)
+		t.noteForeignTarget(a, err)
 		return nil, err
 	}
 	return &conn{Conn: c, transport: t, to: a, release: context.AfterFunc(t.running, func() { c.Close() })}, nil
 }
 
-// noteStranger stores err if it shows that a join target belongs to another cluster. Joins are the
+// noteForeignTarget stores err if it shows that a join target belongs to another cluster. Joins are the
 // only dials without a node name.
-func (t *transport) noteStranger(a memberlist.Address, err error) {
-	if a.Name == "" && t.isStranger(err) {
-		t.strangers.Store(a.Addr, err)
+func (t *transport) noteForeignTarget(a memberlist.Address, err error) {
+	if a.Name == "" && t.isForeign(err) {
+		t.foreignTargets.Store(a.Addr, err)
 	}
 }
 
-// takeStranger returns and clears the error that noteStranger stored for the address, or nil.
-func (t *transport) takeStranger(address string) error {
-	err, _ := t.strangers.LoadAndDelete(address)
+// takeForeignTarget returns and clears the error that noteForeignTarget stored for the address, or nil.
+func (t *transport) takeForeignTarget(address string) error {
+	err, _ := t.foreignTargets.LoadAndDelete(address)
 	found, _ := err.(error)
 	return found
 }
@@ -192,7 +192,7 @@ type conn struct {
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil {
-		c.transport.noteStranger(c.to, err)
+		c.transport.noteForeignTarget(c.to, err)
 	}
 	return n, err
 }

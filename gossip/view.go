@@ -41,23 +41,23 @@ func (m Member) Keys() []string { return m.keys.texts() }
 
 // A sighting is one Serf node: one incarnation (process start) of an agent.
 type sighting struct {
-	card   card
-	gossip netip.AddrPort
-	alive  bool
+	metadata metadata
+	gossip   netip.AddrPort
+	alive    bool
 }
 
 func (s sighting) member() Member {
 	return Member{
-		Name:          s.card.name,
-		Address:       s.card.address,
+		Name:          s.metadata.name,
+		Address:       s.metadata.address,
 		GossipAddress: addressText(s.gossip),
-		ServerID:      s.card.serverID,
-		ClusterID:     s.card.clusterID,
-		Forwarder:     s.card.forwarder,
-		NoRaft:        s.card.noRaft,
-		Incarnation:   s.card.incarnation,
+		ServerID:      s.metadata.serverID,
+		ClusterID:     s.metadata.clusterID,
+		Forwarder:     s.metadata.forwarder,
+		NoRaft:        s.metadata.noRaft,
+		Incarnation:   s.metadata.incarnation,
 		Alive:         s.alive,
-		keys:          s.card.keys,
+		keys:          s.metadata.keys,
 	}
 }
 
@@ -67,8 +67,8 @@ func (s sighting) isBetterThan(other sighting) bool {
 	if s.alive != other.alive {
 		return s.alive
 	}
-	return cmp.Or(cmp.Compare(s.card.started, other.card.started),
-		cmp.Compare(s.card.incarnation, other.card.incarnation)) > 0
+	return cmp.Or(cmp.Compare(s.metadata.started, other.metadata.started),
+		cmp.Compare(s.metadata.incarnation, other.metadata.incarnation)) > 0
 }
 
 // A view is everything that the methods of Pool report. It never changes after it is
@@ -92,11 +92,11 @@ type view struct {
 	// cannotUnseal has the names in Serf of the nodes that have no key in common with this
 	// agent.
 	cannotUnseal map[string]bool
-	// strangers lists the join targets of another cluster. targetsTried is true once every target
-	// has been tried. See Pool.Strangers.
-	strangers    []string
-	targetsTried bool
-	// changed is closed when a newer view differs in the field all, strangers or targetsTried.
+	// foreignTargets lists the join targets of another cluster. targetsTried is true once every target
+	// has been tried. See Pool.ForeignTargets.
+	foreignTargets []string
+	targetsTried   bool
+	// changed is closed when a newer view differs in the field all, foreignTargets or targetsTried.
 	changed chan struct{}
 }
 
@@ -119,21 +119,21 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 	for i := range seen {
 		s := &seen[i]
 		starts = append(starts, s)
-		if known := byServer[s.card.serverID]; s.card.serverID != "" && (known == nil || s.isBetterThan(*known)) {
-			byServer[s.card.serverID], v.servers[s.card.serverID] = s, s.card.address
+		if known := byServer[s.metadata.serverID]; s.metadata.serverID != "" && (known == nil || s.isBetterThan(*known)) {
+			byServer[s.metadata.serverID], v.servers[s.metadata.serverID] = s, s.metadata.address
 		}
-		if !s.card.keys.shares(self.card.keys) {
-			v.cannotUnseal[s.card.node()] = true
+		if !s.metadata.keys.shares(self.metadata.keys) {
+			v.cannotUnseal[s.metadata.node()] = true
 		}
 		if s.alive {
 			v.others++
-			v.claims[s.card.serverID] = append(v.claims[s.card.serverID], s.card.address)
+			v.claims[s.metadata.serverID] = append(v.claims[s.metadata.serverID], s.metadata.address)
 		}
 	}
-	slices.SortFunc(starts, func(a, b *sighting) int { return strings.Compare(a.card.name, b.card.name) })
+	slices.SortFunc(starts, func(a, b *sighting) int { return strings.Compare(a.metadata.name, b.metadata.name) })
 	for len(starts) > 0 {
 		n := 1
-		for n < len(starts) && starts[n].card.name == starts[0].card.name {
+		for n < len(starts) && starts[n].metadata.name == starts[0].metadata.name {
 			n++
 		}
 		v.addName(starts[:n], &self)
@@ -141,8 +141,8 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 	}
 	// For this agent's own server id, its own address is used, even if other agents
 	// claim the same id.
-	if self.card.serverID != "" {
-		v.servers[self.card.serverID] = self.card.address
+	if self.metadata.serverID != "" {
+		v.servers[self.metadata.serverID] = self.metadata.address
 	}
 	return v
 }
@@ -171,7 +171,7 @@ func (v *view) addName(starts []*sighting, self *sighting) {
 		v.all = append(v.all, s.member())
 	}
 	if len(living) > 1 {
-		v.duplicates[shown.card.name] = living
+		v.duplicates[shown.metadata.name] = living
 	}
 }
 
@@ -201,12 +201,12 @@ func distinctAgents(shown sighting, starts []sighting) []sighting {
 // may if they have the same server id, if either has none yet, or if they have the same address (a
 // restart with a new data directory).
 func (s sighting) mayBeSameAgent(other sighting) bool {
-	a, b := s.card, other.card
+	a, b := s.metadata, other.metadata
 	return a.serverID == "" || b.serverID == "" || a.serverID == b.serverID || a.address == b.address
 }
 
 // replaced reports whether c's agent is alive under a different incarnation.
-func (v *view) replaced(c card) bool {
+func (v *view) replaced(c metadata) bool {
 	i, ok := slices.BinarySearchFunc(v.members, c.name, func(m Member, name string) int { return strings.Compare(m.Name, name) })
 	return ok && v.members[i].Alive && v.members[i].Incarnation != c.incarnation
 }

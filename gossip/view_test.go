@@ -13,24 +13,24 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-func testCard() card {
-	return card{name: "b", incarnation: 0xbeef, started: 1700000000000, address: "10.0.0.2:7950",
+func testMetadata() metadata {
+	return metadata{name: "b", incarnation: 0xbeef, started: 1700000000000, address: "10.0.0.2:7950",
 		serverID: "server", clusterID: "cluster", forwarder: true, keys: packKeyIDs([]string{key1, key2})}
 }
 
-func TestCardIsReadAsWritten(t *testing.T) {
-	for name, change := range map[string]func(*card){
-		"full":       func(*card) {},
-		"no ids yet": func(c *card) { c.serverID, c.clusterID, c.forwarder, c.keys = "", "", false, "" },
-		"largest":    func(c *card) { c.incarnation, c.started = 1<<64-1, 1<<62 },
-		"hash":       func(c *card) { c.name = "b#beef" },
+func TestMetadataIsReadAsWritten(t *testing.T) {
+	for name, change := range map[string]func(*metadata){
+		"full":       func(*metadata) {},
+		"no ids yet": func(c *metadata) { c.serverID, c.clusterID, c.forwarder, c.keys = "", "", false, "" },
+		"largest":    func(c *metadata) { c.incarnation, c.started = 1<<64-1, 1<<62 },
+		"hash":       func(c *metadata) { c.name = "b#beef" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := testCard()
+			c := testMetadata()
 			change(&c)
 			tags := c.tags()
 			tags["later"] = "what a later release says"
-			got, err := readCard(&serf.Member{Name: c.node(), Tags: tags})
+			got, err := readMetadata(&serf.Member{Name: c.node(), Tags: tags})
 			if err != nil || got != c {
 				t.Errorf("got %+v, %v", got, err)
 			}
@@ -38,7 +38,7 @@ func TestCardIsReadAsWritten(t *testing.T) {
 	}
 }
 
-func TestGarbageIsNoCard(t *testing.T) {
+func TestGarbageIsNoMetadata(t *testing.T) {
 	for name, change := range map[string]func(*serf.Member){
 		"no tags":            func(m *serf.Member) { m.Tags = nil },
 		"old protocol":       func(m *serf.Member) { m.Tags = map[string]string{"role": "\x00\x01"} },
@@ -60,24 +60,24 @@ func TestGarbageIsNoCard(t *testing.T) {
 		"odd cluster id":     func(m *serf.Member) { m.Tags[tagClusterID] = "c\x1b[31m" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := testCard()
+			c := testMetadata()
 			m := &serf.Member{Name: c.node(), Tags: c.tags()}
 			change(m)
-			if got, err := readCard(m); err == nil {
+			if got, err := readMetadata(m); err == nil {
 				t.Errorf("read as %+v", got)
 			}
 		})
 	}
 }
 
-// FuzzCard verifies that every card that readCard accepts is within its bounds, and
+// FuzzMetadata verifies that all metadata that readMetadata accepts is within its bounds, and
 // stays the same when it is written and read again.
-func FuzzCard(f *testing.F) {
-	c := testCard()
+func FuzzMetadata(f *testing.F) {
+	c := testMetadata()
 	f.Add(c.node(), c.name, "beef", "loyw3v28", c.address, c.serverID, c.clusterID, roleForwarder, string(c.keys))
 	f.Add("", "", "", "", "", "", "", "", "odd")
 	f.Fuzz(func(t *testing.T, node, name, incarnation, started, address, server, cluster, role, keys string) {
-		c, err := readCard(&serf.Member{Name: node, Tags: map[string]string{
+		c, err := readMetadata(&serf.Member{Name: node, Tags: map[string]string{
 			tagName: name, tagIncarnation: incarnation, tagStarted: started, tagAddress: address,
 			tagServerID: server, tagClusterID: cluster, tagRole: role, tagKeys: keys,
 		}})
@@ -91,7 +91,7 @@ func FuzzCard(f *testing.F) {
 		if size > 460 {
 			t.Errorf("%d bytes of tags", size)
 		}
-		again, err := readCard(&serf.Member{Name: node, Tags: c.tags()})
+		again, err := readMetadata(&serf.Member{Name: node, Tags: c.tags()})
 		if err != nil || again != c {
 			t.Errorf("%+v is read as %+v, %v", c, again, err)
 		}
@@ -101,17 +101,17 @@ func FuzzCard(f *testing.F) {
 func at(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
 
 func TestWhoIsTold(t *testing.T) {
-	self := sighting{alive: true, card: card{name: "a", incarnation: 1, started: 10, address: "self:1", serverID: "A"}}
-	old := sighting{card: card{name: "b", incarnation: 9, started: 10, address: "old:1", serverID: "B"}}
-	young := sighting{card: card{name: "b", incarnation: 2, started: 20, address: "young:1", serverID: "B"}}
+	self := sighting{alive: true, metadata: metadata{name: "a", incarnation: 1, started: 10, address: "self:1", serverID: "A"}}
+	old := sighting{metadata: metadata{name: "b", incarnation: 9, started: 10, address: "old:1", serverID: "B"}}
+	young := sighting{metadata: metadata{name: "b", incarnation: 2, started: 20, address: "young:1", serverID: "B"}}
 	living := func(s sighting) sighting { s.alive = true; return s }
 	renamed := young
-	renamed.card.name = "c"
+	renamed.metadata.name = "c"
 	for name, tt := range map[string]struct {
-		seen    []sighting
-		told    string // name@address of each member, with ! if it has failed
-		servers map[string]string
-		twins   string
+		seen       []sighting
+		told       string // name@address of each member, with ! if it has failed
+		servers    map[string]string
+		duplicates string
 	}{
 		"alone":           {nil, "a@self:1", map[string]string{"A": "self:1"}, ""},
 		"both alive":      {[]sighting{living(old), living(young)}, "a@self:1 b@young:1", map[string]string{"A": "self:1", "B": "young:1"}, "b"},
@@ -119,10 +119,10 @@ func TestWhoIsTold(t *testing.T) {
 		"new one failed":  {[]sighting{young, living(old)}, "a@self:1 b@old:1", map[string]string{"A": "self:1", "B": "old:1"}, ""},
 		"both failed":     {[]sighting{young, old}, "a@self:1 b@young:1!", map[string]string{"A": "self:1", "B": "young:1"}, ""},
 		"renamed":         {[]sighting{living(renamed), old}, "a@self:1 b@old:1! c@young:1", map[string]string{"A": "self:1", "B": "young:1"}, ""},
-		"another self":    {[]sighting{living(sighting{card: card{name: "a", incarnation: 7, started: 99, address: "x:1", serverID: "A"}})}, "a@self:1", map[string]string{"A": "self:1"}, "a"},
-		"own server id":   {[]sighting{living(sighting{card: card{name: "z", started: 99, address: "x:1", serverID: "A"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}, ""},
-		"no server id":    {[]sighting{living(sighting{card: card{name: "z", address: "x:1"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}, ""},
-		"same start time": {[]sighting{living(old), living(func() sighting { s := young; s.card.started = 10; return s }())}, "a@self:1 b@old:1", map[string]string{"A": "self:1", "B": "old:1"}, "b"},
+		"another self":    {[]sighting{living(sighting{metadata: metadata{name: "a", incarnation: 7, started: 99, address: "x:1", serverID: "A"}})}, "a@self:1", map[string]string{"A": "self:1"}, "a"},
+		"own server id":   {[]sighting{living(sighting{metadata: metadata{name: "z", started: 99, address: "x:1", serverID: "A"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}, ""},
+		"no server id":    {[]sighting{living(sighting{metadata: metadata{name: "z", address: "x:1"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}, ""},
+		"same start time": {[]sighting{living(old), living(func() sighting { s := young; s.metadata.started = 10; return s }())}, "a@self:1 b@old:1", map[string]string{"A": "self:1", "B": "old:1"}, "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for range 2 {
@@ -141,8 +141,8 @@ func TestWhoIsTold(t *testing.T) {
 				if !maps.Equal(v.servers, tt.servers) {
 					t.Errorf("servers %v, want %v", v.servers, tt.servers)
 				}
-				if got := strings.Join(slices.Sorted(maps.Keys(v.duplicates)), " "); got != tt.twins {
-					t.Errorf("twins %q, want %q", got, tt.twins)
+				if got := strings.Join(slices.Sorted(maps.Keys(v.duplicates)), " "); got != tt.duplicates {
+					t.Errorf("duplicates %q, want %q", got, tt.duplicates)
 				}
 				slices.Reverse(tt.seen) // Serf's order means nothing
 			}
@@ -157,10 +157,10 @@ func TestReaper(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old, young, sidecar := testCard(), testCard(), testCard()
+	old, young, sidecar := testMetadata(), testMetadata(), testMetadata()
 	old.forwarder, young.forwarder, sidecar.forwarder = false, false, true
 	young.incarnation, young.started = 0xcafe, old.started+1
-	member := func(c card, status serf.MemberStatus) serf.Member {
+	member := func(c metadata, status serf.MemberStatus) serf.Member {
 		return serf.Member{Name: c.node(), Tags: c.tags(), Status: status, Addr: []byte{10, 0, 0, 2}, Port: 7946}
 	}
 	day := 24 * time.Hour
@@ -174,10 +174,10 @@ func TestReaper(t *testing.T) {
 		"newest is the failed": {[]serf.Member{member(young, serf.StatusFailed), member(old, serf.StatusAlive)}, keepReplaced},
 		"failed forwarder":     {[]serf.Member{member(sidecar, serf.StatusFailed)}, keepForwarder},
 		"left":                 {[]serf.Member{member(old, serf.StatusLeft)}, keepLeft},
-		"stranger":             {[]serf.Member{{Name: "x", Status: serf.StatusFailed}}, day},
+		"unknown":              {[]serf.Member{{Name: "x", Status: serf.StatusFailed}}, day},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p.updateView(tt.members, newUnreadableCards(p.log))
+			p.updateView(tt.members, newInvalidTags(p.log))
 			if got := (nodeRetention{p}).ReconnectTimeout(&tt.members[0], day); got != tt.want {
 				t.Errorf("kept for %s, want %s", got, tt.want)
 			}
@@ -190,11 +190,11 @@ func TestTwiceIsPatientAndNotNoisy(t *testing.T) {
 		var log journal
 		double := newDuplicateNames(time.Minute)
 		start := time.Now()
-		pair := []sighting{{card: card{serverID: "1", address: "x:1"}}, {card: card{serverID: "2", address: "x:1"}}}
-		copied := []sighting{{card: card{serverID: "1", address: "x:1"}}, {card: card{serverID: "1", address: "y:1"}}}
-		look := func(after time.Duration, twins map[string][]sighting, want int) {
+		pair := []sighting{{metadata: metadata{serverID: "1", address: "x:1"}}, {metadata: metadata{serverID: "2", address: "x:1"}}}
+		copied := []sighting{{metadata: metadata{serverID: "1", address: "x:1"}}, {metadata: metadata{serverID: "1", address: "y:1"}}}
+		look := func(after time.Duration, duplicates map[string][]sighting, want int) {
 			t.Helper()
-			double.check(start.Add(after), twins, log.logger())
+			double.check(start.Add(after), duplicates, log.logger())
 			if got := log.count("level=WARN"); got != want {
 				t.Errorf("%s after the start there are %d warnings, want %d", after, got, want)
 			}
@@ -228,9 +228,9 @@ func TestTwiceIsPatientAndNotNoisy(t *testing.T) {
 func TestTwoAgentsOfOneNameAreWarnedOfSoon(t *testing.T) {
 	var log journal
 	double := newDuplicateNames(duplicateAfter)
-	one := sighting{alive: true, card: card{name: "b", incarnation: 1, serverID: "1", address: "x:1"}}
-	again := sighting{alive: true, card: card{name: "b", incarnation: 2, serverID: "1", address: "z:1"}}
-	other := sighting{alive: true, card: card{name: "b", incarnation: 3, serverID: "2", address: "y:1"}}
+	one := sighting{alive: true, metadata: metadata{name: "b", incarnation: 1, serverID: "1", address: "x:1"}}
+	again := sighting{alive: true, metadata: metadata{name: "b", incarnation: 2, serverID: "1", address: "z:1"}}
+	other := sighting{alive: true, metadata: metadata{name: "b", incarnation: 3, serverID: "2", address: "y:1"}}
 	start := time.Now()
 	// First there is only a restart of the agent "one". The time until the warning must
 	// be counted from when the other agent appears.
@@ -255,7 +255,7 @@ func TestTwoAgentsOfOneNameAreWarnedOfSoon(t *testing.T) {
 
 func TestAllHasEveryLivingAgentOfAName(t *testing.T) {
 	living := func(name, id, address string, started int64) sighting {
-		return sighting{alive: true, card: card{name: name, serverID: id, address: address, started: started, incarnation: uint64(started)}}
+		return sighting{alive: true, metadata: metadata{name: name, serverID: id, address: address, started: started, incarnation: uint64(started)}}
 	}
 	dead := func(s sighting) sighting { s.alive = false; return s }
 	self := living("a", "A", "a:1", 10)
@@ -293,9 +293,9 @@ func TestAllHasEveryLivingAgentOfAName(t *testing.T) {
 	}
 }
 
-func TestStrangersAreLoggedOnceInBoundedMemory(t *testing.T) {
+func TestForeignTargetsAreLoggedOnceInBoundedMemory(t *testing.T) {
 	var log journal
-	s := newUnreadableCards(log.logger())
+	s := newInvalidTags(log.logger())
 	for i := range 3 * unreadableMax {
 		m := &serf.Member{Name: strings.Repeat("x", 1000)[:100+i%200] + "\n"}
 		s.logOnce(m, errors.New("odd"))

@@ -133,7 +133,7 @@ func TestStoryKilledLeader(t *testing.T) {
 		defer cancel()
 		p := c.paced(c.open(c.Forwarders[0], "a", 10*time.Second), stop)
 		for range 2 * len(c.Voters) {
-			time.Sleep(3 * time.Second) // until the voter that restarted trusts its memory
+			time.Sleep(3 * time.Second) // until the voter that restarted has verified its log
 			m := c.WaitLeader(10 * time.Second)
 			term := m.Agent().Node().Term()
 			p.pause()

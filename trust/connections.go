@@ -23,8 +23,8 @@ const (
 	unprovedMax = 16 << 10
 	// closeTimeout is how long closing a connection may take.
 	closeTimeout = 100 * time.Millisecond
-	// strangerEvery is the minimum interval between log lines for the same authentication failure.
-	strangerEvery = 10 * time.Minute
+	// refusalLogInterval is the minimum interval between log lines for the same authentication failure.
+	refusalLogInterval = 10 * time.Minute
 )
 
 // The first byte of a connection tells TLS from plaintext. Nothing that agents send to each
@@ -38,18 +38,18 @@ const (
 // TLS alert certificate_required.
 var keyRequired = []byte{recordAlert, 3, 3, 0, 2, 2, 116}
 
-// ErrStranger means that the peer answered, but failed authentication: for example, the two sides
+// ErrForeign means that the peer answered, but failed authentication: for example, the two sides
 // have no common key, or only one side has a key. The error's text gives the cause and the fix, but
 // not the address.
 //
 // The failure can also show up after Dial has succeeded, as the error of the first Read.
-var ErrStranger = errors.New("no common key")
+var ErrForeign = errors.New("no common key")
 
-// stranger is an authentication error with its own text. It matches ErrStranger in errors.Is.
-type stranger string
+// foreignError is an authentication error with its own text. It matches ErrForeign in errors.Is.
+type foreignError string
 
-func (s stranger) Error() string        { return string(s) }
-func (s stranger) Is(target error) bool { return target == ErrStranger }
+func (s foreignError) Error() string        { return string(s) }
+func (s foreignError) Is(target error) bool { return target == ErrForeign }
 
 // Dial connects to the agent at addr with the given function, and both sides prove a common
 // key. If plaintext is allowed and the other agent has no common key, Dial connects again, in
@@ -59,7 +59,7 @@ func (g *Guard) Dial(ctx context.Context, addr string, dial func(context.Context
 	conn, err := dial(ctx, addr)
 	if err == nil && len(credentials) > 0 {
 		conn, err = g.proveTo(ctx, conn, credentials)
-		if g.plaintext && errors.Is(err, ErrStranger) {
+		if g.plaintext && errors.Is(err, ErrForeign) {
 			conn, err = dial(ctx, addr)
 		}
 	}
@@ -79,7 +79,7 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 	}
 	_ = conn.Close()
 	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		return nil, stranger("the peer has no key, or is not an agent: copy the key file to that host, and start its agent with --key-file")
+		return nil, foreignError("the peer has no key, or is not an agent: copy the key file to that host, and start its agent with --key-file")
 	}
 	return nil, err
 }
@@ -87,19 +87,19 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 // Accept authenticates an incoming connection. The caller must set a read and write deadline, and
 // clear it afterwards. Use the connection that Accept returns, and not conn.
 //
-// If Accept returns an error, it has closed conn. It logs an ErrStranger at most every ten minutes
+// If Accept returns an error, it has closed conn. It logs an ErrForeign at most every ten minutes
 // for each host and cause.
 func (g *Guard) Accept(conn net.Conn) (net.Conn, error) {
 	accepted, err := g.accept(conn)
 	if err == nil {
 		return accepted, nil
 	}
-	if errors.Is(err, ErrStranger) {
+	if errors.Is(err, ErrForeign) {
 		host := conn.RemoteAddr().String()
 		if withoutPort, _, err := net.SplitHostPort(host); err == nil {
 			host = withoutPort
 		}
-		if g.strangers.add(host+" "+err.Error(), strangerEvery) {
+		if g.refusals.add(host+" "+err.Error(), refusalLogInterval) {
 			g.log.Warn("refused a connection from another host", key.Address, host, key.Error, err)
 		}
 		waitForClose(conn)
@@ -124,10 +124,10 @@ func (g *Guard) accept(conn net.Conn) (net.Conn, error) {
 		peeked.left = -1
 		return proved, nil
 	case first[0] == recordHandshake:
-		return nil, stranger("the peer has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
+		return nil, foreignError("the peer has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
 	case !g.plaintext:
 		_, _ = conn.Write(keyRequired)
-		return nil, stranger("the peer connects without a key, and this agent requires one: copy the key file to that host, and start its agent with --key-file")
+		return nil, foreignError("the peer connects without a key, and this agent requires one: copy the key file to that host, and start its agent with --key-file")
 	}
 	peeked.left = -1
 	return peeked, nil
@@ -153,7 +153,7 @@ func tlsConfig(credentials []credential) *tls.Config {
 		NextProtos:             protocolsOf(credentials),
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if chosen = choose(credentials, hello.SupportedProtos); chosen == nil {
-				return nil, stranger("the peer has " + describe(hello.SupportedProtos) + ", and this agent accepts " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
+				return nil, foreignError("the peer has " + describe(hello.SupportedProtos) + ", and this agent accepts " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
 			}
 			return nil, nil
 		},
@@ -165,7 +165,7 @@ func tlsConfig(credentials []credential) *tls.Config {
 		InsecureSkipVerify: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if chosen = choose(credentials, []string{s.NegotiatedProtocol}); chosen == nil {
-				return stranger("the peer uses TLS, but is not an agent")
+				return foreignError("the peer uses TLS, but is not an agent")
 			}
 			return chosen.check(s.PeerCertificates, time.Now())
 		},
@@ -188,7 +188,7 @@ func (g *Guard) prove(ctx context.Context, conn *tls.Conn, credentials []credent
 	// Check again: the key may have been deleted during the handshake.
 	if !proved.acceptedWith(g.credentials()) {
 		_ = proved.Close()
-		return nil, stranger("the peer's key was deleted from this agent's key file")
+		return nil, foreignError("the peer's key was deleted from this agent's key file")
 	}
 	return proved, nil
 }
@@ -215,9 +215,9 @@ func isAlert(err error) bool {
 // refusal returns the error for a peer that rejected this agent's credentials.
 func refusal(credentials []credential) error {
 	if len(credentials) == 0 {
-		return stranger("the peer requires a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
+		return foreignError("the peer requires a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
 	}
-	return stranger("the peer does not accept " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
+	return foreignError("the peer does not accept " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
 }
 
 func remedy(credentials []credential) string {
@@ -256,7 +256,7 @@ func (c *provedConn) Close() error {
 }
 
 // dialledConn is an outgoing connection. Its first Read turns a TLS alert from the peer into
-// ErrStranger.
+// ErrForeign.
 type dialledConn struct {
 	net.Conn
 	credentials []credential // this agent's, for the error text

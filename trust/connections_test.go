@@ -33,7 +33,7 @@ func TestWhoAcceptsWhom(t *testing.T) {
 		name         string
 		a, b         Config
 		there, back  string // what is proved when a dials b, and when b dials a
-		aSays, bSays string // if they are strangers: what each says when a dials b
+		aSays, bSays string // if they are foreign to each other: what each says when a dials b
 	}{
 		{"no keys", none, none, "", "", "", ""},
 		{"the same key", key(1), key(1), k(1), k(1), "", ""},
@@ -67,13 +67,13 @@ func TestWhoAcceptsWhom(t *testing.T) {
 				}
 				return
 			}
-			if !errors.Is(there.dialErr, ErrStranger) || !strings.HasPrefix(there.dialErr.Error(), test.aSays) {
+			if !errors.Is(there.dialErr, ErrForeign) || !strings.HasPrefix(there.dialErr.Error(), test.aSays) {
 				t.Errorf("the dialer says %v", there.dialErr)
 			}
-			if !errors.Is(there.acceptErr, ErrStranger) || !strings.HasPrefix(there.acceptErr.Error(), test.bSays) {
+			if !errors.Is(there.acceptErr, ErrForeign) || !strings.HasPrefix(there.acceptErr.Error(), test.bSays) {
 				t.Errorf("the other side says %v", there.acceptErr)
 			}
-			if !errors.Is(back.dialErr, ErrStranger) || !errors.Is(back.acceptErr, ErrStranger) {
+			if !errors.Is(back.dialErr, ErrForeign) || !errors.Is(back.acceptErr, ErrForeign) {
 				t.Errorf("in the other direction: %v, %v", back.dialErr, back.acceptErr)
 			}
 		})
@@ -134,7 +134,7 @@ func TestAKeyMustBeProved(t *testing.T) {
 		_ = conn.Handshake()
 		_, _ = conn.Read(make([]byte, 1))
 	}()
-	if _, err := server.Accept(far); !errors.Is(err, ErrStranger) || !strings.Contains(err.Error(), "does not have it") {
+	if _, err := server.Accept(far); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "does not have it") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -149,7 +149,7 @@ func TestAKeyCanBeDeletedDuringTheProof(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()
 	go func() { _ = tls.Client(near, tlsConfig([]credential{used})).Handshake() }()
-	if _, err := server.Accept(far); !errors.Is(err, ErrStranger) || !strings.Contains(err.Error(), "was deleted") {
+	if _, err := server.Accept(far); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "was deleted") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -181,15 +181,15 @@ func TestARefusedDialerReadsTheReason(t *testing.T) {
 	if _, err := client.Write(make([]byte, 4<<20)); err != nil {
 		t.Errorf("write: %v", err)
 	}
-	if _, err := client.Read(make([]byte, 1)); !errors.Is(err, ErrStranger) {
+	if _, err := client.Read(make([]byte, 1)); !errors.Is(err, ErrForeign) {
 		t.Errorf("read: %v", err)
 	}
-	if err := <-done; !errors.Is(err, ErrStranger) {
+	if err := <-done; !errors.Is(err, ErrForeign) {
 		t.Errorf("accept: %v", err)
 	}
 }
 
-func TestStrangersAreLoggedOnce(t *testing.T) {
+func TestForeignPeersAreLoggedOnce(t *testing.T) {
 	path := keyFile(t, 1)
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -199,12 +199,12 @@ func TestStrangersAreLoggedOnce(t *testing.T) {
 			if got := strings.Count(log.String(), "\n"); got != want {
 				t.Errorf("%d lines, want %d:\n%s", got, want, log.String())
 			}
-			time.Sleep(strangerEvery / 2)
+			time.Sleep(refusalLogInterval / 2)
 		}
 	})
 }
 
-func TestAFloodOfStrangersDoesNotFloodTheLog(t *testing.T) {
+func TestAFloodOfForeignPeersDoesNotFloodTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recent
 		lines := 0

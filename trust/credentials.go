@@ -42,7 +42,7 @@ func keyCredential(id string, pair ed25519.PrivateKey) credential {
 		own:      &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: pair},
 		check: func(chain []*x509.Certificate, _ time.Time) error {
 			if !pair.Public().(ed25519.PublicKey).Equal(chain[0].PublicKey) {
-				return stranger("the peer offers key " + id + ", but does not have it")
+				return foreignError("the peer offers key " + id + ", but does not have it")
 			}
 			return nil
 		},
@@ -102,7 +102,7 @@ func certificateCredential(files []string, peerName string) (*credential, error)
 		own:      &own,
 		check: func(chain []*x509.Certificate, at time.Time) error {
 			if err := verify(chain, at); err != nil {
-				return stranger("the peer's certificate is refused: " + err.Error())
+				return foreignError("the peer's certificate is refused: " + err.Error())
 			}
 			return nil
 		},

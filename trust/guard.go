@@ -55,8 +55,8 @@ type Guard struct {
 	plaintext bool
 	// keyFile and certificateFiles are the contents that Open has read.
 	keyFile, certificateFiles []string
-	// strangers has the recently logged refusals, so that they are not logged again.
-	strangers recent
+	// refusals has the recently logged refusals, so that they are not logged again.
+	refusals recent
 
 	mu          sync.Mutex // guards the rest
 	keys        []clusterKey

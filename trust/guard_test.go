@@ -157,7 +157,7 @@ func TestCertificatesExpireAndAreRenewed(t *testing.T) {
 		time.Sleep(6 * time.Hour)
 		for _, c := range []*contact{connect(a, b), connect(b, a)} {
 			for _, err := range []error{c.dialErr, c.acceptErr} {
-				if !errors.Is(err, ErrStranger) || !strings.Contains(err.Error(), "expired") {
+				if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "expired") {
 					t.Errorf("after the end: %v", err)
 				}
 			}

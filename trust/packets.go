@@ -55,7 +55,7 @@ func (g *Guard) Unseal(packet []byte) ([]byte, error) {
 	case len(packet) > 0 && packet[0] == packetSealed:
 		return unseal(g.currentKeys(), packet)
 	case !g.plaintext:
-		return nil, stranger("the packet is in plaintext, and this agent requires a key")
+		return nil, foreignError("the packet is in plaintext, and this agent requires a key")
 	}
 	return packet, nil
 }
@@ -106,7 +106,7 @@ func unseal(keys []clusterKey, packet []byte) ([]byte, error) {
 		}
 		return aead(secret).Open(nil, zeroNonce, sealed, nil)
 	}
-	return nil, stranger("the packet is encrypted with keys that this agent does not have")
+	return nil, foreignError("the packet is encrypted with keys that this agent does not have")
 }
 
 var errMalformed = errors.New("the packet is damaged or forged")

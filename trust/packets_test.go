@@ -44,7 +44,7 @@ func TestPacketsOpenWithACommonKey(t *testing.T) {
 			t.Errorf("%v: the packet is %q", test.sender, packet)
 		}
 		got, err := unseal(keysOf(t, test.receiver...), packet)
-		if test.opens && (err != nil || !bytes.Equal(got, content)) || !test.opens && !errors.Is(err, ErrStranger) {
+		if test.opens && (err != nil || !bytes.Equal(got, content)) || !test.opens && !errors.Is(err, ErrForeign) {
 			t.Errorf("from %v to %v: got %q, %v", test.sender, test.receiver, got, err)
 		}
 	}
@@ -112,7 +112,7 @@ func TestPlaintextPackets(t *testing.T) {
 		{"a key", open(t, Config{KeyFile: keyFile(t, 1)}), false},
 		{"a key, plaintext allowed", open(t, Config{KeyFile: keyFile(t, 1), Plaintext: true}), true},
 	} {
-		if got, err := test.g.Unseal(plain); (err == nil) != test.ok || err != nil && !errors.Is(err, ErrStranger) || test.ok && !bytes.Equal(got, plain) {
+		if got, err := test.g.Unseal(plain); (err == nil) != test.ok || err != nil && !errors.Is(err, ErrForeign) || test.ok && !bytes.Equal(got, plain) {
 			t.Errorf("%s: got %v, %v", test.name, got, err)
 		}
 	}

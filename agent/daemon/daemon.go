@@ -198,7 +198,7 @@ func (d *Daemon) openAgent() error {
 		d.kernel.Places, cfg.Policy = true, sessionRules{d.rules}
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial = d.opt.Expect, d.opt.Initial
-	cfg.Bootstrap.Forwarder, cfg.Bootstrap.Strangers = d.opt.Role == RoleForwarder, d.pool.Strangers
+	cfg.Bootstrap.Forwarder, cfg.Bootstrap.ForeignTargets = d.opt.Role == RoleForwarder, d.pool.ForeignTargets
 	cfg.Consensus.HeartbeatTimeout = heartbeatsMissed * d.opt.HeartbeatInterval
 	cfg.Consensus.ElectionTimeout = d.opt.ElectionTimeout
 	// Use the longest leader lease that Raft allows. Safety never depends on this lease, and a

@@ -95,9 +95,9 @@ func (d *Daemon) dialer(timeout time.Duration) link.DialFunc {
 
 // security describes the keys and the certificate for the status.
 func (d *Daemon) security() service.Security {
-	strangers, _ := d.pool.Strangers()
+	foreignTargets, _ := d.pool.ForeignTargets()
 	return service.Security{
 		Keys: d.trust.Keys(), Plaintext: d.opt.KeyFile == "" || d.opt.trust().Plaintext,
-		Expires: d.trust.Expires(), Renew: d.trust.ExpiresSoon(), Strangers: strangers,
+		Expires: d.trust.Expires(), Renew: d.trust.ExpiresSoon(), ForeignTargets: foreignTargets,
 	}
 }

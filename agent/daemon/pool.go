@@ -17,7 +17,7 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == RoleForwarder
 	cfg.Join, cfg.Log = d.opt.Join, d.log
 	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // gossip may call this during agent.New, before d.agent is set
-	cfg.Guard, cfg.Plaintext, cfg.Stranger = d.trust, d.opt.trust().Plaintext, trust.ErrStranger
+	cfg.Guard, cfg.Plaintext, cfg.ErrForeign = d.trust, d.opt.trust().Plaintext, trust.ErrForeign
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
 		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())
 	}

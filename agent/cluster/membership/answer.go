@@ -53,11 +53,11 @@ func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.Fo
 		a.MemberOf = v.clusters[0]
 		return a
 	}
-	if len(v.strangers) > 0 || v.untried {
+	if len(v.foreignTargets) > 0 || v.untried {
 		a := b.refuseLocked()
 		a.Reason = "it has not tried all of its join targets yet"
-		if len(v.strangers) > 0 {
-			a.Reason = "one of its join targets does not belong to this cluster: " + v.strangers[0]
+		if len(v.foreignTargets) > 0 {
+			a.Reason = "one of its join targets does not belong to this cluster: " + v.foreignTargets[0]
 		}
 		return a
 	}

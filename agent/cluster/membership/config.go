@@ -110,14 +110,14 @@ type Config struct {
 	Store Store
 	Ask   Asker
 	Log   *slog.Logger
-	// Strangers returns the join targets that answer, but do not belong to this cluster,
+	// ForeignTargets returns the join targets that answer, but do not belong to this cluster,
 	// because they have another key, or none. Each text names the target and the reason.
-	// complete is false until every target was tried once. Strangers is called from any
+	// complete is false until every target was tried once. ForeignTargets is called from any
 	// goroutine and must not block. If it is nil, there are none.
 	//
 	// While there is such a target, this agent takes no part in bootstrap. Otherwise new
 	// hosts with two different key files could form two clusters.
-	Strangers func() (found []string, complete bool)
+	ForeignTargets func() (found []string, complete bool)
 	// Rand is the source of cluster ids and of random delays. In production it must be
 	// cryptographic. Only the goroutine that runs Run or Watch reads it.
 	Rand io.Reader

@@ -1,5 +1,5 @@
 // Package membership decides which cluster an agent belongs to, and whether it may vote
-// there. [Bootstrap] decides at the agent's first start. [Twins] keeps two agents with
+// there. [Bootstrap] decides at the agent's first start. [Duplicates] keeps two agents with
 // copies of one data directory from voting as the same Raft server. [Peers] finds the
 // cluster again when the hosts in --join are gone.
 //

@@ -43,10 +43,10 @@ const settling = "waiting for the list of agents to settle"
 // makeList starts a bootstrap attempt by saving a list of first voters, if this agent has
 // the lowest eligible name. It returns how long to wait before the next step.
 func (b *Bootstrap) makeList(v snapshot) time.Duration {
-	if len(v.strangers) > 0 {
-		of := v.strangers[:1]
-		if more := len(v.strangers) - 1; more > 0 {
-			of = []string{v.strangers[0], fmt.Sprintf("(and %d more)", more)}
+	if len(v.foreignTargets) > 0 {
+		of := v.foreignTargets[:1]
+		if more := len(v.foreignTargets) - 1; more > 0 {
+			of = []string{v.foreignTargets[0], fmt.Sprintf("(and %d more)", more)}
 		}
 		b.setDoing("not starting a cluster, because a join target does not belong to it:", of...)
 		return warnInterval
@@ -166,7 +166,7 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 	switch {
 	case len(v.clusters) > 0:
 		return "gossip shows an existing cluster"
-	case len(v.strangers) > 0:
+	case len(v.foreignTargets) > 0:
 		return "a join target does not belong to this cluster"
 	case b.cfg.Forwarder, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
 		return "the configuration changed"

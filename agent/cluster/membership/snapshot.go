@@ -18,10 +18,10 @@ type snapshot struct {
 	// candidates has the agents eligible to be first voters, possibly including this one,
 	// sorted by name.
 	candidates []peer
-	// strangers has the join targets that answer, but share no key with this agent. untried
+	// foreignTargets has the join targets that answer, but share no key with this agent. untried
 	// is true until every target has been tried.
-	strangers []string
-	untried   bool
+	foreignTargets []string
+	untried        bool
 }
 
 // trackView reads the view and records since when the candidates have been the same.
@@ -36,9 +36,9 @@ func (b *Bootstrap) trackView() snapshot {
 // readView reads the view. It may be called from any goroutine.
 func (b *Bootstrap) readView() snapshot {
 	v := snapshot{members: b.cfg.View.Members()}
-	if b.cfg.Strangers != nil {
-		found, complete := b.cfg.Strangers()
-		v.strangers, v.untried = found, !complete
+	if b.cfg.ForeignTargets != nil {
+		found, complete := b.cfg.ForeignTargets()
+		v.foreignTargets, v.untried = found, !complete
 	}
 	servers := make(map[string]int)
 	for _, m := range v.members {

@@ -53,10 +53,10 @@ func TestAgentsOfOneName(t *testing.T) {
 // another agent that has its own name. And it founds no cluster if such an agent
 // belongs to one already.
 func TestNoListHasANameTwice(t *testing.T) {
-	twin := Member{Name: "n2", ServerID: "x", Address: "at-x"}
+	duplicate := Member{Name: "n2", ServerID: "x", Address: "at-x"}
 	third := Member{Name: "n3", ServerID: "s3", Address: "at-s3"}
 	clone := Member{Name: "n3", ServerID: "y", Address: "at-y"}
-	of := twin
+	of := duplicate
 	of.ClusterID = "c"
 	for _, c := range []struct {
 		name   string
@@ -64,11 +64,11 @@ func TestNoListHasANameTwice(t *testing.T) {
 		others []Member
 		want   string
 	}{
-		{"two of its name", 3, []Member{twin, third}, "[]"},
+		{"two of its name", 3, []Member{duplicate, third}, "[]"},
 		{"two of another's", 3, []Member{third, clone}, "[]"},
 		{"one of its name has a cluster", 1, []Member{of}, "[]"},
-		{"one of its name has none", 1, []Member{twin}, "[n2]"},
-		{"enough without", 3, []Member{twin, third, clone, {Name: "n4", ServerID: "s4", Address: "at-s4"}}, "[n2 n3 n4]"},
+		{"one of its name has none", 1, []Member{duplicate}, "[n2]"},
+		{"enough without", 3, []Member{duplicate, third, clone, {Name: "n4", ServerID: "s4", Address: "at-s4"}}, "[n2 n3 n4]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

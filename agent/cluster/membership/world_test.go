@@ -84,7 +84,7 @@ type host struct {
 	// key is the host's key. Hosts with different keys do not talk to each other.
 	key string
 	// targets has the hosts that this one joins. If it is nil, the host does not look for
-	// strangers.
+	// foreign targets.
 	targets []string
 	disk    *disk
 	proc    *proc
@@ -268,7 +268,7 @@ func (p *proc) run(ctx context.Context, rand io.Reader) {
 	cfg.Expect, cfg.Initial, cfg.Forwarder = p.host.expect, p.host.initial, p.host.forwarder
 	cfg.View, cfg.Store, cfg.Ask, cfg.Log, cfg.Rand = p, p, p, p.w.log.With("host", p.host.name), rand
 	if p.host.targets != nil {
-		cfg.Strangers = p.strangers
+		cfg.ForeignTargets = p.foreignTargets
 		p.w.group.Go(func() { p.joinTargets(ctx) })
 	}
 	b, err := New(cfg)

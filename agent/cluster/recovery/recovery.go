@@ -33,9 +33,9 @@ type Config struct {
 	// LeaseLeft returns for how long a process of this host may still rely on a lock, as far as
 	// this agent knows.
 	LeaseLeft func() time.Duration
-	// Strangers returns the join targets that answer, but share no key with this agent, with
+	// ForeignTargets returns the join targets that answer, but share no key with this agent, with
 	// the reasons. Nil: there are none.
-	Strangers func() (found []string, complete bool)
+	ForeignTargets func() (found []string, complete bool)
 	// Remembered returns the saved peer addresses of other agents, including those from earlier
 	// runs.
 	Remembered func() []string

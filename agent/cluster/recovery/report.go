@@ -36,11 +36,11 @@ type Report struct {
 	// or a reachable agent.
 	LastNumber uint64
 
-	child     string // a cluster that was recovered from this one; empty: none is known
-	begins    string // an agent that is creating a new cluster, or waiting to start it; empty: none
-	forwarder bool   // this agent is configured never to vote
-	givenUp   bool   // a restore replaces the cluster, even if it still works
-	stranger  string // a join target with another key than this agent, and the reason; empty: none
+	child         string // a cluster that was recovered from this one; empty: none is known
+	begins        string // an agent that is creating a new cluster, or waiting to start it; empty: none
+	forwarder     bool   // this agent is configured never to vote
+	givenUp       bool   // a restore replaces the cluster, even if it still works
+	foreignTarget string // a join target with another key than this agent, and the reason; empty: none
 	// longestTTL is the longest TTL that any reachable agent knows of.
 	longestTTL time.Duration
 }
@@ -108,7 +108,7 @@ func (r *Report) refusal(empty bool) error {
 	if r.begins != "" {
 		return refuse("%s is already creating a new cluster, and may be waiting for the old leases to expire: check raftlock status there", r.begins)
 	}
-	if r.stranger != "" {
+	if r.foreignTarget != "" {
 		return r.refusalOfKey()
 	}
 	if voters > 0 && voters > r.Voters/2 {
@@ -146,7 +146,7 @@ func (r *Report) refusal(empty bool) error {
 // refusalOfKey returns the error for a host that shares no key with a join target. To such a host,
 // a working cluster looks lost.
 func (r *Report) refusalOfKey() error {
-	return refuse("this host cannot tell whether its cluster works, because it shares no key with a join target. Fix the key file, or remove the target from --join: %s", r.stranger)
+	return refuse("this host cannot tell whether its cluster works, because it shares no key with a join target. Fix the key file, or remove the target from --join: %s", r.foreignTarget)
 }
 
 // votersAmong returns "name (reason)" for each reachable voter in names, which maps names to

@@ -44,7 +44,7 @@ func TestRefusal(t *testing.T) {
 		{"nobody has a copy, and none is needed", Report{Agents: []Agent{agent("f", 0, forwards, here)}}, true, ""},
 		{"this host may not vote", Report{forwarder: true, Agents: []Agent{agent("f", 0, forwards, here)}}, true, "--role forwarder"},
 		{"somebody has a copy, and none is wanted", Report{Agents: []Agent{agent("a", 9), agent("f", 0, forwards, here)}}, true, "without --empty"},
-		{"this host has another key", Report{stranger: "10.0.0.2:7946: it has another key", Agents: []Agent{agent("a", 9, here)}}, false, "10.0.0.2:7946: it has another key"},
+		{"this host has another key", Report{foreignTarget: "10.0.0.2:7946: it has another key", Agents: []Agent{agent("a", 9, here)}}, false, "10.0.0.2:7946: it has another key"},
 		{"an older program may have more", Report{Agents: []Agent{agent("a", 9, here), agent("b", 9, old)}}, false, "install this version there first"},
 		{"an older program forwards", Report{Agents: []Agent{agent("a", 9, here), agent("f", 0, old, forwards)}}, false, ""},
 	} {
@@ -81,7 +81,7 @@ func TestVotersOfTheNewCluster(t *testing.T) {
 func TestNoNewClusterWithAnotherKey(t *testing.T) {
 	r := recoveryOn(t, voterOf(t, "old", oldServer))
 	const why = "10.0.0.2:7946: it has another key"
-	r.cfg.Strangers = func() ([]string, bool) { return []string{why}, true }
+	r.cfg.ForeignTargets = func() ([]string, bool) { return []string{why}, true }
 	if _, err := r.Recover(t.Context(), Options{Empty: true, Now: true}); err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("got %v", err)
 	}

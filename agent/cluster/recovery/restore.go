@@ -77,7 +77,7 @@ func (r *Report) refusalToRestore() error {
 	if r.forwarder {
 		return refuse("this host may not vote (--role forwarder): run the command on another one")
 	}
-	if r.stranger != "" {
+	if r.foreignTarget != "" {
 		return r.refusalOfKey()
 	}
 	if best := r.Best(); best != nil && r.here().Last.Index == 0 {

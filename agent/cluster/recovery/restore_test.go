@@ -102,7 +102,7 @@ func TestRefusalToRestore(t *testing.T) {
 		"this host does not know how long the present locks last": {Report{Agents: []Agent{
 			{Name: "a", Voter: true, Leader: true, Last: consensus.LogEnd{Term: 2, Index: 9}}, {Name: "f", Leader: true, Here: true},
 		}, Voters: 1}, "a does: run the command there"},
-		"this host has another key":            {Report{Agents: []Agent{silent(voter("a"))}, Voters: 3, stranger: "10.0.0.2:7946: it has another key"}, "another key"},
+		"this host has another key":            {Report{Agents: []Agent{silent(voter("a"))}, Voters: 3, foreignTarget: "10.0.0.2:7946: it has another key"}, "another key"},
 		"it was given up before":               {Report{Agents: []Agent{voter("a")}, Voters: 1, child: "c-1-x"}, "raftlock admin follow"},
 		"no cluster yet, so nothing to follow": {Report{Agents: []Agent{{Name: "a"}}}, "belongs to no cluster yet"},
 	} {

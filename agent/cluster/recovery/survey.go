@@ -81,9 +81,9 @@ func (r *Recovery) look(ctx context.Context) *Report {
 // lookEverywhere surveys all known agents for the state of this agent's cluster.
 func (r *Recovery) lookEverywhere(ctx context.Context) *Report {
 	report := &Report{ClusterID: r.cfg.ClusterID(), forwarder: r.cfg.Forwarder}
-	if r.cfg.Strangers != nil {
-		if found, _ := r.cfg.Strangers(); len(found) > 0 {
-			report.stranger = found[0]
+	if r.cfg.ForeignTargets != nil {
+		if found, _ := r.cfg.ForeignTargets(); len(found) > 0 {
+			report.foreignTarget = found[0]
 		}
 	}
 	members := r.cfg.Gossip.Members()

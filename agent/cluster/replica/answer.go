@@ -48,9 +48,9 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 	out.LogEnd = &linkpb.LogEnd{Term: end.Term, Index: end.Index}
 	out.SilentIn = node.SilentIn()
 	if c := q.Candidate; c != nil {
-		memory := node.CheckMemory(ctx, consensus.LogEnd{Term: c.Term, Index: c.Index})
-		for theirs, ours := range memories {
-			if ours == memory {
+		status := node.CheckLog(ctx, consensus.LogEnd{Term: c.Term, Index: c.Index})
+		for theirs, ours := range logStatuses {
+			if ours == status {
 				out.Memory = theirs
 			}
 		}
@@ -58,11 +58,11 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 	return out
 }
 
-// memories maps the wire values for whether a voter has verified its log. Callers must check that
+// logStatuses maps the wire values for whether a voter has verified its log. Callers must check that
 // the key exists: a value from a newer version must count as unverified, but the zero value means
 // verified.
-var memories = map[linkpb.Memory]consensus.Memory{
-	linkpb.Memory_MEMORY_WHOLE:      consensus.MemoryWhole,
-	linkpb.Memory_MEMORY_DOUBTED:    consensus.MemoryDoubted,
-	linkpb.Memory_MEMORY_BEST_KNOWN: consensus.MemoryBestKnown,
+var logStatuses = map[linkpb.Memory]consensus.LogStatus{
+	linkpb.Memory_MEMORY_WHOLE:      consensus.LogVerified,
+	linkpb.Memory_MEMORY_DOUBTED:    consensus.LogSuspect,
+	linkpb.Memory_MEMORY_BEST_KNOWN: consensus.LogBestKnown,
 }

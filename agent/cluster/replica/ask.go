@@ -32,13 +32,13 @@ func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, addres
 	if err != nil {
 		return consensus.Voter{}, err
 	}
-	memory, known := memories[t.Memory]
+	status, known := logStatuses[t.Memory]
 	if !known {
-		memory = consensus.MemoryDoubted
+		status = consensus.LogSuspect
 	}
 	return consensus.Voter{
 		LogEnd:   consensus.LogEnd{Term: t.LogEnd.GetTerm(), Index: t.LogEnd.GetIndex()},
-		Memory:   memory,
+		Log:      status,
 		Leader:   consensus.ServerID(t.LeaderId),
 		SilentIn: t.SilentIn,
 	}, nil

@@ -37,9 +37,9 @@ type SwitchConfig struct {
 	// ClusterID returns the id of this agent's cluster.
 	ClusterID func() string
 	// Members asks the leader for the members of Raft, and the target number of voters.
-	Members func(ctx context.Context) (members []membership.Member, voters int, err error)
-	Twins   Twins
-	Record  Record
+	Members    func(ctx context.Context) (members []membership.Member, voters int, err error)
+	Duplicates Duplicates
+	Record     Record
 	// TryDisk returns an error if the data directory's disk has no room for a Raft server.
 	TryDisk func() error
 	// Marked is called after the data directory's required cluster version was raised. The leader
@@ -50,9 +50,9 @@ type SwitchConfig struct {
 	Log      *slog.Logger
 }
 
-// Twins looks for another agent that runs on a copy of this agent's data. *membership.Twins
+// Duplicates looks for another agent that runs on a copy of this agent's data. *membership.Duplicates
 // implements it.
-type Twins interface {
+type Duplicates interface {
 	Look(ctx context.Context, members []membership.Member) (address string)
 }
 
@@ -186,12 +186,12 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 		// Our server id at another address means that our data directory is a copy. Do not start: the
 		// original may only be restarting.
 		if m.ServerID == w.cfg.Self.ServerID && m.Address != w.cfg.Self.Address {
-			w.retry(fmt.Errorf("%w: Raft's configuration has this server id at %s", membership.ErrTwin, m.Address))
+			w.retry(fmt.Errorf("%w: Raft's configuration has this server id at %s", membership.ErrDuplicate, m.Address))
 			return nil
 		}
 	}
-	if twin := w.cfg.Twins.Look(ctx, members); twin != "" {
-		w.retry(fmt.Errorf("%w, at %s", membership.ErrTwin, twin))
+	if duplicate := w.cfg.Duplicates.Look(ctx, members); duplicate != "" {
+		w.retry(fmt.Errorf("%w, at %s", membership.ErrDuplicate, duplicate))
 		return nil
 	}
 	if ctx.Err() != nil {

@@ -20,11 +20,11 @@ import (
 
 // desk is everything around a Switch. It notes what happens, in order.
 type desk struct {
-	mu    sync.Mutex      // guards the rest
-	node  *consensus.Node // not nil: the server runs
-	twin  string
-	fails error // of a start
-	disk  error // of a write
+	mu        sync.Mutex      // guards the rest
+	node      *consensus.Node // not nil: the server runs
+	duplicate string
+	fails     error // of a start
+	disk      error // of a write
 	// marked is the cluster version for which the data directory is marked; 0 means 1.
 	marked uint32
 	did    []string
@@ -77,7 +77,7 @@ func (d *desk) useJournal() error {
 }
 
 func (d *desk) Look(context.Context, []membership.Member) (address string) {
-	d.set(func() { address = d.twin })
+	d.set(func() { address = d.duplicate })
 	return address
 }
 
@@ -117,7 +117,7 @@ func switching(t *testing.T, d *desk, f func(w *Switch, hear func(m linkpb.Membe
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := NewSwitch(SwitchConfig{
-			ClusterID: func() string { return "c" }, Twins: d, Record: d, Log: slog.New(slog.DiscardHandler),
+			ClusterID: func() string { return "c" }, Duplicates: d, Record: d, Log: slog.New(slog.DiscardHandler),
 			Members: func(context.Context) ([]membership.Member, int, error) { return nil, 0, nil },
 			TryDisk: d.tryDisk, Marked: func() {}, Switched: func() {},
 		})
@@ -175,15 +175,15 @@ func TestRemovedServerStopsLate(t *testing.T) {
 }
 
 // While another agent runs on a copy of the data, the server does not start.
-func TestNoServerBesideATwin(t *testing.T) {
-	d := &desk{twin: "elsewhere"}
+func TestNoServerBesideADuplicate(t *testing.T) {
+	d := &desk{duplicate: "elsewhere"}
 	switching(t, d, func(w *Switch, hear func(linkpb.Membership, int)) {
 		hear(member, 100)
 		d.checkDid(t)
 		if !strings.Contains(w.Problem(), "elsewhere") {
 			t.Errorf("the problem is %q", w.Problem())
 		}
-		d.set(func() { d.twin = "" })
+		d.set(func() { d.duplicate = "" })
 		hear(member, 61)
 		if d.checkDid(t, "join", "start"); w.Problem() != "" {
 			t.Errorf("the problem is %q", w.Problem())

@@ -37,8 +37,8 @@ type survey struct {
 // one with the latest heartbeat.
 type linked struct {
 	leader.Agent
-	// twins is true if several agents claim this server id, because a data directory was copied.
-	twins bool
+	// duplicates is true if several agents claim this server id, because a data directory was copied.
+	duplicates bool
 }
 
 func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
@@ -51,11 +51,11 @@ func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
 		other, ok := out[id]
 		// A restarted agent briefly has two connections. Count them as two agents only if both have recent
 		// heartbeats.
-		twins := other.twins || ok && min(a.LastBeat, other.LastBeat) > now-leader.HeartbeatTimeout
+		duplicates := other.duplicates || ok && min(a.LastBeat, other.LastBeat) > now-leader.HeartbeatTimeout
 		if ok && other.LastBeat > a.LastBeat {
 			a = other.Agent
 		}
-		out[id] = linked{a, twins}
+		out[id] = linked{a, duplicates}
 	}
 	return out
 }
@@ -118,7 +118,7 @@ func (mgr *Manager) member(m consensus.Server, agents map[string]linked, now tim
 	if m.Voter {
 		x.Role = Voter
 	}
-	if linked && !a.twins { // with a duplicate server id, the member's true address is unknown
+	if linked && !a.duplicates { // with a duplicate server id, the member's true address is unknown
 		x.Address = a.Server.Address
 	}
 	if m.ID == mgr.cfg.Self {
@@ -179,7 +179,7 @@ func (mgr *Manager) isSucceeded(m Server, agents map[string]linked) bool {
 // mayJoin reports whether an agent may become a member. Its binary must support the given cluster
 // version.
 func (a linked) mayJoin(version uint32) bool {
-	return !a.twins && !a.Server.Forwarder && a.Server.Version >= version
+	return !a.duplicates && !a.Server.Forwarder && a.Server.Version >= version
 }
 
 // candidate describes an agent that could become a member.

@@ -39,15 +39,15 @@ type Log struct {
 	mu    sync.Mutex // guards the rest
 	queue []Line
 	bytes int // in queue
-	// left counts the events that were dropped because the queue was full.
-	left missing
+	// dropped counts the events that were dropped because the queue was full.
+	dropped gap
 	// refused counts the refusals of each user in the current second.
 	refused map[string]int
 	second  time.Time
 }
 
-// missing counts events that are not in the log.
-type missing struct {
+// gap counts events that are not in the log.
+type gap struct {
 	events int
 	since  time.Time
 }
@@ -95,15 +95,15 @@ func (l *Log) Record(e Event) {
 // holds mu.
 func (l *Log) add(x Line) {
 	room := queueBytes
-	if l.left.events > 0 {
+	if l.dropped.events > 0 {
 		room /= 2
 	}
 	if l.bytes+x.size() > room {
-		if l.left.events == 0 {
-			l.left.since = x.Time
+		if l.dropped.events == 0 {
+			l.dropped.since = x.Time
 			l.log.Warn("audit log queue is full: dropping events")
 		}
-		l.left.events++
+		l.dropped.events++
 		return
 	}
 	l.endGap(x.Time)
@@ -112,9 +112,9 @@ func (l *Log) add(x Line) {
 
 // endGap queues a Dropped line if any events were dropped. The caller holds mu.
 func (l *Log) endGap(now time.Time) {
-	if l.left.events > 0 {
-		l.push(l.left.line(now, ""))
-		l.left = missing{}
+	if l.dropped.events > 0 {
+		l.push(l.dropped.line(now, ""))
+		l.dropped = gap{}
 	}
 }
 
@@ -133,17 +133,17 @@ func (l *Log) endSecond(now time.Time) {
 	}
 	for user, n := range l.refused {
 		if n > refusalsMax {
-			l.add(missing{n - refusalsMax, l.second}.line(now, user))
+			l.add(gap{n - refusalsMax, l.second}.line(now, user))
 		}
 	}
 	clear(l.refused)
 	l.second = now
 }
 
-// line returns the Dropped line for m. If user is set, the missing events are refusals of that
+// line returns the Dropped line for g. If user is set, the missing events are refusals of that
 // user.
-func (m missing) line(now time.Time, user string) Line {
-	return Line{Time: now, Event: Event{What: Dropped, Caller: Caller{User: user}}, Events: m.events, Since: &m.since}
+func (g gap) line(now time.Time, user string) Line {
+	return Line{Time: now, Event: Event{What: Dropped, Caller: Caller{User: user}}, Events: g.events, Since: &g.since}
 }
 
 func (l *Log) wakeUp() {

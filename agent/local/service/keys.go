@@ -19,9 +19,9 @@ type Security struct {
 	// Expires is when its certificate expires, or zero without one. Renew is true if that is soon.
 	Expires time.Time
 	Renew   bool
-	// Strangers lists the join targets that are reachable but fail authentication, each with the
+	// ForeignTargets lists the join targets that are reachable but fail authentication, each with the
 	// reason.
-	Strangers []string
+	ForeignTargets []string
 }
 
 // addKeys adds to the status which agents have which keys, and what an operator can do next.
@@ -42,8 +42,8 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 		to.Keys = append(to.Keys, &api.Key{Id: id, Missing: names(without(id, seen))})
 	}
 	// Before the agent has a cluster, the status field Doing already names these join targets.
-	if n := len(s.Strangers); n > 0 && to.ClusterId != "" {
-		step := "no connection to " + s.Strangers[0]
+	if n := len(s.ForeignTargets); n > 0 && to.ClusterId != "" {
+		step := "no connection to " + s.ForeignTargets[0]
 		if n > 1 {
 			step += fmt.Sprintf(" (and %d more)", n-1)
 		}

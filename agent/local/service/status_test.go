@@ -66,11 +66,11 @@ func TestNodesJoinGossipAndRaft(t *testing.T) {
 			t.Errorf("%s runs %q", n.Name, n.Version)
 		}
 	}
-	twins := []Seen{
+	duplicates := []Seen{
 		{Name: "a", ServerID: "2", ClusterID: "c", Alive: true},
 		{Name: "a", ServerID: "1", ClusterID: "c", Alive: true},
 	}
-	if got := rolesOf(nodes(twins, &linkpb.MembersAnswer{Servers: members[:2]}, "c", "1")); !slices.Equal(got, []string{"a ROLE_VOTER leads", "a ROLE_STANDBY"}) {
+	if got := rolesOf(nodes(duplicates, &linkpb.MembersAnswer{Servers: members[:2]}, "c", "1")); !slices.Equal(got, []string{"a ROLE_VOTER leads", "a ROLE_STANDBY"}) {
 		t.Errorf("two of one name: %q", got)
 	}
 	// Gossip lacks the server id of a member that has just restarted. A copy of it has another address.

@@ -72,7 +72,7 @@ func TestHostileListsBreakNoLink(t *testing.T) {
 }
 
 // An application that asks for sessions that do not exist makes no heartbeat longer.
-func TestUnknownSessionsAreNoStrangers(t *testing.T) {
+func TestUnknownSessionsAreNotForeign(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		for i := range 3 {
 			a := s.connect(&app{id: ID{byte(i + 3)}, exited: make(chan struct{}), ttl: usualTTL})

@@ -22,7 +22,7 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 		refuse(api.Reason_REASON_NOT_HELD, "the lock is no longer held")
 		return
 	}
-	if number != 0 && number == e.change && e.outcome != nil {
+	if number != 0 && number == e.convertSeq && e.outcome != nil {
 		s.sendOutcome(e)
 		return
 	}
@@ -37,7 +37,7 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 		refuse(api.Reason_REASON_HELD, "another change of this lock is in progress; wait for its answer")
 		return
 	}
-	e.change, e.outcome = number, nil
+	e.convertSeq, e.outcome = number, nil
 	s.repeatUntilApplied(key, c)
 }
 
@@ -72,7 +72,7 @@ func (s *session) converted(seq uint64, r *command.Result) {
 	if len(r.Standings) == 1 {
 		e.note(r.Standings[0])
 	}
-	out.Number, e.outcome = e.change, out
+	out.Number, e.outcome = e.convertSeq, out
 	s.sendOutcome(e)
 }
 

@@ -31,9 +31,9 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 		if all := a.heard(); len(all) != 1 || all[0].GetAnswer().GetReason() != api.Reason_REASON_QUEUE_FULL {
 			t.Errorf("a new acquire: %v", all)
 		}
-		stranger := s.connect(&app{id: ID{9}, exited: make(chan struct{})})
-		stranger.open(1, usualTTL)
-		if all := stranger.heard(); len(all) != 1 || all[0].GetAttached().GetReason() != api.Reason_REASON_QUEUE_FULL {
+		newcomer := s.connect(&app{id: ID{9}, exited: make(chan struct{})})
+		newcomer.open(1, usualTTL)
+		if all := newcomer.heard(); len(all) != 1 || all[0].GetAttached().GetReason() != api.Reason_REASON_QUEUE_FULL {
 			t.Errorf("a new session: %v", all)
 		}
 		if all := s.proposals(); len(all) != 0 {
@@ -58,8 +58,8 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 		}
 
 		s.h.CancelDrain()
-		stranger = s.connect(&app{id: ID{9}, exited: make(chan struct{})})
-		stranger.open(1, usualTTL)
+		newcomer = s.connect(&app{id: ID{9}, exited: make(chan struct{})})
+		newcomer.open(1, usualTTL)
 		if p := s.proposal(); p.Command.GetOpen() == nil {
 			t.Errorf("after the drain, an open is proposed as %v", p.Command)
 		}

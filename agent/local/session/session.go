@@ -117,13 +117,13 @@ type entry struct {
 	held    bool
 	token   uint64
 	former  uint64 // the token before the last convert; 0: there was none
-	// change is the request number of the last conversion, and outcome its answer, or nil if
+	// convertSeq is the request number of the last conversion, and outcome its answer, or nil if
 	// unanswered.
-	change  uint64
-	outcome *api.Converted
-	audited uint64 // the token that the audit log recorded for the grant
-	mode    command.Mode
-	permit  uint32
+	convertSeq uint64
+	outcome    *api.Converted
+	audited    uint64 // the token that the audit log recorded for the grant
+	mode       command.Mode
+	permit     uint32
 	// asked is true if somebody has asked the holder to release. by and why give the requester and
 	// the reason, also for a revocation.
 	asked          bool

@@ -137,9 +137,9 @@ type family struct {
 	// group and session are the caller's too, and command is the command's process until it is reaped.
 	// These ids are of this process's PID namespace.
 	group, session, command int
-	// strangers are the descendants that this process had at its start, inherited from a shell that ran
+	// inherited are the descendants that this process had at its start, from a shell that ran
 	// it with exec. They and their own descendants are never signalled.
-	strangers []descendant
+	inherited []descendant
 }
 
 func newFamily() (*family, error) {
@@ -152,7 +152,7 @@ func newFamily() (*family, error) {
 	}
 	f := &family{self: self, group: unix.Getpgrp(), session: loginSession()}
 	if unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != unix.ECHILD {
-		f.strangers = f.members()
+		f.inherited = f.members()
 	}
 	return f, nil
 }
@@ -171,7 +171,7 @@ func (f *family) members() []descendant {
 	for i := 0; i < len(found); i++ {
 		for _, d := range f.addHidden(found[i].pid, children[found[i].pid]) {
 			// A process can change its parent during the listing, and reused ids could form a loop.
-			if !seen[d.pid] && !slices.ContainsFunc(f.strangers, d.is) {
+			if !seen[d.pid] && !slices.ContainsFunc(f.inherited, d.is) {
 				found, seen[d.pid] = append(found, d), true
 			}
 		}

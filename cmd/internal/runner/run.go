@@ -138,8 +138,8 @@ func takeOver(f *family, late <-chan struct{}) error {
 	}
 	var giveUp <-chan time.Time
 	for {
-		// A child that cannot be found is one of the job's, unless there are strangers.
-		unseen := reap(func(int, syscall.WaitStatus) {}) && len(f.strangers) == 0
+		// A child that cannot be found is one of the job's, unless some were inherited.
+		unseen := reap(func(int, syscall.WaitStatus) {}) && len(f.inherited) == 0
 		left := f.kill(everybody)
 		if len(left) == 0 && !unseen {
 			return fmt.Errorf("%w; the command was killed, check for unfinished work", cause)

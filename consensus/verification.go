@@ -11,7 +11,7 @@ import (
 //
 // After each start, a voter's log is therefore "unverified" until it has caught up with a leader.
 // Until then, its vote counts only if no reachable voter has a newer log than the candidate
-// (checkmemory.go). Candidates check this for each vote (election.go). A leader elected with such a
+// (checklog.go). Candidates check this for each vote (election.go). A leader elected with such a
 // vote uses a never-used term (newterm.go), and advances the fencing token counter past any lost
 // grants (jumptokens.go). A server also never truncates entries that it has applied
 // (lostentries.go).
@@ -20,19 +20,19 @@ import (
 // restored disks, and the only other servers that have them cannot be reached. Even then
 // the two hosts have different tokens.
 
-// Memory says whether a voter has verified its log, and so whether its vote counts.
-type Memory int
+// LogStatus says whether a voter has verified its log, and so whether its vote counts.
+type LogStatus int
 
 const (
-	// MemoryWhole means that the log is verified: the server has caught up with a leader since it
+	// LogVerified means that the log is verified: the server has caught up with a leader since it
 	// started, or had no entries to lose. Its vote counts.
-	MemoryWhole Memory = iota
-	// MemoryDoubted means that the log may have lost entries in a disk restore, and another server
+	LogVerified LogStatus = iota
+	// LogSuspect means that the log may have lost entries in a disk restore, and another server
 	// may have a newer log than the candidate. The vote is ignored.
-	MemoryDoubted
-	// MemoryBestKnown means that the log may have lost entries in a disk restore, but no reachable
+	LogSuspect
+	// LogBestKnown means that the log may have lost entries in a disk restore, but no reachable
 	// voter has a newer log than the candidate (or the wait for one timed out). The vote counts.
-	MemoryBestKnown
+	LogBestKnown
 )
 
 // LogEnd is the term and index of the last entry in a server's log.
@@ -47,9 +47,9 @@ func (e LogEnd) Compare(other LogEnd) int {
 type Voter struct {
 	// LogEnd is zero if the voter runs a version that does not report it.
 	LogEnd LogEnd
-	// Memory says whether the vote counts for the candidate named in the request. It is MemoryWhole
+	// Log says whether the vote counts for the candidate named in the request. It is LogVerified
 	// if none was named.
-	Memory Memory
+	Log LogStatus
 	// Leader is the leader as far as the voter knows. It is empty if the voter knows none, as while it
 	// is a candidate.
 	Leader ServerID
@@ -58,8 +58,8 @@ type Voter struct {
 	SilentIn uint64
 }
 
-// memory tracks whether this node has verified its log.
-type memory struct {
+// verification tracks whether this node has verified its log.
+type verification struct {
 	// verified is true if a leader has brought this server up to date, or if it had no entries that
 	// it could have lost. It stays true until the next start.
 	verified atomic.Bool
@@ -71,7 +71,7 @@ type memory struct {
 	unverifiedTerm atomic.Uint64
 
 	// Timers for the two reasons to withhold a vote: another voter has a newer log than the
-	// candidate, or too few voters answer (see CheckMemory).
+	// candidate, or too few voters answer (see CheckLog).
 	longerLog, fewVoters reasonToWait
 	preVotes             preVotes
 }
@@ -80,17 +80,17 @@ type memory struct {
 // could in a disk restore. That holds once it has caught up with a leader after Open. A server that
 // bootstraps a cluster with empty stores is verified from the start.
 func (n *Node) LogVerified() bool {
-	if n.memory.verified.Load() {
+	if n.verification.verified.Load() {
 		return true
 	}
 	// The leader's applied index, reported after our start, covers every committed entry that we
 	// could have lost. The log is verified once we have applied up to that index.
-	n.memory.goal.CompareAndSwap(0, n.cfg.LeaderApplied())
-	goal := n.memory.goal.Load()
+	n.verification.goal.CompareAndSwap(0, n.cfg.LeaderApplied())
+	goal := n.verification.goal.Load()
 	if goal == 0 || !n.started.Load() || n.raft.AppliedIndex() < goal {
 		return false
 	}
-	n.memory.verified.Store(true)
+	n.verification.verified.Store(true)
 	return true
 }
 

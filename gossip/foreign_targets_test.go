@@ -8,31 +8,31 @@ import (
 	"time"
 )
 
-var errStranger = errors.New("no common key")
+var errForeign = errors.New("no common key")
 
-// is fails the test unless the strangers are exactly these.
+// is fails the test unless the foreign targets are exactly these.
 func (s *story) is(t *testing.T, when string, want ...string) {
 	t.Helper()
-	if got, complete := s.pool.Strangers(); !complete || !slices.Equal(got, want) {
-		t.Errorf("%s: strangers %q, complete %v, want %q", when, got, complete, want)
+	if got, complete := s.pool.ForeignTargets(); !complete || !slices.Equal(got, want) {
+		t.Errorf("%s: foreign targets %q, complete %v, want %q", when, got, complete, want)
 	}
 }
 
-const strangerText = "10.0.0.2:7946: it has another key: no common key"
+const foreignText = "10.0.0.2:7946: it has another key: no common key"
 
-// A join target stays a stranger until it shares a key, or has not answered for a while.
-func TestStrangers(t *testing.T) {
+// A join target stays a foreign target until it shares a key, or has not answered for a while.
+func TestForeignTargets(t *testing.T) {
 	joins(t, []string{"10.0.0.2", "10.0.0.3"}, func(t *testing.T, s *story) {
 		time.Sleep(100 * time.Millisecond)
 		s.is(t, "nobody answers")
 		changed := s.pool.Changed()
 		s.set(func() { s.strange["10.0.0.2:7946"] = true })
 		time.Sleep(4 * time.Second)
-		s.is(t, "it answers", strangerText)
+		s.is(t, "it answers", foreignText)
 		select {
 		case <-changed:
 		default:
-			t.Error("nobody is told of the stranger")
+			t.Error("nobody is told of the foreign target")
 		}
 		time.Sleep(29 * time.Minute)
 		if n := s.log.count("level=WARN", "a join target does not belong to this cluster", "address=10.0.0.2:7946", "it has another key"); n != 3 {
@@ -42,15 +42,15 @@ func TestStrangers(t *testing.T) {
 			t.Errorf("%d warnings that none answers, although one does", n)
 		}
 		s.set(func() { delete(s.strange, "10.0.0.2:7946") })
-		time.Sleep(strangerMemory - 5*time.Second)
-		s.is(t, "it is silent for a moment", strangerText)
+		time.Sleep(foreignRetention - 5*time.Second)
+		s.is(t, "it is silent for a moment", foreignText)
 		time.Sleep(10 * time.Second)
 		s.is(t, "it is gone")
 	})
 }
 
 // A target that is stopping hangs up on one connection, and refuses the next.
-func TestStoppingTargetIsNoStranger(t *testing.T) {
+func TestStoppingTargetIsNoForeignTarget(t *testing.T) {
 	joins(t, []string{"10.0.0.2"}, func(t *testing.T, s *story) {
 		synctest.Wait()
 		s.dials()
@@ -62,12 +62,12 @@ func TestStoppingTargetIsNoStranger(t *testing.T) {
 		time.Sleep(time.Second)
 		s.is(t, "it has stopped")
 		if s.log.count("does not belong") > 0 {
-			t.Error("it is called a stranger")
+			t.Error("it is called a foreign target")
 		}
 	})
 }
 
-func TestStrangerThatGotTheKey(t *testing.T) {
+func TestForeignTargetThatGotTheKey(t *testing.T) {
 	for name, mend := range map[string]func(*story){
 		"and is joined":       func(s *story) { s.set(func() { s.strange, s.answer["10.0.0.2:7946"] = nil, true }) },
 		"and joins by itself": func(s *story) { s.see("10.0.0.2:7946") },
@@ -76,7 +76,7 @@ func TestStrangerThatGotTheKey(t *testing.T) {
 			joins(t, []string{"10.0.0.2"}, func(t *testing.T, s *story) {
 				s.set(func() { s.strange["10.0.0.2:7946"] = true })
 				time.Sleep(4 * time.Second)
-				s.is(t, "before", strangerText)
+				s.is(t, "before", foreignText)
 				mend(s)
 				time.Sleep(4 * time.Second)
 				s.is(t, "after")
@@ -85,18 +85,18 @@ func TestStrangerThatGotTheKey(t *testing.T) {
 	}
 }
 
-// Until every target was tried once, there may be strangers that nobody knows yet.
-func TestStrangersAreCompleteAfterOneRound(t *testing.T) {
+// Until every target was tried once, there may be foreign targets that nobody knows yet.
+func TestForeignTargetsAreCompleteAfterOneRound(t *testing.T) {
 	p, err := New(testConfig("a", "10.0.0.1", "10.0.0.2"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, complete := p.Strangers(); complete {
+	if _, complete := p.ForeignTargets(); complete {
 		t.Error("complete before any target was tried")
 	}
 	changed := p.Changed()
 	p.targetsWereTried(nil)
-	if _, complete := p.Strangers(); !complete {
+	if _, complete := p.ForeignTargets(); !complete {
 		t.Error("not complete after the first round")
 	}
 	select {
@@ -107,6 +107,6 @@ func TestStrangersAreCompleteAfterOneRound(t *testing.T) {
 }
 
 // An agent without join targets has none to try.
-func TestNoTargetsNoStrangers(t *testing.T) {
+func TestNoTargetsNoForeignTargets(t *testing.T) {
 	joins(t, nil, func(t *testing.T, s *story) { s.is(t, "at once") })
 }

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// unverifiedTimeouts is how many election timeouts a server with an unverified log (see memory.go)
+// unverifiedTimeouts is how many election timeouts a server with an unverified log (see verification.go)
 // withholds its vote at most, so that a server with a newer log can win.
 const unverifiedTimeouts = 10
 
-// CheckMemory reports whether this server's vote counts for a candidate whose log ends at the given
+// CheckLog reports whether this server's vote counts for a candidate whose log ends at the given
 // entry. If this server's log is unverified (it may have lost entries in a disk restore), it asks
 // all other voters where their logs end. The vote counts if a majority, including this server,
 // answers and no answer shows a newer log than the candidate's. The candidate then has any entry
@@ -18,19 +18,19 @@ const unverifiedTimeouts = 10
 //
 // Each of the two conditions is waived after unverifiedTimeouts, because it could block elections
 // forever: the server with the newer log may be unable to win, or the network may be partitioned.
-func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
+func (n *Node) CheckLog(ctx context.Context, candidate LogEnd) LogStatus {
 	switch {
 	case n.LogVerified():
-		return MemoryWhole
+		return LogVerified
 	case !n.started.Load():
-		return MemoryDoubted // raft is starting
+		return LogSuspect // raft is starting
 	}
 	servers, err := n.Servers()
 	if err != nil {
-		return MemoryDoubted // the node is closing
+		return LogSuspect // the node is closing
 	}
 	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
-	answers := n.askVoters(ctx, servers, n.memory.fewVoters.isOver(limit))
+	answers := n.askVoters(ctx, servers, n.verification.fewVoters.isOver(limit))
 	voters, inReach, longerLog := 0, 0, false
 	for _, s := range servers {
 		if !s.Voter {
@@ -47,10 +47,10 @@ func (n *Node) CheckMemory(ctx context.Context, candidate LogEnd) Memory {
 			inReach++
 		}
 	}
-	if longerLog && n.memory.longerLog.mustWait(limit) || inReach <= voters/2 && n.memory.fewVoters.mustWait(limit) {
-		return MemoryDoubted
+	if longerLog && n.verification.longerLog.mustWait(limit) || inReach <= voters/2 && n.verification.fewVoters.mustWait(limit) {
+		return LogSuspect
 	}
-	return MemoryBestKnown
+	return LogBestKnown
 }
 
 // reasonToWait measures how long this server has withheld its vote for one reason.

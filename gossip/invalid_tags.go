@@ -12,17 +12,17 @@ import (
 // cleared, so a node may be logged again.
 const unreadableMax = 256
 
-// unreadableCards logs each node with invalid tags once.
-type unreadableCards struct {
+// invalidTags logs each node with invalid tags once.
+type invalidTags struct {
 	log  *slog.Logger
 	seen map[string]bool
 }
 
-func newUnreadableCards(log *slog.Logger) *unreadableCards {
-	return &unreadableCards{log: log, seen: make(map[string]bool)}
+func newInvalidTags(log *slog.Logger) *invalidTags {
+	return &invalidTags{log: log, seen: make(map[string]bool)}
 }
 
-func (s *unreadableCards) logOnce(m *serf.Member, why error) {
+func (s *invalidTags) logOnce(m *serf.Member, why error) {
 	name := m.Name[:min(len(m.Name), 2*nameBytesMax)]
 	if s.seen[name] {
 		return

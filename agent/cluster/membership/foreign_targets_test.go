@@ -23,8 +23,8 @@ type joined struct {
 }
 
 const (
-	strangerMemory = 2 * time.Minute
-	joinPause      = 30 * time.Second
+	foreignRetention = 2 * time.Minute
+	joinPause        = 30 * time.Second
 )
 
 // joinTargets tries all targets of a host again and again, one after the other.
@@ -36,7 +36,7 @@ func (p *proc) joinTargets(ctx context.Context) {
 		}
 		p.w.mu.Lock()
 		p.tried = true
-		maps.DeleteFunc(p.unlike, func(_ string, at time.Time) bool { return time.Since(at) > strangerMemory })
+		maps.DeleteFunc(p.unlike, func(_ string, at time.Time) bool { return time.Since(at) > foreignRetention })
 		p.tellChangedLocked()
 		p.w.mu.Unlock()
 		select {
@@ -74,8 +74,8 @@ func (p *proc) tellChangedLocked() {
 	p.changed = make(chan struct{})
 }
 
-// strangers is the Config.Strangers of a simulated host.
-func (p *proc) strangers() (found []string, complete bool) {
+// foreignTargets is the Config.ForeignTargets of a simulated host.
+func (p *proc) foreignTargets() (found []string, complete bool) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(p.unlike)) {
@@ -103,7 +103,7 @@ func (w *world) joinAll() {
 
 // One host has another key. Nobody starts a cluster until it is mended, and both sides
 // say which host it is.
-func TestStrangerStopsAFirstStart(t *testing.T) {
+func TestForeignTargetStopsAFirstStart(t *testing.T) {
 	var log lockedLog
 	story(t, shape{expect: 3, agents: 4}, func(w *world) {
 		w.log = slog.New(slog.NewTextHandler(&log, nil))
@@ -112,9 +112,9 @@ func TestStrangerStopsAFirstStart(t *testing.T) {
 		w.begin()
 		time.Sleep(10 * time.Minute)
 		w.must(w.counted("stood") == 0, "nobody makes a list")
-		for name, stranger := range map[string]string{"n1": "at-n4: it has another key", "n4": "at-n1: it has another key (and 2 more)"} {
+		for name, foreignTarget := range map[string]string{"n1": "at-n4: it has another key", "n4": "at-n1: it has another key (and 2 more)"} {
 			s := w.boot(name).Status()
-			w.must(strings.Contains(s.Doing, "a join target does not belong to it") && strings.Join(s.Of, " ") == stranger, name+" names the stranger")
+			w.must(strings.Contains(s.Doing, "a join target does not belong to it") && strings.Join(s.Of, " ") == foreignTarget, name+" names the foreign target")
 		}
 		w.must(log.count(`msg="not starting a cluster, because a join target does not belong to it:" host=n1`) >= 20, "n1 logs it")
 		w.rekey("n4", "")
@@ -122,9 +122,9 @@ func TestStrangerStopsAFirstStart(t *testing.T) {
 	})
 }
 
-// Only one of the listed agents knows the stranger. It promises nothing, and the founder
+// Only one of the listed agents knows the foreign target. It promises nothing, and the founder
 // says why.
-func TestNoPromiseWithAStranger(t *testing.T) {
+func TestNoPromiseWithAForeignTarget(t *testing.T) {
 	var log lockedLog
 	story(t, shape{expect: 3, agents: 4}, func(w *world) {
 		w.log = slog.New(slog.NewTextHandler(&log, nil))
@@ -140,9 +140,9 @@ func TestNoPromiseWithAStranger(t *testing.T) {
 	})
 }
 
-// A stranger appears after all agents have promised, but before the founder has got the
+// A foreign target appears after all agents have promised, but before the founder has got the
 // last answer.
-func TestStrangerEndsAList(t *testing.T) {
+func TestForeignTargetEndsAList(t *testing.T) {
 	story(t, shape{expect: 3, agents: 4}, func(w *world) {
 		w.hosts["n4"].key = "other"
 		w.hosts["n1"].targets = []string{"n4"}
@@ -181,8 +181,8 @@ func TestTargetsAreTriedFirst(t *testing.T) {
 	}
 }
 
-// A cluster exists. A stranger neither stops it, nor keeps a new agent from joining it.
-func TestClusterLivesWithAStranger(t *testing.T) {
+// A cluster exists. A foreign target neither stops it, nor keeps a new agent from joining it.
+func TestClusterLivesWithAForeignTarget(t *testing.T) {
 	story(t, shape{expect: 3, agents: 3}, func(w *world) {
 		w.add("n4", 3).key = "other"
 		w.add("n5", 3)

@@ -39,8 +39,8 @@ const (
 	roleNoRaft    = "no-raft"   // it runs no Raft server now, but the leader may change that
 )
 
-// A card is the metadata that an agent publishes in its Serf tags.
-type card struct {
+// metadata is what an agent publishes in its Serf tags.
+type metadata struct {
 	name        string
 	incarnation uint64
 	// started is the wall clock time of the start, in unix milliseconds. It is used
@@ -53,7 +53,7 @@ type card struct {
 	keys                keyIDs
 }
 
-func (c card) tags() map[string]string {
+func (c metadata) tags() map[string]string {
 	tags := map[string]string{
 		tagName:        c.name,
 		tagIncarnation: strconv.FormatUint(c.incarnation, 16),
@@ -80,13 +80,13 @@ func (c card) tags() map[string]string {
 // Danger: the name must not contain a slash. Serf dials a failed node as NAME/ADDRESS,
 // and memberlist cuts this text at the first slash. So a node with a slash in its name
 // would never be reconnected.
-func (c card) node() string {
+func (c metadata) node() string {
 	return c.name + "#" + strconv.FormatUint(c.incarnation, 16)
 }
 
-// readCard parses and validates a member's tags, which are untrusted input.
-func readCard(m *serf.Member) (card, error) {
-	c := card{
+// readMetadata parses and validates a member's tags, which are untrusted input.
+func readMetadata(m *serf.Member) (metadata, error) {
+	c := metadata{
 		name:      m.Tags[tagName],
 		address:   m.Tags[tagAddress],
 		serverID:  m.Tags[tagServerID],
@@ -97,20 +97,20 @@ func readCard(m *serf.Member) (card, error) {
 	}
 	var err error
 	if c.incarnation, err = strconv.ParseUint(m.Tags[tagIncarnation], 16, 64); err != nil {
-		return card{}, errors.New("the member's incarnation tag is not a number")
+		return metadata{}, errors.New("the member's incarnation tag is not a number")
 	}
 	if c.started, err = strconv.ParseInt(m.Tags[tagStarted], 36, 64); err != nil {
-		return card{}, errors.New("the member's start time tag is not a number")
+		return metadata{}, errors.New("the member's start time tag is not a number")
 	}
 	switch {
 	case !isName(c.name):
-		return card{}, errors.New("the member's name tag is not a valid agent name")
+		return metadata{}, errors.New("the member's name tag is not a valid agent name")
 	case c.node() != m.Name:
-		return card{}, errors.New("the member's Serf node name does not match its tags")
+		return metadata{}, errors.New("the member's Serf node name does not match its tags")
 	case !isAddress(c.address):
-		return card{}, errors.New("the member's peer address is not host:port")
+		return metadata{}, errors.New("the member's peer address is not host:port")
 	case !isID(c.serverID), !isID(c.clusterID):
-		return card{}, errors.New("the member's server id and cluster id must each be at most 64 visible ASCII characters")
+		return metadata{}, errors.New("the member's server id and cluster id must each be at most 64 visible ASCII characters")
 	}
 	return c, nil
 }

@@ -19,26 +19,26 @@ import (
 // two voters where there is only one. To prevent this, the agent that starts second waits
 // until the other one has ended. Both report the problem.
 
-// ErrTwin means that this agent stops because another one runs as the same Raft server. After a
+// ErrDuplicate means that this agent stops because another one runs as the same Raft server. After a
 // restart, it waits until the other agent has exited.
-var ErrTwin = errors.New("another agent runs on a copy of this data directory")
+var ErrDuplicate = errors.New("another agent runs on a copy of this data directory")
 
 // ErrSharedID means that another agent has the same server id, as when two machines come from
 // one image. This agent belongs to no cluster yet, and gets a new id at its next start.
 var ErrSharedID = errors.New("another agent has the same server id; this one gets a new id when it is started again")
 
 const (
-	// twinInterval is how often an agent looks for a twin: another agent with the same server id.
-	twinInterval = 2 * time.Second
-	// twinTimeout limits one request to an agent that may have the same server id.
-	twinTimeout = time.Second
+	// duplicateInterval is how often an agent looks for a duplicate: another agent with the same server id.
+	duplicateInterval = 2 * time.Second
+	// duplicateTimeout limits one request to an agent that may have the same server id.
+	duplicateTimeout = time.Second
 	// viewTimeout is how long a starting voter waits for gossip, which may reveal a duplicate server
 	// id.
 	viewTimeout = time.Second
-	// twinAge is how long Address keeps reporting a duplicate agent after it was last seen.
-	twinAge = 3 * twinInterval
-	// twinLogInterval is the interval between log lines about a duplicate agent.
-	twinLogInterval = time.Minute
+	// duplicateAge is how long Address keeps reporting a duplicate agent after it was last seen.
+	duplicateAge = 3 * duplicateInterval
+	// duplicateLogInterval is the interval between log lines about a duplicate agent.
+	duplicateLogInterval = time.Minute
 )
 
 // Self describes this agent.
@@ -49,8 +49,8 @@ type Self struct {
 	Incarnation uint64
 }
 
-// TwinsConfig is what NewTwins needs. All fields are required.
-type TwinsConfig struct {
+// DuplicatesConfig is what NewDuplicates needs. All fields are required.
+type DuplicatesConfig struct {
 	Self
 
 	Network Asker
@@ -66,25 +66,25 @@ type TwinsConfig struct {
 	Log   *slog.Logger
 }
 
-// Twins looks for a twin: another agent that runs as the same Raft server, on a copy of
+// Duplicates looks for a duplicate: another agent that runs as the same Raft server, on a copy of
 // this agent's data directory.
-type Twins struct {
-	cfg TwinsConfig
+type Duplicates struct {
+	cfg DuplicatesConfig
 
 	mu      sync.Mutex // guards the rest
-	address string     // where a twin was last seen
+	address string     // where a duplicate was last seen
 	seen    time.Time  // when it was last seen
 	logged  time.Time  // when it was last logged
 }
 
-// NewTwins makes a Twins. It starts nothing.
-func NewTwins(cfg TwinsConfig) *Twins { return &Twins{cfg: cfg} }
+// NewDuplicates makes a Duplicates. It starts nothing.
+func NewDuplicates(cfg DuplicatesConfig) *Duplicates { return &Duplicates{cfg: cfg} }
 
 // Address returns where another agent with this server id was seen recently, or "".
-func (t *Twins) Address() string {
+func (t *Duplicates) Address() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if time.Since(t.seen) > twinAge {
+	if time.Since(t.seen) > duplicateAge {
 		return ""
 	}
 	return t.address
@@ -92,16 +92,16 @@ func (t *Twins) Address() string {
 
 // Heard handles another agent's check for duplicates, and records that agent if it has this
 // server id.
-func (t *Twins) Heard(other *linkpb.Twin) {
+func (t *Duplicates) Heard(other *linkpb.Twin) {
 	if other != nil && other.ServerId == t.cfg.ServerID && other.Incarnation != t.cfg.Incarnation {
 		t.note(other.Address)
 	}
 }
 
-// note records the address of a duplicate agent, and logs it at most once per twinLogInterval.
-func (t *Twins) note(address string) {
+// note records the address of a duplicate agent, and logs it at most once per duplicateLogInterval.
+func (t *Duplicates) note(address string) {
 	t.mu.Lock()
-	log := time.Since(t.logged) >= twinLogInterval
+	log := time.Since(t.logged) >= duplicateLogInterval
 	t.address, t.seen = address, time.Now()
 	if log {
 		t.logged = t.seen
@@ -115,7 +115,7 @@ func (t *Twins) note(address string) {
 
 // AwaitNone blocks until no other agent answers as this server, or ctx ends. members is as for
 // Look.
-func (t *Twins) AwaitNone(ctx context.Context, members []Member) error {
+func (t *Duplicates) AwaitNone(ctx context.Context, members []Member) error {
 	for {
 		if t.Look(ctx, members) == "" {
 			return ctx.Err()
@@ -123,14 +123,14 @@ func (t *Twins) AwaitNone(ctx context.Context, members []Member) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(twinInterval):
+		case <-time.After(duplicateInterval):
 		}
 	}
 }
 
 // Look returns the address of another agent that answers as this server. It is empty if
 // there is none. members are members of Raft, with their present or earlier addresses.
-func (t *Twins) Look(ctx context.Context, members []Member) string {
+func (t *Duplicates) Look(ctx context.Context, members []Member) string {
 	if len(members) > 1 {
 		t.awaitView(ctx)
 	}
@@ -150,7 +150,7 @@ func (t *Twins) Look(ctx context.Context, members []Member) string {
 }
 
 // awaitView waits until gossip shows another agent, but not longer than viewTimeout.
-func (t *Twins) awaitView(ctx context.Context) {
+func (t *Duplicates) awaitView(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	for {
@@ -169,13 +169,13 @@ func (t *Twins) awaitView(ctx context.Context) {
 // find returns the address and incarnation of the first other agent in places that answers as
 // this server. If raft is true, that agent must also run a Raft server. Asking directly rules
 // out stale entries for an earlier run of this agent.
-func (t *Twins) find(ctx context.Context, places []string, raft bool) (address string, incarnation uint64) {
+func (t *Duplicates) find(ctx context.Context, places []string, raft bool) (address string, incarnation uint64) {
 	slices.Sort(places)
 	for _, place := range slices.Compact(places) {
 		if place == t.cfg.Address {
 			continue
 		}
-		asked, cancel := context.WithTimeout(ctx, twinTimeout)
+		asked, cancel := context.WithTimeout(ctx, duplicateTimeout)
 		r, err := t.cfg.Network.Ask(asked, place, &linkpb.Question{From: t.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{
 			Twin: &linkpb.Twin{ServerId: t.cfg.ServerID, Incarnation: t.cfg.Incarnation, Address: t.cfg.Address},
 		}}})
@@ -195,12 +195,12 @@ func (t *Twins) find(ctx context.Context, places []string, raft bool) (address s
 // Watch looks for agents with this server id that the check at startup missed: behind a network
 // partition, or new agents cloned from one image. It returns an error if this agent must stop,
 // and nil when ctx ends.
-func (t *Twins) Watch(ctx context.Context) error {
+func (t *Duplicates) Watch(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-chore.After(twinInterval):
+		case <-chore.After(duplicateInterval):
 		}
 		claims := t.cfg.Gossip.Claims(t.cfg.ServerID)
 		if len(claims) == 0 {
@@ -217,7 +217,7 @@ func (t *Twins) Watch(ctx context.Context) error {
 		// A forwarder with the same id does no harm, because it does not vote. Of two voters,
 		// one has to stop: the one with the higher incarnation.
 		if votes && t.cfg.Incarnation > incarnation {
-			return fmt.Errorf("%w, at %s: stop one of them, and start it with an empty --data-dir and the other one in --join", ErrTwin, address)
+			return fmt.Errorf("%w, at %s: stop one of them, and start it with an empty --data-dir and the other one in --join", ErrDuplicate, address)
 		}
 	}
 }
