@@ -33,7 +33,7 @@ mkdir -p "$root/etc/raftlock" # for what the agent is told; its mode stays as it
 
 # The pages that the unit's Documentation= refers to.
 install -d "$root$prefix/share/doc/raftlock"
-install -m 0644 docs/*.{md,svg,png} "$root$prefix/share/doc/raftlock"
+install -m 0644 docs/*.{md,svg,png,yaml} "$root$prefix/share/doc/raftlock"
 
 # complete SHELL FILE: install the completion script that the CLI generates.
 complete() {

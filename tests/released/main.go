@@ -22,8 +22,8 @@
 //		link sdk/go telemetry trust uds go.mod go.sum ':!*_test.go' ':!*/testdata/*' \
 //		> tests/released/testdata/COMMIT/source.tar.gz
 //
-// The command reads commands, flags, JSON, errors and metrics from the reference pages,
-// because tests keep those pages equal to the code. It starts no goroutine.
+// The command reads commands, flags, JSON, errors and metrics from the reference pages and the
+// OpenAPI file, because tests keep those equal to the code. It starts no goroutine.
 package main
 
 import (
@@ -209,41 +209,9 @@ func variables(root string) ([]offer, error) {
 	return slices.Compact(all), nil
 }
 
-// json returns the routes of the JSON API, the fields and parameters that each takes,
-// and the fields of the answers.
-func json(root string) ([]offer, error) {
-	table, err := rows(root, "json.md")
-	var all []offer
-	for _, r := range table {
-		first := r.cells[0]
-		switch {
-		case strings.HasPrefix(r.columns, "| request |"):
-			all = append(all, offer{"JSON " + first, "exists"})
-			optional, _, _ := strings.Cut(r.cells[2], " (")
-			for _, field := range words(r.cells[1]) {
-				all = append(all, offer{"JSON " + first, field + ", required"})
-			}
-			for _, field := range words(optional) {
-				all = append(all, offer{"JSON " + first, field})
-			}
-		case strings.HasPrefix(r.columns, "| parameter"):
-			all = append(all, offer{"JSON parameters of GET /locks", first})
-		case strings.HasPrefix(r.columns, "| answer |"):
-			for _, field := range words(r.cells[1]) {
-				may := ""
-				if strings.HasPrefix(field, "*") {
-					may = ", or absent"
-				}
-				all = append(all, offer{"JSON answer, " + first, strings.Trim(field, "*") + may})
-			}
-		}
-	}
-	return all, err
-}
-
 // words splits the list in a cell of a table.
 func words(cell string) []string {
-	return slices.DeleteFunc(strings.Split(cell, ", "), func(w string) bool { return w == "-" || w == "parameters" || w == "below" })
+	return slices.DeleteFunc(strings.Split(cell, ", "), func(w string) bool { return w == "-" })
 }
 
 // failures returns the reasons for which requests are refused. Each comes with its gRPC

@@ -3,14 +3,8 @@
 // only translates: each request goes to an api.RaftLockServer, and the answer or the error comes
 // back as JSON. This package has no rules about locks.
 //
-//	POST /locks/acquire   {"key","owner","ttl"} and optional "wait", "priority", "metadata", "request_id", "shared", "permits", "hold_at_least"
-//	POST /locks/renew     {"key","owner"} and optional "ttl", "version"
-//	POST /locks/release   {"key","owner"} and optional "version"; a "ttl" must be valid, but has no effect
-//	GET  /locks/{key}     ?stale=true
-//	GET  /locks           ?prefix= pattern= owner= contested=true metadata.NAME= after= limit= stale=true
-//	GET  /events          ?prefix= pattern= after=    server-sent events
-//	GET  /cluster/info, /healthz, /readyz, /startupz, /metrics
-//	GET  /                only over TCP: the web page (page.go), which changes nothing
+// docs/openapi.yaml has the paths, parameters and fields, and openapi_test.go compares it with the
+// code. Over TCP, / is also the web page (page.go), which changes nothing.
 //
 // # What it promises
 //

@@ -43,7 +43,7 @@ type Config struct {
 	Latency func() []Minute
 }
 
-// Handler serves the paths that the package comment lists.
+// Handler serves the paths of docs/openapi.yaml.
 type Handler struct {
 	c     Config
 	fixed map[string]route
