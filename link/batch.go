@@ -8,21 +8,23 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// ErrTooLarge is wrapped by Send's error if a frame exceeds MessageBytesMax. No frame of that call
-// was sent.
+// ErrTooLarge is wrapped by Send's error if a frame exceeds MessageBytesMax, or TenantBytesMax from
+// a tenant. No frame of that call was sent.
 var ErrTooLarge = errors.New("frame too large")
 
 // split divides frames into batches that respect the limits, and keeps their order.
-func split[F proto.Message](frames []F) ([][]F, error) {
+func split[F proto.Message](frames []F) ([][]F, error) { return splitAt(frames, MessageBytesMax) }
+
+func splitAt[F proto.Message](frames []F, bytesMax int) ([][]F, error) {
 	var batches [][]F
 	start, bytes := 0, 0
 	for i, f := range frames {
 		// UpBatch and DownBatch both have their frames in field 2.
 		size := protowire.SizeTag(2) + protowire.SizeBytes(proto.Size(f))
-		if size > MessageBytesMax {
-			return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, MessageBytesMax)
+		if size > bytesMax {
+			return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, bytesMax)
 		}
-		if i-start == framesMax || bytes+size > MessageBytesMax {
+		if i-start == framesMax || bytes+size > bytesMax {
 			batches = append(batches, frames[start:i])
 			start, bytes = i, 0
 		}

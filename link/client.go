@@ -231,6 +231,11 @@ func (u *upConn) open(ctx context.Context, hello *linkpb.Hello) (*linkpb.Welcome
 	if err != nil {
 		return nil, u.streamError(err)
 	}
+	return checkWelcome(first, hello)
+}
+
+// checkWelcome returns the Welcome in a link's first message, and an error unless it accepts the link.
+func checkWelcome(first *linkpb.DownBatch, hello *linkpb.Hello) (*linkpb.Welcome, error) {
 	w := first.Welcome
 	switch {
 	case w == nil || len(first.Frames) > 0:

@@ -8,6 +8,10 @@
 // frames for one end of a link. Client and Serve implement the interfaces with gRPC. A
 // simulation may use another implementation.
 //
+// The tenants' port (ServeTenants, DialTenant) carries only links, and does not use gRPC. Its peers are
+// not trusted: their messages are small, unknown fields are dropped, and a vanished one is noticed
+// within 30 s.
+//
 // # What it promises
 //
 //   - The frames in each direction of a link arrive in the order in which they were sent, each at
@@ -41,7 +45,7 @@
 //
 // # Goroutines
 //
-// Serve and Mux.Run return only after all their goroutines have ended, and with them all
+// Serve, ServeTenants and Mux.Run return only after all their goroutines have ended, and with them all
 // calls of Handler. A Client has only the goroutines of gRPC, and Close ends them. Each
 // link takes two goroutines at the leader as long as it lasts (one in the gRPC call, one
 // in the Handler), besides those that gRPC needs for itself.

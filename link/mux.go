@@ -152,27 +152,28 @@ func (m *Mux) Run(ctx context.Context) error {
 }
 
 func (m *Mux) accept(ctx context.Context, running *sync.WaitGroup) error {
-	pause := 5 * time.Millisecond
 	for {
-		conn, err := m.listener.Accept()
-		var temporary net.Error
-		if errors.As(err, &temporary) && temporary.Timeout() || isTemporary(err) {
-			// Back off: a lack of file descriptors or memory can last until other connections
-			// close.
-			if !wait(ctx, pause) {
-				return nil
-			}
-			pause = min(2*pause, time.Second)
-			continue
-		}
+		conn, err := accept(ctx, m.listener)
 		if err != nil {
 			return fmt.Errorf("accept a connection on the peer port: %w", err)
 		}
-		pause = 5 * time.Millisecond
 		if !m.undecided.Add(conn) {
 			return nil
 		}
 		running.Go(func() { m.route(conn) })
+	}
+}
+
+// accept returns the next connection. After a temporary error it backs off, because a lack of file
+// descriptors or memory can last until other connections close.
+func accept(ctx context.Context, listener net.Listener) (net.Conn, error) {
+	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		conn, err := listener.Accept()
+		var timeout net.Error
+		temporary := errors.As(err, &timeout) && timeout.Timeout() || isTemporary(err)
+		if !temporary || !wait(ctx, pause) {
+			return conn, err
+		}
 	}
 }
 

@@ -1,0 +1,117 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// After an election, all sidecars connect at once. Their handshakes get many slots and much time:
+// if they failed and were repeated, they would keep the new leader busy.
+const (
+	// LoginTimeout is how long the TLS handshake and the login may take.
+	LoginTimeout = time.Minute
+	// loginsMax is the maximum number of connections that have no Welcome yet.
+	loginsMax = 2048
+	// acceptsPerSecond limits the CPU time that strangers can make a server spend on handshakes.
+	acceptsPerSecond = 1000
+)
+
+// TenantHandler serves the connections of the tenants' port. The agent implements it.
+type TenantHandler interface {
+	// ServeTenant answers a login by calling welcome once. If that has no refusal, it then serves conn
+	// until the link ends. The login's hello is well-formed; nothing else is checked. When ctx ends,
+	// the caller closes conn.
+	ServeTenant(ctx context.Context, login *linkpb.Login, welcome func(*linkpb.Welcome) error, conn DownConn)
+}
+
+// ServeTenants serves the tenants' port until ctx ends or the listener fails. If ctx ended, it
+// returns nil. It closes the listener and all connections, and waits for every call of handler.
+//
+// The listener secures its connections. It must leave the handshake to the first Read, and their
+// Close must not block.
+func ServeTenants(ctx context.Context, listener net.Listener, handler TenantHandler) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() {
+		<-ctx.Done()
+		_ = listener.Close()
+	})
+	logins, accepts := undecided.New(loginsMax), rate.NewLimiter(acceptsPerSecond, acceptsPerSecond)
+	for accepts.Wait(ctx) == nil {
+		conn, err := accept(ctx, listener)
+		if ctx.Err() == nil && err != nil {
+			return fmt.Errorf("accept a connection on the tenants' port: %w", err)
+		}
+		if err == nil {
+			logins.Add(conn)
+			running.Go(func() { serveTenant(ctx, conn, logins, handler) })
+		}
+	}
+	return nil
+}
+
+func serveTenant(ctx context.Context, conn net.Conn, logins *undecided.Conns, handler TenantHandler) {
+	c := tenantDownConn{newMessageConn(conn)}
+	defer c.Close()
+	defer logins.Remove(conn)
+	defer context.AfterFunc(ctx, c.Close)()
+	_ = conn.SetWriteDeadline(time.Now().Add(LoginTimeout)) // the handshake writes
+	login := new(linkpb.Login)
+	if _, err := c.read(login, loginBytesMax, LoginTimeout); err != nil || checkHello(login.Hello) != nil {
+		return
+	}
+	handler.ServeTenant(ctx, login, func(w *linkpb.Welcome) error {
+		logins.Remove(conn)
+		return c.write(&linkpb.DownBatch{Welcome: w})
+	}, c)
+}
+
+// DialTenant opens a link to the tenants' port at addr. dial secures the connection, whose Close
+// must not block. ctx limits only the opening. If the server refuses, DialTenant returns its Welcome
+// and an error that wraps ErrRefused.
+func DialTenant(ctx context.Context, dial DialFunc, addr string, login *linkpb.Login) (UpConn, *linkpb.Welcome, error) {
+	if err := checkHello(login.Hello); err != nil {
+		return nil, nil, fmt.Errorf("link to %s: %w", addr, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, LoginTimeout)
+	defer cancel()
+	conn, err := dial(ctx, addr)
+	if err != nil {
+		return nil, nil, fmt.Errorf("link to %s: %w", addr, err)
+	}
+	c := newMessageConn(conn)
+	opening := context.AfterFunc(ctx, func() { _ = c.end(context.Cause(ctx)) })
+	welcome, err := logIn(c, login)
+	if !opening() && err == nil {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		c.Close()
+		return nil, welcome, fmt.Errorf("link to %s: %w", addr, err)
+	}
+	u := &tenantUpConn{messageConn: c, heard: make(chan struct{}, 1)}
+	u.idle = time.AfterFunc(pingAfter, u.ping)
+	u.idle.Reset(pingAfter) // orders the assignment before the first ping
+	return u, welcome, nil
+}
+
+func logIn(c *messageConn, login *linkpb.Login) (*linkpb.Welcome, error) {
+	if err := c.write(login); err != nil {
+		return nil, err
+	}
+	first := new(linkpb.DownBatch)
+	if _, err := c.read(first, MessageBytesMax, LoginTimeout); err != nil {
+		return nil, err
+	}
+	return checkWelcome(first, login.Hello)
+}
