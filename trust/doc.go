@@ -6,6 +6,7 @@
 //   - connections.go: connections, on which both sides prove a key in a TLS 1.3 handshake
 //   - credentials.go: what authenticates a connection: a key, or the user's own certificate
 //   - guard.go: reading the files, at the start and when they change
+//   - pinned.go: TLS on the tenants' port, where a sidecar has no key and pins the servers' certificate
 //
 // Agents can have different keys for a while. A packet can be decrypted with each of the sender's
 // keys, and two agents that connect agree on a key that both have. So key rotation needs no
