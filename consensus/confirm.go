@@ -28,21 +28,29 @@ const askPause = 50 * time.Millisecond
 // too. Most answers arrive sooner, and Raft's timeouts are much longer.
 const reservePause = 10 * time.Millisecond
 
-// confirmer batches calls of Confirm into rounds, each of which asks the voters for their term. One
-// round runs at a time, and callers that arrive meanwhile share the next.
+// confirmer batches calls of Confirm into rounds, each of which asks the voters for their term. Callers
+// that arrive during a round share the next. It starts when that round has ended, or sooner if the
+// voters are far apart (far.go).
 type confirmer struct {
-	// askers has a channel for each server asked so far, served by one goroutine each. A hung voter
-	// therefore has at most one request in flight. Only confirmRounds uses the map.
-	askers map[ServerID]chan termQuestion
-	// quick has the voters that answered first in the last successful round. Only confirmRounds
-	// uses it.
-	quick map[ServerID]bool
+	// Only confirmRounds uses lanes and lane, the index of the next round's lane.
+	lanes [overlapMax]confirmLane
+	lane  int
 	// failed is true if the last round has failed.
 	failed atomic.Bool
 
 	mu      sync.Mutex // guards the fields below
 	next    *confirmRound
 	running bool
+}
+
+// confirmLane runs one round at a time. Only that round uses askers and quick.
+type confirmLane struct {
+	last *confirmRound
+	// askers has a channel for each server asked so far, served by one goroutine each. A hung voter
+	// therefore has at most one request in flight for each lane.
+	askers map[ServerID]chan termQuestion
+	// quick has the voters that answered first in the last successful round.
+	quick map[ServerID]bool
 }
 
 // termQuestion is a request to ask one voter for its term. If the term matches the leader's, the
@@ -112,10 +120,14 @@ func (l *Leadership) nextRound() *confirmRound {
 	return c.next
 }
 
-// confirmRounds runs one round after another, as long as a caller waits for one.
+// confirmRounds starts one round after another, as long as a caller waits for one.
 func (l *Leadership) confirmRounds() {
 	c := &l.confirms
 	for {
+		lane := &c.lanes[c.lane]
+		if lane.last != nil {
+			<-lane.last.done
+		}
 		c.mu.Lock()
 		r := c.next
 		c.next = nil
@@ -125,13 +137,26 @@ func (l *Leadership) confirmRounds() {
 			return
 		}
 		c.mu.Unlock()
-		r.err = l.prove()
-		c.failed.Store(r.err != nil)
-		close(r.done)
+		lane.last = r
+		if !l.Far() || !l.node.spawn(func() { l.runConfirm(lane, r) }) {
+			l.runConfirm(lane, r)
+			continue
+		}
+		c.lane = (c.lane + 1) % overlapMax
+		time.Sleep(max(gapMin, l.distance.roundTrip()/overlapMax))
 	}
 }
 
-func (l *Leadership) prove() error {
+func (l *Leadership) runConfirm(lane *confirmLane, r *confirmRound) {
+	begun := time.Now()
+	if r.err = l.prove(lane); r.err == nil {
+		l.distance.add(time.Since(begun))
+	}
+	l.confirms.failed.Store(r.err != nil)
+	close(r.done)
+}
+
+func (l *Leadership) prove(lane *confirmLane) error {
 	ctx, cancel := context.WithTimeout(l.ctx, l.node.cfg.ConfirmTimeout)
 	defer cancel()
 	for {
@@ -139,7 +164,7 @@ func (l *Leadership) prove() error {
 		if err != nil {
 			return err
 		}
-		if err := l.ask(ctx, servers); err != nil {
+		if err := l.ask(ctx, lane, servers); err != nil {
 			return err
 		}
 		// Count this server's own vote only now, after the others have answered, and only if it
@@ -166,14 +191,14 @@ func (l *Leadership) prove() error {
 //
 // To save CPU time, ask starts with the voters that answered first in the last round. They are a
 // majority unless one has failed since.
-func (l *Leadership) ask(ctx context.Context, servers []Server) error {
+func (l *Leadership) ask(ctx context.Context, lane *confirmLane, servers []Server) error {
 	need, others := l.votersToAsk(servers)
 	// Cancel unanswered requests on return.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var first, reserve []Server
 	for _, s := range others {
-		if l.confirms.quick[s.ID] {
+		if lane.quick[s.ID] {
 			first = append(first, s)
 		} else {
 			reserve = append(reserve, s)
@@ -183,7 +208,7 @@ func (l *Leadership) ask(ctx context.Context, servers []Server) error {
 		first, reserve = others, nil
 	}
 	answers := make(chan ServerID, len(others))
-	if !l.assign(ctx, first, answers) {
+	if !l.assign(ctx, lane, first, answers) {
 		return ErrNotLeading
 	}
 	late := time.NewTimer(reservePause)
@@ -194,7 +219,7 @@ func (l *Leadership) ask(ctx context.Context, servers []Server) error {
 		case id := <-answers:
 			yes[id] = true
 		case <-late.C:
-			if !l.assign(ctx, reserve, answers) {
+			if !l.assign(ctx, lane, reserve, answers) {
 				return ErrNotLeading
 			}
 		case <-ctx.Done():
@@ -207,7 +232,7 @@ func (l *Leadership) ask(ctx context.Context, servers []Server) error {
 	if ctx.Err() != nil { // ends prove's loop even if the members change all the time
 		return ErrNoQuorum
 	}
-	l.confirms.quick = yes
+	lane.quick = yes
 	return nil
 }
 
@@ -231,19 +256,18 @@ func (l *Leadership) votersToAsk(servers []Server) (need int, others []Server) {
 
 // assign queues a term request for each voter's goroutine, starting the goroutine if needed. The
 // request replaces any still queued from an earlier round. It returns false if the node closes.
-func (l *Leadership) assign(ctx context.Context, voters []Server, answers chan<- ServerID) bool {
-	c := &l.confirms
+func (l *Leadership) assign(ctx context.Context, lane *confirmLane, voters []Server, answers chan<- ServerID) bool {
 	for _, to := range voters {
-		asker := c.askers[to.ID]
+		asker := lane.askers[to.ID]
 		if asker == nil {
 			asker = make(chan termQuestion, 1)
 			if !l.node.spawn(func() { l.askVoter(asker) }) {
 				return false
 			}
-			if c.askers == nil {
-				c.askers = make(map[ServerID]chan termQuestion)
+			if lane.askers == nil {
+				lane.askers = make(map[ServerID]chan termQuestion)
 			}
-			c.askers[to.ID] = asker
+			lane.askers[to.ID] = asker
 		}
 		select {
 		case <-asker:

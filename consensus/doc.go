@@ -25,6 +25,7 @@
 //   - A proposal waits in its Leadership's queue (leadership.go). lead (lead.go) takes a batch from
 //     the queue and commits it as one log entry (apply.go). This is called a round (round.go).
 //   - Leadership.Confirm asks the voters whether this node still leads (confirm.go).
+//   - Rounds overlap if the voters are far apart (far.go).
 //   - A leader that cannot commit steps down (giveup.go).
 //   - If the leader's process dies, another voter starts an election at once (deadleader.go). If
 //     the leader only stops answering, a majority has to agree (silentleader.go).
@@ -43,9 +44,10 @@
 //   - noteApplied records once a second how far the log was applied.
 //   - replaceSilent starts an election if the leader has been silent for too long.
 //
-// Others run for a short time: one that waits for a raft future, one that runs confirm rounds while
-// a caller waits for one, one for each voter that is being asked, and those that run a blocking
-// call which needs a timeout. All remaining goroutines belong to the library.
+// Others run for a short time: one that waits for a raft future, one that starts confirm rounds
+// while a caller waits for one, one for each round that overlaps others, one for each voter that is
+// being asked, and those that run a blocking call which needs a timeout. All remaining goroutines
+// belong to the library.
 //
 // Only one round is in flight at a time. Proposals that arrive meanwhile share the next round,
 // which starts at once unless all of them are acquires that would have to wait anyway

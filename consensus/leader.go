@@ -29,7 +29,7 @@ type Leader interface {
 // answer has the wrong server id or cluster id.
 //
 // AskTerm must send a new request: an answer already in flight does not prove current leadership.
-// It must return when ctx ends. Each server has at most one AskTerm in flight.
+// It must return when ctx ends. Each server has at most four calls of AskTerm in flight.
 type Asker interface {
 	AskTerm(ctx context.Context, server ServerID, address string) (term uint64, err error)
 	// AskVoter asks a voter where its log ends. If candidate is not nil, it also asks

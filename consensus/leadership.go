@@ -29,6 +29,7 @@ type Leadership struct {
 	cancel context.CancelFunc
 
 	confirms confirmer
+	distance distance
 
 	// configured is the log index of the latest Raft configuration, or 0 if unknown. See
 	// Configuration.

@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"sync"
+
 	"github.com/raftlock/raftlock/agent/cluster/query"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -56,8 +58,11 @@ func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 }
 
 // answerGets answers linearizable reads of single locks in batches. A batch shares one leadership
-// confirmation, one view of the state, and one message.
+// confirmation, one view of the state, and one message. If the voters are far apart, a batch does
+// not wait for the one before it.
 func (d *downlink) answerGets() {
+	var batches sync.WaitGroup // the read slots limit their number
+	defer batches.Wait()
 	for {
 		var batch []*linkpb.Query
 		select {
@@ -69,15 +74,23 @@ func (d *downlink) answerGets() {
 		for len(d.gets) > 0 {
 			batch = append(batch, <-d.gets)
 		}
-		answers := query.AnswerAll(d.leader.ctx, d.leader.replica, batch)
-		d.leader.addTimes(answers...)
-		frames := make([]*link.Down, len(answers))
-		for i, a := range answers {
-			frames[i] = queryFrame(a)
-			<-d.slotsFor(batch[i])
+		if d.leader.leadership.Far() {
+			batches.Go(func() { d.answerBatch(batch) })
+		} else {
+			d.answerBatch(batch)
 		}
-		d.SendAll(frames)
 	}
+}
+
+func (d *downlink) answerBatch(batch []*linkpb.Query) {
+	answers := query.AnswerAll(d.leader.ctx, d.leader.replica, batch)
+	d.leader.addTimes(answers...)
+	frames := make([]*link.Down, len(answers))
+	for i, a := range answers {
+		frames[i] = queryFrame(a)
+		<-d.slotsFor(batch[i])
+	}
+	d.SendAll(frames)
 }
 
 func queryFrame(a *linkpb.QueryAnswer) *link.Down {
