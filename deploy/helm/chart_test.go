@@ -3,6 +3,7 @@ package helm
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -24,6 +25,9 @@ const everything = "--set=podMonitor.enabled=true,alerts.enabled=true,nodeAgents
 	"storage.className=fast,env[0].name=A,env[0].value=b,imagePullSecrets[0].name=registry,nodeSelector.disk=ssd," +
 	"tolerations[0].operator=Exists,podAnnotations.a=b,priorityClassName=high,sidecar.namespaces={shop}"
 
+// api is the flag with which the chart has its admission policies.
+const api = "--api-versions=admissionregistration.k8s.io/v1/MutatingAdmissionPolicy"
+
 // run runs a program that uses Helm, out of reach of the user's clusters and settings.
 func run(t *testing.T, program string, args ...string) ([]byte, error) {
 	t.Helper()
@@ -38,6 +42,7 @@ type object struct {
 	Kind     string
 	Metadata struct {
 		Name        string
+		Labels      map[string]string
 		Annotations map[string]string
 	}
 	Data map[string]string
@@ -47,7 +52,12 @@ type object struct {
 // render returns the chart's objects by "Kind/name".
 func render(t *testing.T, flags ...string) map[string]object {
 	t.Helper()
-	text, err := run(t, "helm", append([]string{"template", "any", "raftlock", "--kube-version=1.34.0"}, flags...)...)
+	return renderChart(t, "raftlock", flags...)
+}
+
+func renderChart(t *testing.T, chart string, flags ...string) map[string]object {
+	t.Helper()
+	text, err := run(t, "helm", append([]string{"template", "any", chart, "--kube-version=1.34.0"}, flags...)...)
 	if err != nil {
 		t.Fatalf("%v: %s", err, text)
 	}
@@ -60,6 +70,27 @@ func render(t *testing.T, flags ...string) map[string]object {
 			t.Fatal(err)
 		}
 		all[o.Kind+"/"+o.Metadata.Name] = o
+	}
+}
+
+// text writes a part of an object as JSON, without escaping the quotes in CEL expressions.
+func text(t *testing.T, part any) string {
+	t.Helper()
+	whole, err := json.Marshal(part)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.ReplaceAll(string(whole), `\"`, `"`)
+}
+
+// has fails unless the text of a part has each piece. A piece that begins with "!" must be absent.
+func has(t *testing.T, part any, pieces ...string) {
+	t.Helper()
+	whole := text(t, part)
+	for _, piece := range pieces {
+		if piece, absent := strings.CutPrefix(piece, "!"); strings.Contains(whole, piece) == absent {
+			t.Errorf("want %s: %t, in %s", piece, !absent, whole)
+		}
 	}
 }
 
@@ -140,7 +171,6 @@ func TestBudgetKeepsTheMajority(t *testing.T) {
 }
 
 func TestInjectionNeedsItsAPI(t *testing.T) {
-	const api = "--api-versions=admissionregistration.k8s.io/v1/MutatingAdmissionPolicy"
 	for flags, want := range map[string]bool{"": false, api: true, api + " --set=sidecar.injection=false": false} {
 		if _, got := render(t, strings.Fields(flags+" --namespace=locks")...)["MutatingAdmissionPolicy/raftlock-sidecar.locks"]; got != want {
 			t.Errorf("with %q, there is a policy: %v", flags, got)

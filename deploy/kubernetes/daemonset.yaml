@@ -30,7 +30,8 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: raftlock-node
-  labels: {app.kubernetes.io/name: raftlock-node}
+  labels:
+    app.kubernetes.io/name: raftlock-node
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: raftlock-node}}
   template:
@@ -57,9 +58,9 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 3
           env:
+            - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
             - name: RAFTLOCK_BIND
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
             # The agent looks here for the file raftlock.key.
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
             - name: RAFTLOCK_NAME

@@ -5,7 +5,8 @@ apiVersion: v1
 kind: Service
 metadata:
   name: raftlock
-  labels: {app.kubernetes.io/name: raftlock}
+  labels:
+    app.kubernetes.io/name: raftlock
 spec:
   # Headless: this name has the addresses of all voters, and each has a name of its own.
   clusterIP: None
@@ -21,7 +22,8 @@ apiVersion: v1
 kind: Service
 metadata:
   name: raftlock-join
-  labels: {app.kubernetes.io/name: raftlock}
+  labels:
+    app.kubernetes.io/name: raftlock
 spec:
   # Its address never changes, so agents find a voter while DNS still has old addresses of pods.
   publishNotReadyAddresses: true
@@ -81,7 +83,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: raftlock
-  labels: {app.kubernetes.io/name: raftlock}
+  labels:
+    app.kubernetes.io/name: raftlock
 spec:
   serviceName: raftlock
   replicas: 5
@@ -98,13 +101,17 @@ spec:
       # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      # Voters prefer nodes of their own. A soft spread constraint would ignore nodes without a zone.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: raftlock
+              topologyKey: kubernetes.io/hostname
+            weight: 100
       topologySpreadConstraints:
-        # Each voter gets a node of its own. Fewer nodes share the voters evenly.
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor # nodes that take no voters do not count
-          labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
@@ -127,9 +134,9 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 3
           env:
+            - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
             - name: RAFTLOCK_BIND
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
             # The agent looks here for the file raftlock.key.
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
             - name: RAFTLOCK_NAME

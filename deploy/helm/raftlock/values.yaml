@@ -15,8 +15,20 @@ voters: 5
 # exists, and would make a new one each time.
 existingSecret: ""
 
-# More variables for every agent, such as {name: RAFTLOCK_LOG_FORMAT, value: json}.
+# More variables for every agent that has the key, such as {name: RAFTLOCK_LOG_FORMAT, value: json},
+# and more volumes, such as a policy or certificates.
 env: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Labels for every object, and for the pods of voters and node agents.
+commonLabels: {}
+# The ServiceAccount of voters and node agents. It needs no rights.
+serviceAccountName: ""
+# true: set no runAsUser, runAsGroup or fsGroup, because the platform assigns them, as OpenShift does.
+omitIDs: false
+# Such as cluster.local. If it is empty, sidecars find the voters through their DNS search path.
+clusterDomain: ""
 
 # Each voter's volume. Every write is synced, so take a class with fast disks. Kubernetes does
 # not let these change after the install. 2Gi has room for 330 MiB of locks (docs/limits.md).
@@ -24,6 +36,10 @@ storage:
   size: 2Gi
   className: "" # the default class
 
+nodes:
+  # true: a voter stays Pending rather than make the spread over the nodes uneven. With zonal
+  # volumes that can last until you add a node to its zone, and the budget blocks drains meanwhile.
+  required: false
 zones:
   # The label of nodes that says which of them fail together.
   topologyKey: topology.kubernetes.io/zone
@@ -37,7 +53,9 @@ resources:
   limits: {memory: 1Gi}
 nodeSelector: {}
 tolerations: []
+affinity: {} # merged into the chart's preference for separate nodes
 priorityClassName: ""
+podLabels: {}
 podAnnotations: {}
 
 sidecar:
@@ -47,6 +65,10 @@ sidecar:
   # Other namespaces than that of the release whose pods have a sidecar. Each needs a copy of the
   # Secret.
   namespaces: []
+  # As above, for all sidecars and only for them.
+  env: []
+  extraVolumes: []
+  extraVolumeMounts: []
   # One user of the socket can make an agent use up to 1.5 GiB more (docs/limits.md).
   resources:
     requests: {cpu: 50m, memory: 64Mi}
@@ -55,6 +77,10 @@ sidecar:
 # One agent on every node, in place of sidecars. It needs the Pod Security level "privileged".
 nodeAgents:
   enabled: false
+  # For a second release with node agents, such as "-blue": its pods mount /run/raftlock-blue.
+  suffix: ""
+  nodeSelector: {}
+  tolerations: []
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 2Gi}

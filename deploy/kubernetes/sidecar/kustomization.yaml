@@ -15,7 +15,7 @@ patches:
             labels: {raftlock.dev/sidecar: "true"}
           spec:
             # Every container of the pod is in this group, and the socket and the key belong to it.
-            securityContext: {fsGroup: 65532}
+            securityContext: {fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
             initContainers:
               - name: raftlock
                 # A native sidecar: it starts before the application, and stops after it.
@@ -30,9 +30,9 @@ patches:
                   timeoutSeconds: 10
                   failureThreshold: 3
                 env:
+                  - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
                   - name: RAFTLOCK_BIND
                     valueFrom: {fieldRef: {fieldPath: status.podIP}}
-                  - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
                   # The agent looks here for the file raftlock.key.
                   - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
                   - name: POD_NAME
@@ -44,11 +44,12 @@ patches:
                   - {name: RAFTLOCK_JOIN, value: "raftlock-join,raftlock"}
                 ports:
                   - {name: rl-metrics, containerPort: 7952}
-                # The application starts when the socket answers, with or without a leader.
+                # The application starts when the socket answers, with or without a leader. A mesh would
+                # send an HTTP probe through its proxy, which may start only after this probe has succeeded.
                 startupProbe:
-                  httpGet: {path: /healthz, port: 7952}
+                  exec: {command: [/usr/bin/raftlock, status, --want, alive]}
                   periodSeconds: 1
-                  timeoutSeconds: 5
+                  timeoutSeconds: 6
                   failureThreshold: 60
                 resources: {"limits":{"memory":"2Gi"},"requests":{"cpu":"50m","memory":"64Mi"}}
                 securityContext:
@@ -85,7 +86,7 @@ patches:
                 labels: {raftlock.dev/sidecar: "true"}
               spec:
                 # Every container of the pod is in this group, and the socket and the key belong to it.
-                securityContext: {fsGroup: 65532}
+                securityContext: {fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
                 initContainers:
                   - name: raftlock
                     # A native sidecar: it starts before the application, and stops after it.
@@ -100,9 +101,9 @@ patches:
                       timeoutSeconds: 10
                       failureThreshold: 3
                     env:
+                      - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
                       - name: RAFTLOCK_BIND
                         valueFrom: {fieldRef: {fieldPath: status.podIP}}
-                      - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
                       # The agent looks here for the file raftlock.key.
                       - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
                       - name: POD_NAME
@@ -114,11 +115,12 @@ patches:
                       - {name: RAFTLOCK_JOIN, value: "raftlock-join,raftlock"}
                     ports:
                       - {name: rl-metrics, containerPort: 7952}
-                    # The application starts when the socket answers, with or without a leader.
+                    # The application starts when the socket answers, with or without a leader. A mesh would
+                    # send an HTTP probe through its proxy, which may start only after this probe has succeeded.
                     startupProbe:
-                      httpGet: {path: /healthz, port: 7952}
+                      exec: {command: [/usr/bin/raftlock, status, --want, alive]}
                       periodSeconds: 1
-                      timeoutSeconds: 5
+                      timeoutSeconds: 6
                       failureThreshold: 60
                     resources: {"limits":{"memory":"2Gi"},"requests":{"cpu":"50m","memory":"64Mi"}}
                     securityContext:

@@ -1,4 +1,9 @@
-{{/* What voters, sidecars and node agents have in common. */}}
+{{/*
+What voters, sidecars and node agents have in common.
+
+"helm upgrade --reuse-values" takes the defaults of the old chart. So every template must work
+without the values that are newer than 0.3.0, and their defaults must be empty or false.
+*/}}
 
 {{/* The fields of every agent's container. It ends inside the list "env". */}}
 {{- define "raftlock.agent" -}}
@@ -12,14 +17,21 @@ livenessProbe:
   timeoutSeconds: 10
   failureThreshold: 3
 env:
-  - name: RAFTLOCK_BIND
-    valueFrom: {fieldRef: {fieldPath: status.podIP}}
   - {name: RAFTLOCK_METRICS_ADDR, value: ":7952"}
-  # The agent looks here for the file raftlock.key.
-  - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
-  {{- with .Values.env }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
+{{- end }}
+
+{{/* The variables of agents that have the key. */}}
+{{- define "raftlock.memberEnv" -}}
+- name: RAFTLOCK_BIND
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
+# The agent looks here for the file raftlock.key.
+- {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
+{{ include "raftlock.items" .Values.env }}
+{{- end }}
+
+{{/* The items of a list that may be empty or missing, to continue another. */}}
+{{- define "raftlock.items" -}}
+{{ with . }}{{ toYaml . }}{{ end }}
 {{- end }}
 
 {{/* The fields of a container's securityContext that the Pod Security level "restricted" asks for. */}}
@@ -35,9 +47,19 @@ seccompProfile: {type: RuntimeDefault}
 automountServiceAccountToken: false
 # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
 enableServiceLinks: false
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
+{{- end }}
+
+{{/* The field "labels". The arguments are the chart's context and maps of labels, of which earlier ones win. */}}
+{{- define "raftlock.labels" -}}
+{{- $labels := dict }}
+{{- range append (rest .) (first .).Values.commonLabels }}{{ $labels = merge $labels (default dict .) }}{{ end }}
+{{- with $labels }}labels: {{- toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
 {{- define "raftlock.secretName" -}}
@@ -57,7 +79,7 @@ secret:
 {{ range $i := until (int .Values.voters) }}{{ if $i }},{{ end }}raftlock-{{ $i }}{{ end }}
 {{- end }}
 
-{{/* The namespaces that have agents, as a JSON list. */}}
+{{/* The namespaces whose agents have the key, as a JSON list. */}}
 {{- define "raftlock.namespaces" -}}
 {{ prepend .Values.sidecar.namespaces .Release.Namespace | uniq | toJson }}
 {{- end }}

@@ -2,6 +2,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: raftlock
+  {{- include "raftlock.labels" (list .) | nindent 2 }}
 spec:
   # One voter at a time. maxUnavailable would count from the StatefulSet's replicas, and so
   # allow an eviction after "kubectl scale" has taken voters away.
@@ -15,6 +16,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: raftlock-extra
+  {{- include "raftlock.labels" (list .) | nindent 2 }}
 spec:
   # Pods that "kubectl scale" has added may vote, but must not raise the budget above.
   maxUnavailable: 0

@@ -1,8 +1,15 @@
 {{- if .Values.nodeAgents.enabled -}}
+{{- $suffix := .Values.nodeAgents.suffix | default "" }}
+{{- $class := lookup "scheduling.k8s.io/v1" "PriorityClass" "" (print "raftlock-node" $suffix) }}
+{{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-namespace" .Release.Namespace $class }}
+{{- if ne $owner .Release.Namespace }}
+  {{- fail (printf "the node agents of the namespace %s use the nodes' directory /run/raftlock%s: set nodeAgents.suffix, for example to -%s" $owner $suffix .Release.Namespace) }}
+{{- end -}}
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
-  name: raftlock-node
+  name: raftlock-node{{ $suffix }}
+  {{- include "raftlock.labels" (list .) | nindent 2 }}
 description: If a node runs out of memory, other pods are stopped first.
 value: 1000000000
 ---
@@ -20,7 +27,7 @@ value: 1000000000
 #           - {name: raftlock, mountPath: /run/raftlock, readOnly: true}
 #     volumes:
 #       - name: raftlock
-#         hostPath: {path: /run/raftlock, type: Directory}
+#         hostPath: {path: /run/raftlock{{ $suffix }}, type: Directory}
 #
 # An update stops the agent of a node before it starts the new one. No lock is lost if that
 # takes less than 8 seconds, so let the nodes pull the image first.
@@ -28,22 +35,26 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: raftlock-node
-  labels: {app.kubernetes.io/name: raftlock-node}
+  {{- include "raftlock.labels" (list . (dict "app.kubernetes.io/name" "raftlock-node")) | nindent 2 }}
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: raftlock-node}}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: raftlock-node
-        raftlock.dev/agent: "true"
+      {{- include "raftlock.labels" (list . (dict "app.kubernetes.io/name" "raftlock-node" "raftlock.dev/agent" "true")) | nindent 6 }}
     spec:
       {{- include "raftlock.pod" . | nindent 6 }}
       # With this, the agent sees the processes of other pods, as rules of a policy need.
       hostPID: true
-      priorityClassName: raftlock-node
+      priorityClassName: raftlock-node{{ $suffix }}
+      {{- range $field := list "nodeSelector" "tolerations" }}
+      {{- with get $.Values.nodeAgents $field }}
+      {{ $field }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
       containers:
         - name: agent
           {{- include "raftlock.agent" . | nindent 10 }}
+            {{- include "raftlock.memberEnv" . | nindent 12 }}
             - name: RAFTLOCK_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - {name: RAFTLOCK_ROLE, value: forwarder}
@@ -64,11 +75,13 @@ spec:
             - {name: run, mountPath: /run/raftlock}
             - {name: data, mountPath: /var/lib/raftlock}
             - {name: key, mountPath: /run/credentials/raftlock, readOnly: true}
+            {{- include "raftlock.items" .Values.extraVolumeMounts | nindent 12 }}
       volumes:
         - name: run
-          hostPath: {path: /run/raftlock, type: DirectoryOrCreate}
+          hostPath: {path: /run/raftlock{{ $suffix }}, type: DirectoryOrCreate}
         - name: data
-          hostPath: {path: /var/lib/raftlock-node, type: DirectoryOrCreate}
+          hostPath: {path: /var/lib/raftlock-node{{ $suffix }}, type: DirectoryOrCreate}
         - name: key
           {{- include "raftlock.keyVolume" . | nindent 10 }}
+        {{- include "raftlock.items" .Values.extraVolumes | nindent 8 }}
 {{- end }}

@@ -1,9 +1,10 @@
 {{- with $apiVersion := include "raftlock.injection" . }}
-{{- $pod := include "raftlock.sidecar" (list $ (printf ".%s.svc" $.Release.Namespace)) | fromYaml -}}
+{{- $pod := include "raftlock.sidecar" (list $ (include "raftlock.domain" $)) | fromYaml -}}
 apiVersion: {{ $apiVersion }}
 kind: MutatingAdmissionPolicy
 metadata:
   name: raftlock-sidecar.{{ $.Release.Namespace }}
+  {{- include "raftlock.labels" (list $) | nindent 2 }}
 spec:
   failurePolicy: Fail
   reinvocationPolicy: Never
@@ -23,7 +24,12 @@ spec:
       applyConfiguration:
         expression: |
           Object{spec: Object.spec{
-            securityContext: Object.spec.securityContext{fsGroup: object.spec.?securityContext.?fsGroup.orValue(65532)},
+            {{- if not $.Values.omitIDs }}
+            securityContext: object.spec.?securityContext.?fsGroup.hasValue() ? Object.spec.securityContext{} : Object.spec.securityContext{
+              fsGroup: 65532,
+              fsGroupChangePolicy: object.spec.?securityContext.?fsGroupChangePolicy.orValue("OnRootMismatch")
+            },
+            {{- end }}
             containers: object.spec.containers.map(c, Object.spec.containers{
               name: c.name,
               env: [Object.spec.containers.env{name: "RAFTLOCK_SOCKET", value: "/run/raftlock/raftlock.sock"}],
@@ -46,6 +52,7 @@ apiVersion: {{ $apiVersion }}
 kind: MutatingAdmissionPolicyBinding
 metadata:
   name: raftlock-sidecar.{{ $.Release.Namespace }}
+  {{- include "raftlock.labels" (list $) | nindent 2 }}
 spec:
   policyName: raftlock-sidecar.{{ $.Release.Namespace }}
 {{- end }}

@@ -45,6 +45,6 @@ template:
     labels: {raftlock.dev/sidecar: "true"}
   spec:
     # Every container of the pod is in this group, and the socket and the key belong to it.
-    securityContext: {fsGroup: 65532}
+    securityContext: {fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
     {{- include "raftlock.sidecar" (list . "") | nindent 4 }}
 {{- end }}

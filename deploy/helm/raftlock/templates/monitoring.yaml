@@ -3,7 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: raftlock
-  labels: {{ toJson .Values.podMonitor.labels }}
+  {{- include "raftlock.labels" (list . .Values.podMonitor.labels) | nindent 2 }}
 spec:
   # The name of the port selects the agents. They all get one label "job", as the alerts need.
   selector: {}
@@ -22,7 +22,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: raftlock
-  labels: {{ toJson .Values.alerts.labels }}
+  {{- include "raftlock.labels" (list . .Values.alerts.labels) | nindent 2 }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
 {{- end }}

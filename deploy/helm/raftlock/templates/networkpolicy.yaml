@@ -3,6 +3,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: raftlock
+  {{- include "raftlock.labels" (list .) | nindent 2 }}
 spec:
   # Only agents reach the ports of agents, if the cluster's network enforces policies. The key
   # protects them in any case. Pods labeled raftlock.dev/sidecar are not selected, because that

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: raftlock
-  labels: {app.kubernetes.io/name: raftlock}
+  {{- include "raftlock.labels" (list . (dict "app.kubernetes.io/name" "raftlock")) | nindent 2 }}
 spec:
   # Headless: this name has the addresses of all voters, and each has a name of its own.
   clusterIP: None
@@ -18,7 +18,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: raftlock-join
-  labels: {app.kubernetes.io/name: raftlock}
+  {{- include "raftlock.labels" (list . (dict "app.kubernetes.io/name" "raftlock")) | nindent 2 }}
 spec:
   # Its address never changes, so agents find a voter while DNS still has old addresses of pods.
   publishNotReadyAddresses: true

@@ -10,7 +10,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: raftlock
-  labels: {app.kubernetes.io/name: raftlock}
+  {{- include "raftlock.labels" (list . (dict "app.kubernetes.io/name" "raftlock")) | nindent 2 }}
 spec:
   serviceName: raftlock
   replicas: {{ .Values.voters }}
@@ -19,9 +19,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: raftlock}}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: raftlock
-        raftlock.dev/agent: "true"
+      {{- include "raftlock.labels" (list . (dict "app.kubernetes.io/name" "raftlock" "raftlock.dev/agent" "true") .Values.podLabels) | nindent 6 }}
       {{- with .Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
@@ -33,26 +31,33 @@ spec:
       {{- end }}
       {{- end }}
       terminationGracePeriodSeconds: 30
+      # Voters prefer nodes of their own. A soft spread constraint would ignore nodes without a zone.
+      affinity:
+        {{- include "raftlock.affinity" . | fromYaml | merge (deepCopy (default dict .Values.affinity)) | toYaml | nindent 8 }}
       topologySpreadConstraints:
-        # Each voter gets a node of its own. Fewer nodes share the voters evenly.
+        {{- if (.Values.nodes).required }}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
           nodeTaintsPolicy: Honor # nodes that take no voters do not count
           labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
+        {{- end }}
         - maxSkew: 1
           topologyKey: {{ .Values.zones.topologyKey }}
           whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" .Values.zones.required }}
           labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
       securityContext:
         runAsNonRoot: true
+        {{- if not .Values.omitIDs }}
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        {{- end }}
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
           {{- include "raftlock.agent" . | nindent 10 }}
+            {{- include "raftlock.memberEnv" . | nindent 12 }}
             - name: RAFTLOCK_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             # Kubernetes 1.35 and later copy this label from the node. Before, it is empty.
@@ -81,9 +86,11 @@ spec:
             - {name: data, mountPath: /var/lib/raftlock}
             - {name: run, mountPath: /run/raftlock}
             - {name: key, mountPath: /run/credentials/raftlock, readOnly: true}
+            {{- include "raftlock.items" .Values.extraVolumeMounts | nindent 12 }}
       volumes:
         - name: key
           {{- include "raftlock.keyVolume" . | nindent 10 }}
+        {{- include "raftlock.items" .Values.extraVolumes | nindent 8 }}
         - name: run
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
   volumeClaimTemplates:
@@ -95,3 +102,12 @@ spec:
         {{- end }}
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: {{ .Values.storage.size }}}}
+
+{{- define "raftlock.affinity" -}}
+podAntiAffinity:
+  preferredDuringSchedulingIgnoredDuringExecution:
+    - weight: 100
+      podAffinityTerm:
+        topologyKey: kubernetes.io/hostname
+        labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
+{{- end }}
