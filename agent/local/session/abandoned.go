@@ -13,7 +13,7 @@ import (
 // unusedMayBeKept reports whether e is an acquire that may have a minimum time, and whose grant the
 // application has not been told of.
 func (e *entry) unusedMayBeKept() bool {
-	return e.acquire && !e.reported && !e.lost && (e.cmd == nil || command.TermsOf(e.cmd).GetLeastNanos() > 0)
+	return e.acquire && !e.reported() && !e.lost && (e.cmd == nil || command.TermsOf(e.cmd).GetLeastNanos() > 0)
 }
 
 // abandon cancels an acquire whose answer nobody awaits.

@@ -83,14 +83,14 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 		}
 	case command.Standing_STATE_HELD:
 		news := st.Asked && (!e.asked || e.why != st.Reason || e.by != st.By)
-		e.held = true
+		e.grant = max(e.grant, grantUnreported)
 		e.note(st)
 		e.claim.Held()
 		e.spans.Granted(st.Token)
 		if st.Revoked {
 			s.revoke(e, now)
 		}
-		if news && e.reported && !e.lost {
+		if news && e.inUse() {
 			s.sendUpdate(statusOf(s, e, st))
 		}
 		s.reportHold(e, now)
@@ -99,17 +99,28 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 	}
 }
 
+// revoke handles the news that a hold is revoked.
+func (s *session) revoke(e *entry, now time.Duration) {
+	if !s.lease.revoke(e, now) {
+		return
+	}
+	s.logRevoked(e)
+	if e.inUse() {
+		s.sendUpdate(statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token}))
+	}
+}
+
 // reportHold sends the grant to the application, if enough time is left before the holder deadline.
-// Otherwise it triggers a heartbeat, and extendDeadline retries after the renewal.
+// Otherwise it triggers a heartbeat, and deadlineExtended retries after the renewal.
 func (s *session) reportHold(e *entry, now time.Duration) {
-	if !e.held || e.reported || e.lost {
+	if e.grant != grantUnreported || e.lost {
 		return
 	}
 	s.unreported[e.seq] = e
 	if s.attaching != nil || s.unbound {
 		return
 	}
-	if s.deadline-now <= s.ttl/aheadFraction {
+	if !s.lease.hasTimeForGrant(now) {
 		s.host.beatSoon = true
 		s.host.cfg.Wake()
 		e.spans.AddEvent(tracing.EventRenewing)
@@ -118,9 +129,8 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 	if e.revoked {
 		return // revoked before it was reported: the leader ends the hold
 	}
-	e.reported = true
+	s.lease.report(e)
 	delete(s.unreported, e.seq)
-	s.soonest = min(s.soonest, s.deadline)
 	s.meter.granted(e)
 	s.logHold(e, e.spans, "granted")
 	e.spans.End(tracing.OutcomeHeld, "", e.token)
@@ -187,18 +197,10 @@ func statusOf(s *session, e *entry, st *command.Standing) *api.Standing {
 		out.State, out.Reason = api.Standing_STATE_GONE, translate.EndReason(st.Gone)
 	case e.lost:
 		out.State, out.Reason = api.Standing_STATE_GONE, api.Reason_REASON_LOST
-	case e.held && e.reported:
-		out.State, out.DeadlineNanos = api.Standing_STATE_HELD, uint64(s.deadline)
+	case e.reported():
+		out.State, out.DeadlineNanos = api.Standing_STATE_HELD, uint64(s.lease.deadlineToReport(e))
 		out.Mode, out.Permit = api.Mode(e.mode), e.permit
 		out.Asked, out.By, out.Why = e.asked, e.by, e.why
-		if e.revoked {
-			out.DeadlineNanos = uint64(min(s.deadline, e.frozenDeadline))
-		}
-		if e.revoked && e.listed {
-			// This revoked hold predates the agent's restart, so only the application knows its
-			// deadline. The session's deadline may have been extended since the revocation.
-			out.DeadlineNanos = 0
-		}
 	default:
 		out.State, out.Token = api.Standing_STATE_WAITING, 0
 	}
@@ -237,7 +239,7 @@ func heldText(r *command.Result) string {
 func (s *session) limitText() string {
 	claims := 0
 	for _, e := range s.entries {
-		if e.acquire && (e.held || e.answered) {
+		if e.acquire && (e.held() || e.answered) {
 			claims++
 		}
 	}

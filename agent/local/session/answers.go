@@ -77,19 +77,20 @@ func (h *Host) noticeReceived(n *linkpb.Notice, now time.Duration) {
 		}
 	case *linkpb.Notice_Ended:
 		if s.attaching != nil {
-			s.confirmed = false
+			s.lease.suspend()
 			return // the answer to the pending open or resume decides the outcome
 		}
 		s.forgetSession(s.endedReason(x.Ended))
 	case *linkpb.Notice_Moved:
-		s.confirmed = false
+		s.lease.suspend()
 		if s.attaching == nil {
 			s.forgetSession(api.Reason_REASON_SUPERSEDED)
 		}
 	case *linkpb.Notice_Ending:
 		// The leader has begun to end the session, but that may not be committed. Reconcile until
 		// the outcome is known.
-		s.confirmed, s.retry = false, true
+		s.lease.suspend()
+		s.retry = true
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/raftlock/raftlock/agent/local/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -55,7 +54,8 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
 	if s.attachment == 0 {
-		s.ttl, s.listed = bounded(q.TtlNanos), true
+		s.lease.open(bounded(q.TtlNanos))
+		s.listed = true
 	}
 	s.attaching = &command.Command{Seq: q.Seq, Kind: &command.Command_Open{Open: &command.Open{
 		SecretHash: s.secretHash[:], Agent: h.agent(), TtlNanos: q.TtlNanos, Process: s.opener.command(),
@@ -77,14 +77,7 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 	s.acknowledged(r)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
-	if s.ttl == 0 { // opened before this agent restarted
-		s.ttl = min(bounded(q.TtlNanos), idleTTL)
-		s.earlierDeadline = min(time.Duration(min(q.DeadlineNanos, 1<<62)), now+ttlMax)
-		s.deadline = min(s.earlierDeadline, now+s.ttl)
-	}
-	// Heartbeats must not extend the holder deadline until the resume is answered: the leader may
-	// already have applied the resume, which replaces the session's attachment to this agent.
-	s.confirmed = false
+	s.lease.resume(bounded(q.TtlNanos), time.Duration(min(q.DeadlineNanos, 1<<62)), now)
 	s.attaching = &command.Command{Seq: q.Seq, Kind: &command.Command_Resume{Resume: &command.Resume{
 		SecretHash: s.secretHash[:], Agent: h.agent(), Process: s.opener.command(),
 	}}}
@@ -145,13 +138,6 @@ func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (
 	return s, nil
 }
 
-// noteFirstSending notes when an open or resume was first sent.
-func (s *session) noteFirstSending(seq uint64, now time.Duration) {
-	if s.attachSeq != seq {
-		s.attachSeq, s.attachFirst = seq, now
-	}
-}
-
 // attachAnswered handles the answer to an open or resume.
 func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duration) {
 	r, a := f.Result, s.attaching
@@ -159,7 +145,8 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 		// This answer is for a replaced or duplicate request. If the leader confirmed a different
 		// attachment than the current one, stop extending the deadline and sync again.
 		if f.Confirmed && (a != nil || r.Attachment != s.attachment) {
-			s.confirmed, s.retry = false, true
+			s.lease.suspend()
+			s.retry = true
 		}
 		return
 	}
@@ -180,33 +167,25 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	s.attaching = nil
 	s.attachment = r.Attachment
 	s.noteListedProcesses(r.Processes)
-	s.noteTTLInForce(time.Duration(r.TtlNanos))
-	if s.nextTTL != 0 {
-		// A larger TTL takes effect at once, because heartbeats sent earlier can no longer extend
-		// the deadline. The answer must include it: the SDK needs the largest TTL from which any of
-		// its deadlines was computed.
-		s.useTTL(s.nextTTL)
-		s.nextTTL = 0
-	}
-	s.attachDeadline = lease.HolderDeadline(s.attachFirst, s.ttl)
+	s.lease.attached(time.Duration(r.TtlNanos), s.host.beatNo)
 	s.logAttached(a.GetOpen() != nil)
 	if a.GetOpen() != nil {
-		s.extendDeadline(s.attachDeadline, now)
+		s.lease.opened(now)
 		if f.Confirmed {
 			s.confirm()
 		}
 	}
 	// A resumed session stays unconfirmed until the next reconcile shows which holds are revoked.
 	// Heartbeats must not extend the holder deadline before that.
-	s.retry = !s.confirmed
+	s.retry = !s.lease.confirmed
 	s.host.cfg.Wake() // this session's TTL may shorten the heartbeat interval
-	out.DeadlineNanos, out.TtlNanos = uint64(s.deadline), uint64(s.ttl)
+	out.DeadlineNanos, out.TtlNanos = uint64(s.lease.deadline), uint64(s.lease.ttl)
 	out.StreamBound, out.LongLists = s.opener.bound(), true
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: out}})
 	}
 	for _, seq := range s.sequences() {
-		if e := s.entries[seq]; !e.held {
+		if e := s.entries[seq]; !e.held() {
 			s.sendRequest(e)
 		}
 	}
@@ -242,7 +221,7 @@ func (s *session) attachRefused(out *api.Attached) {
 // it.
 func (s *session) confirm() {
 	delete(s.host.up.unknownHere, s.id)
-	s.confirmed, s.confirmedAfter = true, s.host.beatNo
+	s.lease.confirm(s.host.beatNo)
 }
 
 // bounded clamps a requested TTL to the allowed range, for computing deadlines. The state machine

@@ -44,7 +44,7 @@ func (s *session) recordEnd(e *entry, how string) {
 		x.Reason = audit.Revoked
 	case s.opener.exited && len(s.joined) == 0:
 		x.Reason = audit.Exited
-	case how == measure.Lost, s.host.cfg.Clock() >= s.holdDeadline(e):
+	case how == measure.Lost, s.host.cfg.Clock() >= s.lease.deadlineOf(e):
 		x.Reason = audit.Expired
 	default:
 		x.Reason = audit.Unknown

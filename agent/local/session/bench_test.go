@@ -95,7 +95,7 @@ func (c *crowded) renew(t testing.TB) {
 	c.now += usualTTL / beatFraction
 	c.request(&api.SessionRequest{Request: &api.SessionRequest_Beat{Beat: &api.Beat{ClockNanos: uint64(c.now)}}})
 	c.h.Tick()
-	was := c.app.s.deadline
+	was := c.app.s.lease.deadline
 	for _, f := range c.link.sent {
 		if f.GetBeat() == nil {
 			t.Fatalf("a renewal needs more than a heartbeat: %v", f)
@@ -103,7 +103,7 @@ func (c *crowded) renew(t testing.TB) {
 		c.h.Receive([]*link.Down{{Frame: &linkpb.Down_Beat{Beat: &linkpb.BeatAnswer{Number: f.GetBeat().Number}}}})
 	}
 	c.link.sent, c.stream.queue = nil, nil
-	if c.app.s.deadline <= was {
+	if c.app.s.lease.deadline <= was {
 		t.Fatal("not renewed")
 	}
 }

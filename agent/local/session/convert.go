@@ -18,7 +18,7 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 		s.sendConverted(&api.Converted{Hold: hold, Number: number, Reason: why, Detail: detail})
 	}
 	e := s.entries[hold]
-	if e == nil || !e.reported || e.lost || !e.isNamedBy(token) {
+	if e == nil || !e.inUse() || !e.isNamedBy(token) {
 		refuse(api.Reason_REASON_NOT_HELD, "the lock is no longer held")
 		return
 	}
@@ -87,21 +87,4 @@ func (s *session) sendConverted(c *api.Converted) {
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Converted{Converted: c}})
 	}
-}
-
-// note copies the token, mode and release request of a hold from the cluster's answer.
-func (e *entry) note(st *command.Standing) {
-	if e.token != st.Token {
-		e.former, e.token = e.token, st.Token
-	}
-	e.mode, e.permit = st.Mode, st.Permit
-	if st.Asked || st.Revoked {
-		e.asked, e.by, e.why = st.Asked, st.By, st.Reason
-	}
-}
-
-// isNamedBy reports whether token is the hold's current token, or its token before the last
-// conversion.
-func (e *entry) isNamedBy(token uint64) bool {
-	return token == e.token || token != 0 && token == e.former
 }

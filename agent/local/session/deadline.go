@@ -1,186 +1,310 @@
 package session
 
-// This file has everything that moves the holder deadline: the time until which an application may
-// rely on the holds of its session (design section 5).
+// The holder deadline is the time, on this host's clock, until which an application may rely on a
+// hold. The leader grants the lock to nobody else before it (design section 5). Only this file
+// changes a deadline, or the TTL from which it is computed. It keeps these rules:
 //
-//   - extendDeadline moves it forward, after the answer to a heartbeat (renew), to an open, or to
-//     the reconcile that follows a resume.
-//   - lowerDeadline moves it back, before a smaller TTL is requested.
-//   - revoke freezes it for a single hold.
-//   - checkDeadlines finds the holds whose deadline has passed. They are lost for good.
+//  1. The deadline counts from the first sending of the message that renewed the lease (renew,
+//     attachSent).
+//  2. Holds whose deadline has passed are lost before any deadline moves (expire), and stay lost.
+//  3. A heartbeat counts only if it was sent after the leader confirmed the session on this link
+//     (confirm, suspend).
+//  4. The deadline of a revoked hold is never extended (revoke). So a resume counts only after its
+//     reconcile has shown which holds are revoked (reconciled).
+//  5. A smaller TTL counts before it is requested (lower). A larger one counts only for messages
+//     that are sent after its answer (noteTTL).
+//  6. A hold from before this agent's restart lasts until the deadline that its application was
+//     given then (resume, adopt).
 
 import (
-	"maps"
 	"math"
-	"slices"
 	"time"
 
-	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/lease"
-	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
-// checkDeadlines marks every reported hold whose deadline has passed as lost. It runs before any
-// deadline is moved, on every Tick and on every request. Code that shortens a deadline or adds a
-// hold must also lower s.soonest.
-func (s *session) checkDeadlines(now time.Duration) {
-	if now < s.soonest {
-		return
-	}
-	if now < s.deadline && len(s.revoked) == 0 {
-		s.soonest = s.deadline
-		return
-	}
-	s.soonest = math.MaxInt64
-	lost := 0
-	for _, e := range s.entries {
-		if !e.reported || e.lost {
-			continue
-		}
-		v := s.holdDeadline(e)
-		if now >= v {
-			s.loseHold(e)
-			lost++
-			continue
-		}
-		s.soonest = min(s.soonest, v)
-	}
-	if lost > 0 {
-		s.logLost(lost)
-	}
+// aheadFraction: a grant is reported only if more than TTL/aheadFraction is left before the deadline.
+const aheadFraction = 6
+
+// holderLease is a session's lease as its holder sees it. It sends nothing and reads no clock.
+// Parameters named lastBeat are the number of the latest heartbeat that this agent has sent.
+type holderLease struct {
+	listener leaseListener
+	entries  map[uint64]*entry // the session's own map
+
+	deadline time.Duration
+	// earlierDeadline is the latest deadline that the application may have been given before this
+	// agent restarted.
+	earlierDeadline time.Duration
+	// soonest is a lower bound on the deadlines of all holds. It lets most calls of expire skip the
+	// scan. Whatever shortens a deadline or adds a hold must lower it.
+	soonest time.Duration
+	// revoked has the sequence numbers of the revoked holds. Only these can expire before deadline.
+	revoked map[uint64]struct{}
+
+	// inForce is the TTL that the cluster reported last. ttl is used to compute the deadline: it is
+	// never longer than inForce, and never longer than a TTL that was requested and not answered
+	// yet. nextTTL is a longer TTL that will replace ttl when a heartbeat with a number above
+	// nextTTLAfter is answered.
+	inForce, ttl, nextTTL time.Duration
+	nextTTLAfter          uint64
+
+	// attachSeq identifies the latest open or resume, and attachFirst is when it was first sent.
+	// attachDeadline is the deadline that follows from its answer.
+	attachSeq                   uint64
+	attachFirst, attachDeadline time.Duration
+
+	// confirmed is true once the leader has associated the session with the current link.
+	// Heartbeats numbered above confirmedAfter then renew the session.
+	confirmed      bool
+	confirmedAfter uint64
 }
 
-// holdDeadline returns the holder deadline of one of the session's holds.
-func (s *session) holdDeadline(e *entry) time.Duration {
-	v := s.deadline
+// revocation is the part of an entry that holderLease.revoke sets.
+type revocation struct {
+	revoked        bool
+	frozenDeadline time.Duration
+}
+
+// leaseListener tells the application what a holderLease has decided. It is called at once, so
+// the application learns of a loss before it gets a later deadline.
+type leaseListener interface {
+	holdsLost([]*entry)
+	deadlineExtended(now time.Duration)
+	ttlChanged()
+}
+
+func newHolderLease(listener leaseListener, entries map[uint64]*entry) holderLease {
+	return holderLease{listener: listener, entries: entries, revoked: make(map[uint64]struct{})}
+}
+
+// deadlineOf returns the deadline of one hold.
+func (l *holderLease) deadlineOf(e *entry) time.Duration {
+	v := l.deadline
 	if e.revoked {
 		v = min(v, e.frozenDeadline)
 	}
-	if e.listed {
-		v = max(v, s.earlierDeadline) // the application may still rely on the deadline from before the restart
+	if e.grant == grantListed {
+		v = max(v, l.earlierDeadline)
 	}
 	return v
 }
 
-// loseHold tells the application that a hold is lost, and releases it in the cluster. Acquiring the
-// lock again creates a new hold.
-func (s *session) loseHold(e *entry) {
-	e.lost = true
-	s.meter.ended(e, measure.Lost, measure.Failed)
-	s.sendUpdate(&api.Standing{Seq: e.seq, State: api.Standing_STATE_GONE, Lock: e.lock, Token: e.token, Reason: api.Reason_REASON_LOST})
-	s.repeatUntilApplied(repeatedKey{kind: repeatRelease, seq: e.seq, token: e.token}, &command.Command{
-		Kind: &command.Command_Release{Release: &command.Release{Hold: e.seq, Token: e.token, Lost: true}},
-	})
-}
-
-// renew moves the holder deadline after an answer to a heartbeat that covered s, and reports
-// whether this renewed a hold.
-func (s *session) renew(b beat, now time.Duration) bool {
-	was := s.deadline
-	if s.nextTTL != 0 && b.number > s.nextTTLAfter {
-		s.useTTL(s.nextTTL)
-		s.nextTTL = 0
+// deadlineToReport returns the deadline that the application is told for one hold. It is 0 for a
+// revoked hold from before the restart: only the application knows that deadline, because the
+// session's may have been extended since the revocation.
+func (l *holderLease) deadlineToReport(e *entry) time.Duration {
+	switch {
+	case !e.revoked:
+		return l.deadline
+	case e.grant == grantListed:
+		return 0
 	}
-	s.extendDeadline(lease.HolderDeadline(b.sent, s.ttl), now)
-	return s.deadline > was && s.holds()
+	return min(l.deadline, e.frozenDeadline)
 }
 
-// extendDeadline is the only function that moves the holder deadline forward.
-func (s *session) extendDeadline(v, now time.Duration) {
-	s.checkDeadlines(now)
-	if v <= s.deadline {
+// latest returns an upper bound on the deadlines of all holds.
+func (l *holderLease) latest() time.Duration { return max(l.deadline, l.earlierDeadline) }
+
+// expire marks every reported hold whose deadline has passed as lost. It also runs on every Tick
+// and on every request.
+func (l *holderLease) expire(now time.Duration) {
+	if now < l.soonest {
 		return
 	}
-	s.deadline = v
-	if s.stream != nil && s.attaching == nil {
-		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Lease{Lease: &api.Lease{
-			DeadlineNanos: uint64(v), ClockNanos: uint64(now),
-		}}})
+	if now < l.deadline && len(l.revoked) == 0 {
+		l.soonest = l.deadline
+		return
 	}
-	for _, seq := range slices.Sorted(maps.Keys(s.unreported)) {
-		s.reportHold(s.unreported[seq], now)
+	l.soonest = math.MaxInt64
+	var lost []*entry
+	for _, e := range l.entries {
+		if !e.inUse() {
+			continue
+		}
+		v := l.deadlineOf(e)
+		if now >= v {
+			e.lost, lost = true, append(lost, e)
+			continue
+		}
+		l.soonest = min(l.soonest, v)
+	}
+	if len(lost) > 0 {
+		l.listener.holdsLost(lost)
 	}
 }
 
-// lowerDeadline shortens the holder deadline before a smaller TTL is requested from the cluster.
-func (s *session) lowerDeadline(ttl, now time.Duration) {
-	s.checkDeadlines(now)
-	if s.nextTTL > ttl {
-		s.nextTTL = 0 // drop the pending increase; this request's answer sets the TTL
+// extend is the only function that moves the deadline forward, once resume has set it.
+func (l *holderLease) extend(v, now time.Duration) {
+	l.expire(now)
+	if v > l.deadline {
+		l.deadline = v
+		l.listener.deadlineExtended(now)
 	}
-	if ttl >= s.ttl {
-		return
+}
+
+// open sets the TTL of a session that the cluster has not answered yet.
+func (l *holderLease) open(ttl time.Duration) { l.ttl = ttl }
+
+// resume is called before a resume is sent, with the TTL and the deadline that the application
+// knows. They count only if the session was opened before this agent restarted.
+func (l *holderLease) resume(ttl, told, now time.Duration) {
+	if l.ttl == 0 {
+		l.ttl = min(ttl, idleTTL)
+		l.earlierDeadline = min(told, now+ttlMax)
+		l.deadline = min(l.earlierDeadline, now+l.ttl)
+	}
+	// The leader may apply the resume at any time, and that replaces the confirmed attachment.
+	l.suspend()
+}
+
+// attachSent notes that an open or resume is sent. A retry does not renew the lease on the leader,
+// so only the first sending counts.
+func (l *holderLease) attachSent(seq uint64, now time.Duration) {
+	if l.attachSeq != seq {
+		l.attachSeq, l.attachFirst = seq, now
+	}
+}
+
+// attached notes the answer to an open or resume. The deadline moves only in opened or reconciled.
+func (l *holderLease) attached(ttl time.Duration, lastBeat uint64) {
+	l.noteTTL(ttl, lastBeat)
+	// A larger TTL takes effect at once, because heartbeats sent earlier can no longer extend the
+	// deadline. The answer to the application must include it: the SDK needs the largest TTL from
+	// which any of its deadlines was computed.
+	l.useNextTTL()
+	l.attachDeadline = lease.HolderDeadline(l.attachFirst, l.ttl)
+}
+
+// opened follows attached for an open. A new session has no hold that could be revoked.
+func (l *holderLease) opened(now time.Duration) { l.extend(l.attachDeadline, now) }
+
+// reconciled is called once a reconcile has shown every revocation.
+func (l *holderLease) reconciled(now time.Duration) {
+	l.extend(l.attachDeadline, now)
+	l.attachDeadline = 0 // use it only once: the TTL from which it was computed may change
+}
+
+// confirm lets later heartbeats renew the session.
+func (l *holderLease) confirm(lastBeat uint64) { l.confirmed, l.confirmedAfter = true, lastBeat }
+
+// suspend keeps heartbeats from renewing the session until the next confirm.
+func (l *holderLease) suspend() { l.confirmed = false }
+
+// renew handles the answer to a heartbeat that did not except the session, and reports whether the
+// deadline moved.
+func (l *holderLease) renew(number uint64, sent, now time.Duration) bool {
+	if !l.confirmed || number <= l.confirmedAfter {
+		return false
+	}
+	if number > l.nextTTLAfter {
+		l.useNextTTL()
+	}
+	was := l.deadline
+	l.extend(lease.HolderDeadline(sent, l.ttl), now)
+	return l.deadline > was
+}
+
+// hasTimeForGrant reports whether enough time is left before the deadline to report a grant.
+func (l *holderLease) hasTimeForGrant(now time.Duration) bool {
+	return l.deadline-now > l.ttl/aheadFraction
+}
+
+// report notes that the application is told of a grant.
+func (l *holderLease) report(e *entry) {
+	e.grant = grantReported
+	l.soonest = min(l.soonest, l.deadline)
+}
+
+// adopt notes that the application has listed e as a hold.
+func (l *holderLease) adopt(e *entry) {
+	if !e.reported() {
+		e.grant = grantListed
+	}
+	l.soonest = 0 // the hold may have expired already
+}
+
+// revoke freezes the deadline of a hold, and reports whether the revocation is new. From now on,
+// heartbeats renew the session but not this hold.
+func (l *holderLease) revoke(e *entry, now time.Duration) bool {
+	if e.revoked {
+		return false
+	}
+	l.expire(now)
+	e.revoked, e.frozenDeadline = true, l.deadline
+	l.revoked[e.seq] = struct{}{}
+	return true
+}
+
+// forget is called when the session drops an entry.
+func (l *holderLease) forget(e *entry) { delete(l.revoked, e.seq) }
+
+// lower is called before a TTL is requested from the cluster. If that TTL is smaller, lower
+// shortens every deadline and returns true.
+func (l *holderLease) lower(ttl, now time.Duration) bool {
+	l.expire(now)
+	if l.nextTTL > ttl {
+		l.nextTTL = 0 // drop the pending increase; this request's answer sets the TTL
+	}
+	if ttl >= l.ttl {
+		return false
 	}
 	v := lease.HolderDeadline(now, ttl)
-	s.deadline, s.attachDeadline = min(s.deadline, v), min(s.attachDeadline, v)
-	s.soonest = min(s.soonest, v)
-	s.useTTL(ttl)
-	for _, e := range s.entries {
+	l.deadline, l.attachDeadline = min(l.deadline, v), min(l.attachDeadline, v)
+	l.soonest = min(l.soonest, v)
+	for _, e := range l.entries {
 		e.frozenDeadline = min(e.frozenDeadline, v) // a new leader computes the end of a revoked hold from the new TTL
 	}
-	s.host.cfg.Wake() // heartbeats are due sooner
+	l.useTTL(ttl)
+	return true
 }
 
-// revoke freezes the holder deadline of a hold. From now on, heartbeats renew the session but not
-// this hold.
-func (s *session) revoke(e *entry, now time.Duration) {
-	if e.revoked {
-		return
-	}
-	s.checkDeadlines(now)
-	e.revoked, e.frozenDeadline = true, s.deadline
-	s.revoked[e.seq] = struct{}{}
-	s.logRevoked(e)
-	if e.reported && !e.lost {
-		s.sendUpdate(statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token}))
-	}
-}
-
-// noteTTLInForce stores the TTL from a cluster answer. Every answer, even a replayed one, has the
-// current TTL, and answers arrive in log order, so the latest answer is right.
-func (s *session) noteTTLInForce(ttl time.Duration) {
+// noteTTL stores the TTL from a cluster answer. Every answer, even a replayed one, has the current
+// TTL, and answers arrive in log order, so the latest answer is right.
+func (l *holderLease) noteTTL(ttl time.Duration, lastBeat uint64) {
 	if ttl != 0 {
-		s.inForce = ttl
+		l.inForce = ttl
 	}
 	switch {
-	case ttl == 0 || s.ttlChanging():
-	case ttl <= s.ttl || s.ttl == 0:
-		s.nextTTL = 0
-		s.useTTL(ttl)
+	case ttl == 0 || l.ttlChanging():
+	case ttl <= l.ttl || l.ttl == 0:
+		l.nextTTL = 0
+		l.useTTL(ttl)
 	default:
-		s.nextTTL, s.nextTTLAfter = ttl, s.host.beatNo
+		l.nextTTL, l.nextTTLAfter = ttl, lastBeat
 	}
 }
 
-// useTTL sets the TTL from which the holder deadline is computed. It notifies the session's other
-// processes, because their heartbeat interval depends on the TTL.
-func (s *session) useTTL(ttl time.Duration) {
-	if s.ttl == ttl {
-		return
-	}
-	s.ttl = ttl
-	for _, p := range s.processes() {
-		if p.answered {
-			p.answered = false
-			s.tellJoined(p)
-		}
-	}
-}
+// ttlRefused goes back to the cluster's TTL after a TTL change was refused.
+func (l *holderLease) ttlRefused(lastBeat uint64) { l.noteTTL(l.inForce, lastBeat) }
 
-// restoreTTL goes back to the cluster's TTL after a TTL change was refused.
-func (s *session) restoreTTL(e *entry) {
-	if e.cmd.GetSetTtl() != nil {
-		s.noteTTLInForce(s.inForce)
-	}
-}
+// ttlUnknown is called if a TTL change may or may not have been applied. The smaller TTL counts
+// until a later answer settles it.
+func (l *holderLease) ttlUnknown() { l.inForce = min(l.inForce, l.ttl) }
+
+// largestTTL includes an increase that does not count for the deadline yet.
+func (l *holderLease) largestTTL() time.Duration { return max(l.ttl, l.nextTTL) }
 
 // ttlChanging reports whether a change of TTL is not answered yet.
-func (s *session) ttlChanging() bool {
-	for _, e := range s.entries {
+func (l *holderLease) ttlChanging() bool {
+	for _, e := range l.entries {
 		if e.cmd.GetSetTtl() != nil {
 			return true
 		}
 	}
 	return false
+}
+
+func (l *holderLease) useNextTTL() {
+	if l.nextTTL != 0 {
+		l.useTTL(l.nextTTL)
+		l.nextTTL = 0
+	}
+}
+
+func (l *holderLease) useTTL(ttl time.Duration) {
+	if l.ttl != ttl {
+		l.ttl = ttl
+		l.listener.ttlChanged()
+	}
 }

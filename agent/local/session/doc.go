@@ -22,7 +22,7 @@
 //   - serve.go reads a stream. attach.go opens and resumes sessions, and join.go adds processes.
 //   - acquire.go follows an acquire from request to grant, and release.go a release. requests.go
 //     sends requests to the leader.
-//   - deadline.go moves the holder deadline and finds lost holds. heartbeats.go renews leases.
+//   - deadline.go decides the holder deadline and finds lost holds. heartbeats.go renews leases.
 //   - exit.go handles the death of a process.
 //   - host.go has the session table, link events and the tick. reconcile.go runs after a reconnect.
 //

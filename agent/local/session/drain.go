@@ -111,7 +111,7 @@ func (h *Host) Holds() []Hold {
 	var out []Hold
 	for _, s := range h.sessions {
 		for _, e := range s.entries {
-			if waits := e.answered && !e.held; e.acquire && !waits && !e.lost {
+			if waits := e.answered && !e.held(); e.acquire && !waits && !e.lost {
 				hold := Hold{
 					Lock: e.lock, Token: e.token, Revoked: e.revoked,
 					Identity: s.opener.peer.Identity(), PID: s.opener.peer.Process().GetPid(),

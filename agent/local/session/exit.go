@@ -130,9 +130,9 @@ func (s *session) endIfUnbound(now time.Duration) {
 	if !s.unbound {
 		return
 	}
-	s.checkDeadlines(now)
+	s.lease.expire(now)
 	for _, e := range s.entries {
-		if e.reported && !e.lost {
+		if e.inUse() {
 			return
 		}
 	}

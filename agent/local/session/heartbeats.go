@@ -19,7 +19,7 @@ type beat struct {
 func (h *Host) shortestTTL() time.Duration {
 	shortest := idleTTL
 	for _, s := range h.sessions {
-		shortest = min(shortest, max(s.ttl, ttlMin))
+		shortest = min(shortest, max(s.lease.ttl, ttlMin))
 	}
 	return shortest
 }
@@ -83,10 +83,7 @@ func (h *Host) beatAnswered(number uint64, now time.Duration) {
 	h.cfg.Metrics.BeatAnswered(now - b.sent)
 	renewed := 0
 	for id, s := range h.sessions {
-		if _, excepted := b.except[id]; excepted || !s.confirmed || number <= s.confirmedAfter {
-			continue
-		}
-		if s.renew(b, now) {
+		if _, excepted := b.except[id]; !excepted && s.lease.renew(number, b.sent, now) && s.holds() {
 			renewed++
 		}
 	}
@@ -99,7 +96,7 @@ func (h *Host) beatAnswered(number uint64, now time.Duration) {
 func (s *session) vouched(now time.Duration) bool {
 	// Use the larger TTL: after an increase, the application slows its heartbeats at once, even
 	// while the holder deadline still uses the old TTL.
-	ttl := max(s.ttl, s.nextTTL)
+	ttl := s.lease.largestTTL()
 	young := func(p *process) bool { return now-p.lastBeat < ttl/vouchFraction }
 	if !s.opener.exited {
 		return !s.unbound && young(s.opener)

@@ -22,16 +22,13 @@ type ID = [16]byte
 
 // Divisors that turn a TTL into an interval. beatFraction (heartbeat interval) and silenceFraction
 // (leader timeout) apply to the shortest TTL of all sessions, capped at idleTTL: a TTL of 9 s gives
-// a heartbeat every second. vouchFraction (process timeout) and aheadFraction apply to the
-// session's own TTL.
+// a heartbeat every second. vouchFraction (process timeout) applies to the session's own TTL.
 const (
 	beatFraction    = 9
 	silenceFraction = 3
 	vouchFraction   = 3
 	idleTTL         = 10 * time.Second
-	// A grant is reported only if more than TTL/aheadFraction is left before the holder deadline.
-	aheadFraction = 6
-	beatsKept     = 64
+	beatsKept       = 64
 
 	// The range of valid TTLs.
 	ttlMin = time.Duration(command.TTLNanosMin)
@@ -196,7 +193,7 @@ func (h *Host) LinkUp(l *uplink.Link) {
 	h.beats, h.heard = nil, 0
 	h.beatSoon = true
 	for _, s := range h.sessions {
-		s.confirmed = false
+		s.lease.suspend()
 		s.sync()
 	}
 	h.cfg.Wake()
@@ -209,7 +206,7 @@ func (h *Host) LinkDown() {
 	h.up = nil
 	h.beats = nil
 	for _, s := range h.sessions {
-		s.confirmed = false
+		s.lease.suspend()
 	}
 }
 
@@ -250,8 +247,8 @@ func (h *Host) Tick() time.Duration {
 	shortest := h.shortestTTL()
 	next := shortest / beatFraction
 	for _, s := range h.sessions {
-		s.checkDeadlines(now)
-		next = min(next, max(s.soonest-now, time.Millisecond))
+		s.lease.expire(now)
+		next = min(next, max(s.lease.soonest-now, time.Millisecond))
 		s.endIfUnbound(now)
 		if s.retry && h.up != nil {
 			s.sync()

@@ -72,7 +72,7 @@ func (s *session) tellJoined(p *process) {
 	}
 	p.answered = true
 	p.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: &api.Attached{
-		Reason: api.Reason_REASON_OK, DeadlineNanos: uint64(s.deadline), TtlNanos: uint64(s.ttl), ClockNanos: uint64(s.host.cfg.Clock()),
+		Reason: api.Reason_REASON_OK, DeadlineNanos: uint64(s.lease.deadline), TtlNanos: uint64(s.lease.ttl), ClockNanos: uint64(s.host.cfg.Clock()),
 	}}})
 }
 

@@ -57,9 +57,9 @@ func TestLongList(t *testing.T) {
 		if next != n+2 || named != n {
 			t.Fatalf("the pages name %d sequences below %d", named, next)
 		}
-		was := s.h.sessions[a.id].deadline
+		was := s.h.sessions[a.id].lease.deadline
 		for i, p := range pages {
-			if x := s.h.sessions[a.id]; x.confirmed || x.deadline != was {
+			if x := s.h.sessions[a.id]; x.lease.confirmed || x.lease.deadline != was {
 				t.Fatalf("confirmed after %d pages", i)
 			}
 			for _, r := range a.heard() {
@@ -69,7 +69,7 @@ func TestLongList(t *testing.T) {
 			}
 			s.answerPage(p, 2)
 		}
-		if !s.h.sessions[a.id].confirmed {
+		if !s.h.sessions[a.id].lease.confirmed {
 			t.Fatal("not confirmed")
 		}
 		told := map[uint64]*api.Standing{}

@@ -79,7 +79,7 @@ func (t meter) ended(e *entry, how, outcome string) {
 	if e == nil || !e.acquire {
 		return
 	}
-	if !e.reported {
+	if !e.reported() {
 		if why, ok := unansweredAs[outcome]; ok {
 			t.answered(e, why)
 		}
@@ -116,7 +116,7 @@ var unansweredAs = map[string]api.Reason{
 // reportedEnd is like ended, for an end that the cluster reported.
 func (t meter) reportedEnd(e *entry, why api.Reason) {
 	t.answered(e, why)
-	if e.acquire && !e.reported && !e.measured.out {
+	if e.acquire && !e.reported() && !e.measured.out {
 		t.s.host.recordRefusal(e.spans.Context(), t.s.opener.peer, e.lock, why, "")
 	}
 	how := measure.Released
@@ -146,7 +146,7 @@ func (s *session) measureDropped(why api.Reason) {
 // their deadline is frozen.
 func (s *session) holds() bool {
 	for _, e := range s.entries {
-		if e.reported && !e.lost && !e.revoked {
+		if e.inUse() && !e.revoked {
 			return true
 		}
 	}
@@ -172,9 +172,9 @@ func (h *Host) Census() Census {
 		}
 		for _, e := range s.entries {
 			switch {
-			case e.reported && !e.lost && now < s.holdDeadline(e):
+			case e.inUse() && now < s.lease.deadlineOf(e):
 				c.Holds++
-			case e.acquire && !e.held && e.position > 0:
+			case e.acquire && !e.held() && e.position > 0:
 				c.Waits++
 			}
 		}

@@ -111,7 +111,7 @@ func (s *session) endDeniedWaits() {
 	}
 	for _, seq := range s.sequences() {
 		e := s.entries[seq]
-		if !e.acquire || e.reported || e.lost || len(s.repeated) >= s.entriesMax() {
+		if !e.acquire || e.reported() || e.lost || len(s.repeated) >= s.entriesMax() {
 			continue
 		}
 		if why := s.host.cfg.Policy.MayNotTake(peer, e.lock); why != "" {

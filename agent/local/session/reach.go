@@ -15,7 +15,7 @@ func (h *Host) Count() (sessions, holds, waits int) {
 		for _, e := range s.entries {
 			switch {
 			case e.lost:
-			case e.held:
+			case e.held():
 				holds++
 			case e.acquire && e.answered:
 				waits++
@@ -31,7 +31,7 @@ func (h *Host) LeaseLeft() (longest time.Duration) {
 	defer h.mu.Unlock()
 	now := h.cfg.Clock()
 	for _, s := range h.sessions {
-		longest = max(longest, max(s.deadline, s.earlierDeadline)-now)
+		longest = max(longest, s.lease.latest()-now)
 	}
 	return longest
 }

@@ -23,7 +23,7 @@ func (s *session) sync() {
 	}
 	s.retry = false
 	if a := s.attaching; a != nil {
-		s.noteFirstSending(a.Seq, s.host.cfg.Clock())
+		s.lease.attachSent(a.Seq, s.host.cfg.Clock())
 		s.propose(a, pending{what: proposeAttach, seq: a.Seq})
 		return
 	}
@@ -156,8 +156,7 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 	} else {
 		s.retry = true
 	}
-	s.extendDeadline(s.attachDeadline, now) // every revocation is known by now
-	s.attachDeadline = 0                    // use it only once: the TTL from which it was computed may change
+	s.lease.reconciled(now)
 	if x.list != s.lists || s.reconcile == nil {
 		return // this reconcile did not include the application's latest list
 	}
@@ -249,10 +248,9 @@ func (s *session) takeList(q *api.Reconcile) bool {
 			}
 		}
 		if b.Token != 0 {
-			e.listed = e.listed || !e.reported
-			e.held, e.reported, e.answered, e.token = true, true, true, b.Token
+			s.lease.adopt(e)
+			e.answered, e.token = true, b.Token
 			delete(s.unreported, b.Seq)
-			s.soonest = 0 // force a check: the hold may have expired already
 			e.claim.Held()
 			e.spans.End(tracing.OutcomeHeld, "", b.Token)
 		}

@@ -20,7 +20,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 	if old == nil {
 		e.spans = s.startSpans(e, t)
 		s.meter.asked(e)
-	} else if old.spans == nil && !old.reported {
+	} else if old.spans == nil && !old.reported() {
 		old.spans = s.startSpans(e, t) // the request predates this agent's restart
 	}
 	if old != nil {
@@ -30,8 +30,8 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 			old.claim.End()
 			old.cmd, old.claim = e.cmd, e.claim
 		}
-		old.answered = old.reported
-		if old.reported {
+		old.answered = old.reported()
+		if old.reported() {
 			st := statusOf(s, old, &command.Standing{State: command.Standing_STATE_HELD, Token: old.token})
 			s.sendAnswer(&api.Answer{Seq: old.seq, Reason: api.Reason_REASON_OK, Standing: st})
 			return
@@ -92,8 +92,17 @@ func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 		s.sendAnswer(&api.Answer{Seq: c.Seq, Reason: api.Reason_REASON_INVALID, Detail: complaint})
 		return
 	}
-	s.lowerDeadline(bounded(q.TtlNanos), now)
+	if s.lease.lower(bounded(q.TtlNanos), now) {
+		s.host.cfg.Wake() // heartbeats are due sooner
+	}
 	s.addRequest(&entry{seq: q.Seq, cmd: c}, t)
+}
+
+// restoreTTL undoes the effect of setTTL if the refused request e is a TTL change.
+func (s *session) restoreTTL(e *entry) {
+	if e.cmd.GetSetTtl() != nil {
+		s.lease.ttlRefused(s.host.beatNo)
+	}
 }
 
 // forgetRequest drops a request that the application has abandoned. A TTL change is kept until it
@@ -131,16 +140,14 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 	switch {
 	case e.cmd.GetSetTtl() == nil:
 	case r.Code == command.Code_CODE_OK:
-		s.noteTTLInForce(time.Duration(r.TtlNanos))
+		s.lease.noteTTL(time.Duration(r.TtlNanos), s.host.beatNo)
 		if s.holds() {
 			s.host.cfg.Metrics.Renewed(1)
 		}
 	case r.Code == command.Code_CODE_INVALID, r.Code == command.Code_CODE_LIMIT:
 		s.restoreTTL(e)
 	default:
-		// The TTL change may or may not have been applied. Use the smaller TTL until a later answer
-		// settles it.
-		s.inForce = min(s.inForce, s.ttl)
+		s.lease.ttlUnknown()
 		out.Unknown = true // the application must keep the smaller TTL's heartbeat rate
 	}
 	s.sendAnswer(out)

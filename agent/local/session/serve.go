@@ -129,7 +129,7 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 		return false // the stream was replaced or the session ended: ignore the request
 	}
 	now := s.host.readClock()
-	s.checkDeadlines(now)
+	s.lease.expire(now)
 	s.acknowledged(r)
 	switch q := r.Request.(type) {
 	case *api.SessionRequest_Beat:

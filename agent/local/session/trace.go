@@ -55,7 +55,7 @@ func (e *entry) ends(why api.Reason) {
 		e.spans.End(tracing.OutcomeCancelled, "", 0)
 	default:
 		outcome := tracing.OutcomeRefused
-		if e.acquire && (e.answered || e.held) {
+		if e.acquire && (e.answered || e.held()) {
 			outcome = tracing.OutcomeGone
 		}
 		e.spans.End(outcome, reasons.Name(why), e.token)

@@ -69,7 +69,7 @@ func TestLargerTTLAllowsFewerHeartbeats(t *testing.T) {
 		s.relink()
 		s.applied(s.proposal(), held(2, "x", 5))
 		s.confirmed(s.beat())
-		if v := s.h.sessions[a.id].deadline; v < s.now()+9*time.Minute {
+		if v := s.h.sessions[a.id].lease.deadline; v < s.now()+9*time.Minute {
 			t.Fatalf("deadline %v from now under a TTL of 10 m", v-s.now())
 		}
 	})
@@ -98,7 +98,7 @@ func TestRefusedTTLIsOff(t *testing.T) {
 				if at, _ := gone(a.heard(), 2); at >= 0 {
 					t.Fatal("the hold was lost by a TTL that was refused")
 				}
-				if left := s.h.sessions[a.id].deadline - s.now(); left < 29*time.Second {
+				if left := s.h.sessions[a.id].lease.deadline - s.now(); left < 29*time.Second {
 					t.Fatalf("deadline only %v ahead under a TTL of 30 s", left)
 				}
 			})
@@ -166,7 +166,7 @@ func TestWithdrawnEndIsReconciled(t *testing.T) {
 				s.applied(p, &command.Result{})
 			}
 		}
-		if !s.h.sessions[a.id].confirmed {
+		if !s.h.sessions[a.id].lease.confirmed {
 			t.Fatal("never confirmed again")
 		}
 	})
@@ -220,7 +220,7 @@ func TestForgottenTTLStillCounts(t *testing.T) {
 				}
 				a.beat()
 				s.confirmed(s.beat())
-				if v := s.h.sessions[a.id].deadline; v > s.now()+2*time.Second {
+				if v := s.h.sessions[a.id].lease.deadline; v > s.now()+2*time.Second {
 					t.Fatalf("deadline %v from now while a TTL of 2 s may be in force", v-s.now())
 				}
 			})
@@ -241,7 +241,7 @@ func TestStaleTTLStaysSmall(t *testing.T) {
 		}
 		a.beat()
 		s.confirmed(s.beat())
-		if v := s.h.sessions[a.id].deadline; v > s.now()+2*time.Second {
+		if v := s.h.sessions[a.id].lease.deadline; v > s.now()+2*time.Second {
 			t.Fatalf("deadline %v from now while a TTL of 2 s may be in force", v-s.now())
 		}
 	})
