@@ -106,7 +106,8 @@ func New(cfg Config) (*Agent, error) {
 		Name: cfg.Name, Clock: cfg.Clock, Tracer: tracer, Network: cfg.Network, Gossip: cfg.Gossip, Link: a.sessions,
 		Places: func() []string { return a.router.Voters() },
 		NameOf: a.nameOf, Alone: a.names.Alone, ReplaceAfter: cfg.ReplaceAfter, FirstVoters: a.bootstrap.FirstVoters, Joins: cfg.Joins,
-		ReplaceSooner: cfg.ReplaceSooner, Open: cfg.Open, Space: a.vitals.MeasureSpace, Transport: cfg.Transport, Consensus: a.consensus(),
+		ReplaceSooner: cfg.ReplaceSooner, PreferLeader: cfg.PreferLeader,
+		Open: cfg.Open, Space: a.vitals.MeasureSpace, Transport: cfg.Transport, Consensus: a.consensus(),
 	})
 	self := membership.Self{Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation}
 	a.duplicates = membership.NewDuplicates(membership.DuplicatesConfig{
@@ -139,7 +140,7 @@ func New(cfg Config) (*Agent, error) {
 // server returns what a leader has to know to make this agent a member of Raft.
 func (a *Agent) server() *linkpb.HelloServer {
 	return &linkpb.HelloServer{
-		Id: a.ServerID(), Address: a.cfg.Address, Zone: a.cfg.Zone, Forwarder: a.cfg.Bootstrap.Forwarder,
+		Id: a.ServerID(), Address: a.cfg.Address, Zone: a.cfg.Zone, Forwarder: a.cfg.Bootstrap.Forwarder, PreferLeader: a.cfg.PreferLeader,
 		Version: command.VersionNewest, VersionFirst: a.bootstrap.VersionFirst(), Software: a.cfg.Software,
 	}
 }

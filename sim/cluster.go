@@ -37,6 +37,8 @@ type ClusterConfig struct {
 	ReplaceSooner bool
 	// Zones is the number of zones over which the hosts are spread; 0: they have none.
 	Zones int
+	// PreferLeader names the hosts whose agents have --prefer-leader.
+	PreferLeader []string
 	// Old means that all agents begin with an older program. See Member.Upgrade.
 	Old bool
 	// CheckEvery is the number of log entries after which the whole state is checked. 0
@@ -178,6 +180,7 @@ func (m *Member) start() {
 		Host:      h.vitals(),
 
 		ReplaceAfter: c.cfg.ReplaceAfter, ReplaceSooner: c.cfg.ReplaceSooner,
+		PreferLeader: slices.Contains(c.cfg.PreferLeader, h.Name),
 
 		TracerProvider: c.cfg.Traces,
 	}

@@ -182,7 +182,7 @@ func (d *Daemon) openAgent() error {
 		Gone: d.kernel.gone, Log: d.log,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
-	cfg.Joins = len(d.opt.Join) > 0
+	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
 	if cfg.Zone = d.opt.Zone; d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
 	}

@@ -70,6 +70,8 @@ type Options struct {
 	// Zone says where the host is: a data center, a room or a rack. Voters are spread over
 	// the zones. Empty: unknown.
 	Zone string
+	// PreferLeader makes a leader without this setting hand over to this agent, if it votes.
+	PreferLeader bool
 	// ReplaceAfter is how long a voter must be unreachable before another agent replaces it. The
 	// leader's setting applies.
 	ReplaceAfter Delay
@@ -295,6 +297,7 @@ func (o Options) validateFounding(bad complain) {
 		bad(name == "" || slices.Contains(o.Initial[:i], name), "--initial has the duplicate or empty name %q: name each agent once", name)
 	}
 	bad(o.Role == RoleForwarder && slices.Contains(o.Initial, o.Name), "--initial lists this agent (%s) as a voter, but --role forwarder never votes: change one of the two flags", o.Name)
+	bad(o.Role == RoleForwarder && o.PreferLeader, "--prefer-leader is for agents that may vote, but --role forwarder never votes: remove one of the two flags")
 	bad(o.Role == RoleForwarder && len(o.Join) == 0, "--role forwarder needs --join: give the gossip address of another agent")
 }
 

@@ -52,6 +52,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"a forwarder alone", func(o *Options) { o.Role = RoleForwarder }, []string{"--join"}},
 		{"what gossip cannot carry", func(o *Options) { o.Name, o.Join = "a b", []string{"", "b:c:d"} }, []string{"--name", `""`, "b:c:d", "--join"}},
 		{"a zone", func(o *Options) { o.Zone, o.ReplaceAfter = "eu-central-1a", never }, nil},
+		{"a forwarder that prefers to lead", func(o *Options) { o.Role, o.Join, o.PreferLeader = RoleForwarder, []string{"127.0.0.2"}, true }, []string{"--prefer-leader", "never votes"}},
 		{"a zone in Latin-1", func(o *Options) { o.Zone = "z\xfcrich" }, []string{"--zone", "UTF-8"}},
 		{"a zone of two words", func(o *Options) { o.Zone = "room 1" }, []string{"--zone", "one word"}},
 		{"voters that may not even restart", func(o *Options) { o.ReplaceAfter = 0 }, []string{"--replace-after 0s", "5s or more, or off"}},

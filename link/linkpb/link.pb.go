@@ -761,7 +761,9 @@ type HelloServer struct {
 	// 1.
 	VersionFirst uint32 `protobuf:"varint,6,opt,name=version_first,json=versionFirst,proto3" json:"version_first,omitempty"`
 	// The software version, for display.
-	Software      string `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`
+	Software string `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`
+	// A leader without this setting (--prefer-leader) should hand over to this agent, if it votes.
+	PreferLeader  bool `protobuf:"varint,8,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -843,6 +845,13 @@ func (x *HelloServer) GetSoftware() string {
 		return x.Software
 	}
 	return ""
+}
+
+func (x *HelloServer) GetPreferLeader() bool {
+	if x != nil {
+		return x.PreferLeader
+	}
+	return false
 }
 
 type Welcome struct {
@@ -4299,8 +4308,10 @@ type RaftServer struct {
 	// The answering leader gets no heartbeats from its agent.
 	Unlinked bool `protobuf:"varint,12,opt,name=unlinked,proto3" json:"unlinked,omitempty"`
 	// What its agent has last told the answering leader, and whether that leader finds it slow.
-	Vitals        *Vitals `protobuf:"bytes,13,opt,name=vitals,proto3" json:"vitals,omitempty"`
-	Slow          bool    `protobuf:"varint,14,opt,name=slow,proto3" json:"slow,omitempty"`
+	Vitals *Vitals `protobuf:"bytes,13,opt,name=vitals,proto3" json:"vitals,omitempty"`
+	Slow   bool    `protobuf:"varint,14,opt,name=slow,proto3" json:"slow,omitempty"`
+	// Its agent has --prefer-leader.
+	PreferLeader  bool `protobuf:"varint,15,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4429,6 +4440,13 @@ func (x *RaftServer) GetVitals() *Vitals {
 func (x *RaftServer) GetSlow() bool {
 	if x != nil {
 		return x.Slow
+	}
+	return false
+}
+
+func (x *RaftServer) GetPreferLeader() bool {
+	if x != nil {
+		return x.PreferLeader
 	}
 	return false
 }
@@ -5352,7 +5370,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05agent\x18\x04 \x01(\tR\x05agent\x12 \n" +
 	"\vincarnation\x18\x05 \x01(\x04R\vincarnation\x12\x12\n" +
 	"\x04link\x18\x06 \x01(\x04R\x04link\x125\n" +
-	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\"\xc4\x01\n" +
+	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\"\xe9\x01\n" +
 	"\vHelloServer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -5360,7 +5378,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\tforwarder\x18\x04 \x01(\bR\tforwarder\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\rR\aversion\x12#\n" +
 	"\rversion_first\x18\x06 \x01(\rR\fversionFirst\x12\x1a\n" +
-	"\bsoftware\x18\a \x01(\tR\bsoftware\"\x9b\x03\n" +
+	"\bsoftware\x18\a \x01(\tR\bsoftware\x12#\n" +
+	"\rprefer_leader\x18\b \x01(\bR\fpreferLeader\"\x9b\x03\n" +
 	"\aWelcome\x12;\n" +
 	"\arefusal\x18\x01 \x01(\x0e2!.raftlock.link.v1.Welcome.RefusalR\arefusal\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1b\n" +
@@ -5658,7 +5677,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vstate_bytes\x18\x0e \x01(\x04R\n" +
 	"stateBytes\x12+\n" +
 	"\x0fstate_max_bytes\x18\x0f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01B\x12\n" +
-	"\x10_state_max_bytes\"\x91\x03\n" +
+	"\x10_state_max_bytes\"\xb6\x03\n" +
 	"\n" +
 	"RaftServer\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x18\n" +
@@ -5675,7 +5694,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\astalled\x18\v \x01(\bR\astalled\x12\x1a\n" +
 	"\bunlinked\x18\f \x01(\bR\bunlinked\x120\n" +
 	"\x06vitals\x18\r \x01(\v2\x18.raftlock.link.v1.VitalsR\x06vitals\x12\x12\n" +
-	"\x04slow\x18\x0e \x01(\bR\x04slow\"\xe3\x03\n" +
+	"\x04slow\x18\x0e \x01(\bR\x04slow\x12#\n" +
+	"\rprefer_leader\x18\x0f \x01(\bR\fpreferLeader\"\xe3\x03\n" +
 	"\x06Answer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +

@@ -354,6 +354,8 @@ type Node struct {
 	Slow bool `json:"slow,omitempty"`
 	// LowOnSpace: its disk has little room for more locks.
 	LowOnSpace bool `json:"low_on_space,omitempty"`
+	// PreferLeader: the agent has --prefer-leader.
+	PreferLeader bool `json:"prefer_leader,omitempty"`
 }
 
 type readConfig struct {
@@ -560,7 +562,8 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 	for _, n := range r.GetNodes() {
 		s.Nodes = append(s.Nodes, Node{Name: n.GetName(), ServerID: n.GetServerId(), Address: n.GetAddress(),
 			Role: cmp.Or(strings.ToLower(enumName(n.GetRole(), "ROLE_")), "unknown"), Leader: n.GetLeader(), Alive: n.GetAlive(),
-			Zone: n.GetZone(), Version: n.GetVersion(), Slow: n.GetSlow(), LowOnSpace: health.IsLow(r.GetStateBytes(), n.StateMaxBytes)})
+			Zone: n.GetZone(), Version: n.GetVersion(), PreferLeader: n.GetPreferLeader(),
+			Slow: n.GetSlow(), LowOnSpace: health.IsLow(r.GetStateBytes(), n.StateMaxBytes)})
 	}
 	return s
 }

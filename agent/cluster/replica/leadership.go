@@ -41,6 +41,7 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 	s.deposed.Go(func() { work.manager.Run(ctx) })
 	s.deposed.Go(func() { s.leaveIfUnusable(ctx, work) })
 	s.deposed.Go(func() { s.watchVitals(ctx, work) })
+	s.deposed.Go(func() { s.yieldToPreferred(ctx, work) })
 	log.Info("serving as leader", "term", l.Term())
 	return work
 }

@@ -44,6 +44,8 @@ type Config struct {
 	ReplaceAfter time.Duration
 	// ReplaceSooner is true if the operator has not set ReplaceAfter. See roles.Situation.
 	ReplaceSooner bool
+	// PreferLeader is true if this agent has --prefer-leader. It then yields to no other such agent.
+	PreferLeader bool
 	// FirstVoters returns the cluster's initial number of voters, or 0 if unknown.
 	FirstVoters func() int
 	// Joins is true if the agent has join targets, so that gossip finds other agents soon after the start.

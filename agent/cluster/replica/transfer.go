@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -14,10 +15,11 @@ import (
 var errLagsSinceTransfer = errors.New("it has not caught up since the last attempt to hand over to it")
 
 // transfers carries out the hand-overs of one leadership, whatever their reason: a stop, a drain, an
-// administrator's command, and a leader that is unreachable, slow or out of space.
+// administrator's command, a preferred voter, and a leader that is unreachable, slow or out of space.
 type transfers struct {
 	leadership *consensus.Leadership
 	log        *slog.Logger
+	failedOnce atomic.Bool // some transfer has failed
 
 	turn chan struct{} // capacity 1; held during a transfer, and guards failed
 	// failed has the log's last index at each voter's last failed transfer. Until the voter has that
@@ -45,6 +47,7 @@ func (t *transfers) to(ctx context.Context, voter consensus.Server, why string) 
 	err := t.leadership.Transfer(ctx, voter)
 	if err != nil {
 		t.failed[voter.ID] = t.leadership.Node().LastIndex()
+		t.failedOnce.Store(true)
 	}
 	return err
 }

@@ -126,14 +126,7 @@ func (s *Server) betterLeader(ctx context.Context, l *consensus.Leadership, othe
 	if blocked <= len(others)/2 {
 		return nil
 	}
-	peers := make(map[consensus.ServerID]int) // per voter: how many voters it connects with in both directions, itself included
-	for a := range answers {
-		for b := range answers {
-			if !fails(a, b) && !fails(b, a) {
-				peers[a]++
-			}
-		}
-	}
+	peers := countPeers(answers)
 	lacks := func(m consensus.Server) uint64 { return behind(l.Node().LastIndex(), l.Contact(m.ID).Has) }
 	others = slices.Clone(others)
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
@@ -144,6 +137,20 @@ func (s *Server) betterLeader(ctx context.Context, l *consensus.Leadership, othe
 		return nil
 	}
 	return &best
+}
+
+// countPeers returns, for each voter in a result of askToConnect, how many voters it connects with in
+// both directions, itself included.
+func countPeers(unreachable map[consensus.ServerID][]string) map[consensus.ServerID]int {
+	peers := make(map[consensus.ServerID]int)
+	for a := range unreachable {
+		for b := range unreachable {
+			if !slices.Contains(unreachable[a], string(b)) && !slices.Contains(unreachable[b], string(a)) {
+				peers[a]++
+			}
+		}
+	}
+	return peers
 }
 
 // askToConnect maps each answering voter to the ids of the voters that it cannot connect to.

@@ -41,5 +41,6 @@ func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
 // describe copies what an agent reported about itself into m.
 func describe(m *linkpb.RaftServer, a leader.Agent) {
 	m.Name, m.Zone, m.Software = a.Name, a.Server.GetZone(), a.Server.GetSoftware()
+	m.PreferLeader = a.Server.GetPreferLeader()
 	m.Leaving, m.LeavingSinceNanos = a.Leaving, int64(a.LeavingSince)
 }

@@ -156,7 +156,7 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		n := &api.Node{
 			Name: a.Name, ServerId: a.ServerID, Address: a.Address, Alive: a.Alive,
 			Role: api.Node_ROLE_FORWARDER, Leader: leader != "" && a.ServerID == leader,
-			Zone: told.GetZone(), Version: told.GetSoftware(),
+			Zone: told.GetZone(), Version: told.GetSoftware(), PreferLeader: told.GetPreferLeader(),
 		}
 		if n.Version == "" && old[a.Name] {
 			n.Version = versionOlder
@@ -183,7 +183,7 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 	for _, m := range raft {
 		n := &api.Node{
 			Name: cmp.Or(m.Name, m.ServerId), ServerId: m.ServerId, Address: m.Address, Role: api.Node_ROLE_STANDBY,
-			Zone: m.Zone, Version: m.Software,
+			Zone: m.Zone, Version: m.Software, PreferLeader: m.PreferLeader,
 		}
 		if m.Voter {
 			n.Role = api.Node_ROLE_VOTER

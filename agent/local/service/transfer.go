@@ -45,6 +45,10 @@ func (d *Admin) TransferLeader(ctx context.Context, q *api.TransferLeaderRequest
 	if to != "" && now != to {
 		return nil, notNow(fmt.Sprintf("%s has won the election instead of %s; try again", out.To, q.Name))
 	}
+	preferred := slices.IndexFunc(members.Servers, func(m *linkpb.RaftServer) bool { return m.Voter && m.PreferLeader && !m.Leaving })
+	if preferred >= 0 && !servers[now].GetPreferLeader() {
+		out.Preferred = members.Servers[preferred].Name
+	}
 	return out, nil
 }
 

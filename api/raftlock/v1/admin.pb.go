@@ -1143,7 +1143,10 @@ type TransferLeaderResponse struct {
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To   string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// The new leader's disk or CPU is slow, so it may hand over again.
-	Slow          bool `protobuf:"varint,3,opt,name=slow,proto3" json:"slow,omitempty"`
+	Slow bool `protobuf:"varint,3,opt,name=slow,proto3" json:"slow,omitempty"`
+	// A voter that will take the leadership back, because it has --prefer-leader and the new leader
+	// has not. Empty: there is none.
+	Preferred     string `protobuf:"bytes,4,opt,name=preferred,proto3" json:"preferred,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1197,6 +1200,13 @@ func (x *TransferLeaderResponse) GetSlow() bool {
 		return x.Slow
 	}
 	return false
+}
+
+func (x *TransferLeaderResponse) GetPreferred() string {
+	if x != nil {
+		return x.Preferred
+	}
+	return ""
 }
 
 type FinishUpgradeRequest struct {
@@ -2254,11 +2264,12 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x03pid\x18\x04 \x01(\x05R\x03pid\x12\x18\n" +
 	"\arevoked\x18\x05 \x01(\bR\arevoked\"+\n" +
 	"\x15TransferLeaderRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"P\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"n\n" +
 	"\x16TransferLeaderResponse\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
-	"\x04slow\x18\x03 \x01(\bR\x04slow\"\x16\n" +
+	"\x04slow\x18\x03 \x01(\bR\x04slow\x12\x1c\n" +
+	"\tpreferred\x18\x04 \x01(\tR\tpreferred\"\x16\n" +
 	"\x14FinishUpgradeRequest\"v\n" +
 	"\x15FinishUpgradeResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12)\n" +

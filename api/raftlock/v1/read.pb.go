@@ -1564,6 +1564,8 @@ type Node struct {
 	Slow bool `protobuf:"varint,11,opt,name=slow,proto3" json:"slow,omitempty"`
 	// For a voter or standby: the size of the largest state for which its disk has room. Unset: unknown.
 	StateMaxBytes *uint64 `protobuf:"varint,12,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
+	// The agent has --prefer-leader, as far as the leader knows.
+	PreferLeader  bool `protobuf:"varint,13,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1680,6 +1682,13 @@ func (x *Node) GetStateMaxBytes() uint64 {
 		return *x.StateMaxBytes
 	}
 	return 0
+}
+
+func (x *Node) GetPreferLeader() bool {
+	if x != nil {
+		return x.PreferLeader
+	}
+	return false
 }
 
 // CheckTokenRequest asks whether a token is still valid. A resource that cannot remember the
@@ -2181,7 +2190,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04kept\x18\x04 \x01(\x04R\x04kept\"/\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\tR\amissing\"\xe4\x03\n" +
+	"\amissing\x18\x02 \x03(\tR\amissing\"\x89\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tserver_id\x18\x02 \x01(\tR\bserverId\x12\x18\n" +
@@ -2195,7 +2204,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x0fcpu_delay_nanos\x18\n" +
 	" \x01(\x04R\rcpuDelayNanos\x12\x12\n" +
 	"\x04slow\x18\v \x01(\bR\x04slow\x12+\n" +
-	"\x0fstate_max_bytes\x18\f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\"b\n" +
+	"\x0fstate_max_bytes\x18\f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\x12#\n" +
+	"\rprefer_leader\x18\r \x01(\bR\fpreferLeader\"b\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

@@ -329,8 +329,8 @@ type column struct {
 	of    func(raftlock.Node) string
 }
 
-// columns returns the optional columns: ZONE if any agent has a zone, and VERSION if live agents
-// differ in version.
+// columns returns the optional columns: ZONE if any agent has a zone, VERSION if live agents
+// differ in version, and PREFER-LEADER if any agent has that setting.
 func columns(nodes []raftlock.Node) []column {
 	var out []column
 	zoned, versions := false, map[string]bool{}
@@ -345,6 +345,14 @@ func columns(nodes []raftlock.Node) []column {
 	}
 	if len(versions) > 1 {
 		out = append(out, column{"VERSION", func(n raftlock.Node) string { return n.Version }})
+	}
+	if slices.ContainsFunc(nodes, func(n raftlock.Node) bool { return n.PreferLeader }) {
+		out = append(out, column{"PREFER-LEADER", func(n raftlock.Node) string {
+			if n.PreferLeader {
+				return "yes"
+			}
+			return ""
+		}})
 	}
 	return out
 }

@@ -17,6 +17,7 @@ func newTransferLeader(a *admin) *cobra.Command {
 		Short: "Make another voter the leader",
 		Long: `NAME is a voter's name or ID. Without it, the leader chooses a voter that is up to date.
 Requests wait for a moment, and no lock is refused or lost.
+A voter with --prefer-leader takes the leadership back after a minute.
 
 Exit status 75: the leadership did not move as asked; the output says why.`,
 		Example:           "  raftlock admin transfer-leader\n  raftlock admin transfer-leader n3",
@@ -43,6 +44,9 @@ Exit status 75: the leadership did not move as asked; the output says why.`,
 			}
 			if resp.GetSlow() {
 				outlook = append(outlook, "its disk or CPU is slow, so it may hand over again")
+			}
+			if name := resp.GetPreferred(); name != "" {
+				outlook = append(outlook, name+" has --prefer-leader, so it takes the leadership back after a minute; to prevent that, drain it or remove the flag")
 			}
 			return a.report(cmd, true, text, outlook, map[string]any{"from": resp.GetFrom(), "to": resp.GetTo()})
 		},

@@ -165,6 +165,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.Var(&words{to: &o.Initial}, "initial", "names of the initial voters; the same on every agent (default: any)")
 	s.StringVar(&o.Role, "role", o.Role, "auto (may become a voter) or forwarder (never votes)")
 	s.StringVar(&o.Zone, "zone", o.Zone, "failure domain, such as a rack; voters are spread over zones")
+	s.BoolVar(&o.PreferLeader, "prefer-leader", o.PreferLeader, "as a voter, take over from a leader without this flag, after a healthy minute")
 	s.Var(&o.ReplaceAfter, "replace-after", "downtime after which a voter is replaced; the same on every agent. If unset, 10s while a starting agent waits")
 	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "shared cluster key, reloaded on change; required unless --bind is loopback")
 	s.BoolVar(&o.InsecurePlaintext, "insecure-plaintext", o.InsecurePlaintext, "also accept agents without a key, unencrypted; anybody who reaches the ports can take any lock")

@@ -345,10 +345,12 @@ class TransferLeaderRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class TransferLeaderResponse(_message.Message):
-    __slots__ = ["slow", "to"]
+    __slots__ = ["preferred", "slow", "to"]
     FROM_FIELD_NUMBER: _ClassVar[int]
+    PREFERRED_FIELD_NUMBER: _ClassVar[int]
     SLOW_FIELD_NUMBER: _ClassVar[int]
     TO_FIELD_NUMBER: _ClassVar[int]
+    preferred: str
     slow: bool
     to: str
-    def __init__(self, to: _Optional[str] = ..., slow: bool = ..., **kwargs) -> None: ...
+    def __init__(self, to: _Optional[str] = ..., slow: bool = ..., preferred: _Optional[str] = ..., **kwargs) -> None: ...
