@@ -21,7 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -53,7 +54,7 @@ func newAdmin(g *global) *cobra.Command {
 			for _, name := range suggestions(cmd, args[0]) {
 				meant = append(meant, "admin "+name)
 			}
-			return exit(runner.ExitUsage, fmt.Errorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), didYouMean(meant)))
+			return exit(exitcode.Usage, fmt.Errorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), didYouMean(meant)))
 		},
 		SuggestFor: []string{"force-release", "forget-founder", "break", "steal", "drain", "voters", "remove", "transfer-leader", "finish-upgrade", "recover", "follow", "disown", "may"},
 		RunE:       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -106,14 +107,14 @@ repeat with --token.`,
 			}
 			req.Lock = args[0]
 			if cmd.Flags().Changed("token") && req.Token == 0 {
-				return exit(runner.ExitUsage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
+				return exit(exitcode.Usage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
 			}
 			if req.Now && !yes && !confirmed(cmd, fmt.Sprintf("Two processes may use %q at the same time. Type yes to continue: ", req.Lock)) {
-				return exit(runner.ExitUsage, errors.New("nothing was done; --now needs confirmation: pass --yes, or type yes at a terminal"))
+				return exit(exitcode.Usage, errors.New("nothing was done; --now needs confirmation: pass --yes, or type yes at a terminal"))
 			}
 			var err error
 			if req.Holder, err = hex.DecodeString(session); err != nil || len(req.Holder) != sessionBytes && session != "" {
-				return exit(runner.ExitUsage, fmt.Errorf("--session must be 32 hexadecimal digits, got %q; raftlock get shows the session ID", session))
+				return exit(exitcode.Usage, fmt.Errorf("--session must be 32 hexadecimal digits, got %q; raftlock get shows the session ID", session))
 			}
 			req.One = !yes
 			return a.forceRelease(cmd, g.socket, req)
@@ -130,7 +131,7 @@ repeat with --token.`,
 
 // confirmed prompts for "yes" on the terminal. Without a terminal it returns false.
 func confirmed(cmd *cobra.Command, question string) bool {
-	if in, ok := cmd.InOrStdin().(*os.File); ok && !runner.IsTerminal(in) {
+	if in, ok := cmd.InOrStdin().(*os.File); ok && !console.IsTerminal(in) {
 		return false
 	}
 	_, _ = fmt.Fprint(cmd.ErrOrStderr(), question)
@@ -157,7 +158,7 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 	err := by.callOn(cmd, force)
 	if n := resp.GetHolders(); err == nil && n > 1 {
 		if !confirmed(cmd, fmt.Sprintf("%d holders have %q, and all of them will lose it. Type yes to continue: ", n, req.Lock)) {
-			return exit(runner.ExitUsage, fmt.Errorf("nothing was done: %d holders have %q; select one with --session or --token, or pass --yes to take it from all", n, req.Lock))
+			return exit(exitcode.Usage, fmt.Errorf("nothing was done: %d holders have %q; select one with --session or --token, or pass --yes to take it from all", n, req.Lock))
 		}
 		req.One = false
 		err = by.callOn(cmd, force)
@@ -168,10 +169,10 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 	case a.json:
 		err = printJSON(cmd.OutOrStdout(), map[string]any{"held": resp.GetHeld(), "token": resp.GetToken()})
 		if err == nil && !resp.GetHeld() {
-			err = exit(runner.ExitLost, nil)
+			err = exit(exitcode.Lost, nil)
 		}
 	case !resp.GetHeld():
-		err = exit(runner.ExitLost, fmt.Errorf("%q is not held, or is held with another token; nothing was done; raftlock get shows the holder", req.GetLock()))
+		err = exit(exitcode.Lost, fmt.Errorf("%q is not held, or is held with another token; nothing was done; raftlock get shows the holder", req.GetLock()))
 	case resp.GetUnused():
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: free now; nobody was using it\n", plain(req.GetLock()))
 	case req.GetNow():
@@ -253,22 +254,22 @@ func (a *admin) explain(err error) error {
 	if _, done := errors.AsType[*exitError](err); err == nil || done {
 		return err
 	}
-	code, next := runner.ExitNotAcquired, "check raftlock status, then try again"
+	code, next := exitcode.NotAcquired, "check raftlock status, then try again"
 	told := raftlock.FromStatus(err)
 	switch {
 	case errors.Is(told, raftlock.ErrInvalid):
-		code, next = runner.ExitUsage, "fix the request; retrying will not help"
+		code, next = exitcode.Usage, "fix the request; retrying will not help"
 	case errors.Is(told, raftlock.ErrDenied):
-		code, next = runner.ExitDenied, "run it as root (sudo)"
+		code, next = exitcode.Denied, "run it as root (sudo)"
 	case errors.Is(told, raftlock.ErrNotFound):
-		code, next = runner.ExitUsage, "check the name with raftlock status or raftlock ls"
+		code, next = exitcode.Usage, "check the name with raftlock status or raftlock ls"
 	case errors.Is(told, raftlock.ErrUnnamed):
 		told = err
 		switch status.Code(err) {
 		case codes.FailedPrecondition:
 			return &exitError{code: code, err: err} // the agent's message already includes advice
 		case codes.Unavailable:
-			code, next = runner.ExitNoAgent, runner.NoAdminHint(a.socket)+socketHint(a.socket, err.Error())
+			code, next = exitcode.NoAgent, console.NoAdminHint(a.socket)+socketHint(a.socket, err.Error())
 		}
 	}
 	return &exitError{code: code, err: withAdvice(told, next)}

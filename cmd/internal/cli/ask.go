@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -42,10 +42,10 @@ Exit status 76: the lock is not held. 75: a holder that was asked still has it a
 				case g.json:
 					err = printJSON(cmd.OutOrStdout(), map[string]bool{"held": held})
 					if err == nil && !held {
-						err = exit(runner.ExitLost, nil)
+						err = exit(exitcode.Lost, nil)
 					}
 				case !held:
-					err = exit(runner.ExitLost, fmt.Errorf("nobody holds %q; to take the lock, use raftlock acquire or raftlock run", args[0]))
+					err = exit(exitcode.Lost, fmt.Errorf("nobody holds %q; to take the lock, use raftlock acquire or raftlock run", args[0]))
 				case unread != nil:
 					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the holder was asked\n", plain(args[0]))
 				default:
@@ -70,9 +70,9 @@ func (g *global) askWithin(ctx context.Context, cmd *cobra.Command, c *raftlock.
 		if err := printJSON(cmd.OutOrStdout(), map[string]bool{"released": released}); err != nil || released {
 			return err
 		}
-		return exit(runner.ExitNotAcquired, nil)
+		return exit(exitcode.NotAcquired, nil)
 	case !released:
-		return exit(runner.ExitNotAcquired, fmt.Errorf("%q is still held after %v; raftlock admin force-release takes it away", lock, within))
+		return exit(exitcode.NotAcquired, fmt.Errorf("%q is still held after %v; raftlock admin force-release takes it away", lock, within))
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: nobody who was asked holds it any more\n", plain(lock))
 	return err

@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlock/raftlock/cmd/internal/benchmark"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -47,7 +48,7 @@ early, prints the results and releases all locks.
 				return err
 			}
 			if err := checkBench(cfg); err != nil {
-				return exit(runner.ExitUsage, err)
+				return exit(exitcode.Usage, err)
 			}
 			return g.bench(cmd, cfg, ttl)
 		},
@@ -112,7 +113,7 @@ func (g *global) bench(cmd *cobra.Command, cfg benchmark.Config, ttl time.Durati
 // progress returns a function that shows the progress in one line. If w is not a
 // terminal, it returns nil.
 func progress(w io.Writer) func(time.Duration, uint64) {
-	if f, ok := w.(*os.File); !ok || !runner.IsTerminal(f) {
+	if f, ok := w.(*os.File); !ok || !console.IsTerminal(f) {
 		return nil
 	}
 	return func(elapsed time.Duration, pairs uint64) {

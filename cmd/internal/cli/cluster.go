@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 func newVoters(a *admin) *cobra.Command {
@@ -26,7 +26,7 @@ removes voters one at a time; the command prints its plan. Safe to repeat.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := strconv.ParseUint(args[0], 10, 32)
 			if err != nil || n%2 == 0 || n > 7 {
-				return exit(runner.ExitUsage, fmt.Errorf("the number of voters must be 1, 3, 5 or 7, got %q", args[0]))
+				return exit(exitcode.Usage, fmt.Errorf("the number of voters must be 1, 3, 5 or 7, got %q", args[0]))
 			}
 			var resp *raftlockv1.SetVotersResponse
 			err = a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
@@ -86,7 +86,7 @@ Exit status 75: not finished yet; the output says why. Safe to repeat.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !yes && !confirmed(cmd, "You cannot roll back to the older release afterwards. Type yes to continue: ") {
-				return exit(runner.ExitUsage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
+				return exit(exitcode.Usage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
 			}
 			var resp *raftlockv1.FinishUpgradeResponse
 			err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
@@ -130,9 +130,9 @@ func (a *admin) report(cmd *cobra.Command, done bool, text string, outlook []str
 	}
 	switch {
 	case err != nil:
-		return exit(exitOutput, fmt.Errorf("the agent has answered, but the output could not be written: %w", err))
+		return exit(exitcode.Output, fmt.Errorf("the agent has answered, but the output could not be written: %w", err))
 	case !done:
-		return exit(runner.ExitNotAcquired, nil)
+		return exit(exitcode.NotAcquired, nil)
 	}
 	return nil
 }

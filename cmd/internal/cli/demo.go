@@ -14,9 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/demo"
 	"github.com/raftlock/raftlock/cmd/internal/demo/workers"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 // exitDemo is the exit status if the demo could not start, or if all of its agents have
@@ -47,12 +48,12 @@ Exit status: 0 stopped by Ctrl-C or TERM; 1 failed to start, or all agents exite
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cfg.Validate(); err != nil {
-				return exit(runner.ExitUsage, err)
+				return exit(exitcode.Usage, err)
 			}
 			var err error
 			cfg.Sidecar, err = demo.FindSidecar(cmp.Or(cfg.Sidecar, os.Getenv("RAFTLOCK_SIDECAR")))
 			if err != nil {
-				return exit(runner.ExitUsage, err)
+				return exit(exitcode.Usage, err)
 			}
 			cfg.Extra, cfg.Program = args, os.Args[0]
 			self, err := os.Executable()
@@ -64,13 +65,13 @@ Exit status: 0 stopped by Ctrl-C or TERM; 1 failed to start, or all agents exite
 			defer done()
 			ctx, stop := context.WithCancelCause(ctx)
 			defer stop(nil)
-			runner.SurviveLostOutput()
+			console.SurviveLostOutput()
 			cfg.Out = stopOnBrokenPipe{cmd.OutOrStdout(), stop}
 			if err := demo.Run(ctx, cfg, hurry); err != nil {
 				return exit(exitDemo, err)
 			}
 			if errors.Is(context.Cause(ctx), syscall.EPIPE) {
-				return exit(runner.ExitSignal+int(syscall.SIGPIPE), nil)
+				return exit(exitcode.Signal+int(syscall.SIGPIPE), nil)
 			}
 			return nil
 		},

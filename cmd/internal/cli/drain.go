@@ -11,7 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 const (
@@ -51,11 +52,11 @@ Exit status 75: --wait expired; do not stop the agent yet.`,
 			given := cmd.Flags().Changed
 			switch {
 			case d.cancel && (given("wait") || given("revoke-after")):
-				return exit(runner.ExitUsage, errors.New("--cancel cannot be combined with --wait or --revoke-after"))
+				return exit(exitcode.Usage, errors.New("--cancel cannot be combined with --wait or --revoke-after"))
 			case d.wait < 0:
-				return exit(runner.ExitUsage, fmt.Errorf("--wait must not be negative, got %v", d.wait))
+				return exit(exitcode.Usage, fmt.Errorf("--wait must not be negative, got %v", d.wait))
 			case d.revokeAfter < 0:
-				return exit(runner.ExitUsage, fmt.Errorf("--revoke-after must not be negative, got %v", d.revokeAfter))
+				return exit(exitcode.Usage, fmt.Errorf("--revoke-after must not be negative, got %v", d.revokeAfter))
 			}
 			if !given("wait") {
 				d.wait = -1
@@ -63,7 +64,7 @@ Exit status 75: --wait expired; do not stop the agent yet.`,
 			if !given("revoke-after") {
 				d.revokeAfter = -1
 			}
-			runner.SurviveLostOutput() // SIGPIPE while printing progress would leave the drain half done
+			console.SurviveLostOutput() // SIGPIPE while printing progress would leave the drain half done
 			ctx, done := interruptible(cmd.Context())
 			defer done()
 			cmd.SetContext(ctx)
@@ -114,7 +115,7 @@ func (d *drain) run(cmd *cobra.Command) error {
 }
 
 func (d *drain) interrupted() error {
-	return exit(runner.ExitNotAcquired, errors.New("the agent stays drained; run the command again to wait further, or with --cancel to end the drain"))
+	return exit(exitcode.NotAcquired, errors.New("the agent stays drained; run the command again to wait further, or with --cancel to end the drain"))
 }
 
 func (d *drain) ask(cmd *cobra.Command, revoke bool) (*raftlockv1.DrainResponse, error) {

@@ -6,16 +6,10 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
-
-// exitOutput is the exit status if the output could not be written: EX_IOERR in
-// sysexits.h.
-const exitOutput = 74
-
-// exitInput is the exit status if a given file cannot be used: EX_DATAERR in sysexits.h.
-const exitInput = 65
 
 // exits lists the exit statuses that all commands share, as help prints them. Statuses 1 and 2
 // differ by command, so each command's help explains them.
@@ -51,21 +45,21 @@ var adviceTable = []struct {
 	code int
 	next string
 }{
-	{raftlock.ErrInvalid, runner.ExitUsage, "fix the request; retrying will not help"},
-	{raftlock.ErrDenied, runner.ExitDenied, "ask this host's administrator for access"},
-	{raftlock.ErrNoQuorum, runner.ExitNotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
-	{raftlock.ErrNoLeader, runner.ExitNotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
-	{raftlock.ErrRateLimited, runner.ExitNotAcquired, "try again later"},
-	{raftlock.ErrQueueFull, runner.ExitNotAcquired, "try again later"},
-	{raftlock.ErrLimit, runner.ExitNotAcquired, "try again when there are fewer locks, waiters or sessions"},
-	{raftlock.ErrUnsupported, runner.ExitNotAcquired, runner.UpgradeHint},
-	{raftlock.ErrHeld, runner.ExitNotAcquired, "raftlock get shows the holder; a longer --wait waits for it"},
-	{raftlock.ErrNotHeld, runner.ExitLost, "its TTL ran out, or it was released; take it again with raftlock acquire"},
-	{raftlock.ErrNotOwner, runner.ExitLost, "raftlock get shows the holder; raftlock acquire waits for it"},
-	{raftlock.ErrStaleToken, runner.ExitLost, "the lock has since been granted again; raftlock get shows the token"},
-	{raftlock.ErrRevoked, runner.ExitLost, "an administrator revoked it; stop the work that it protects"},
-	{raftlock.ErrLost, runner.ExitLost, "stop the work that the lock protects; take it again with raftlock acquire"},
-	{raftlock.ErrExpired, runner.ExitLost, "stop the work that the lock protects; take it again with raftlock acquire"},
+	{raftlock.ErrInvalid, exitcode.Usage, "fix the request; retrying will not help"},
+	{raftlock.ErrDenied, exitcode.Denied, "ask this host's administrator for access"},
+	{raftlock.ErrNoQuorum, exitcode.NotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
+	{raftlock.ErrNoLeader, exitcode.NotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
+	{raftlock.ErrRateLimited, exitcode.NotAcquired, "try again later"},
+	{raftlock.ErrQueueFull, exitcode.NotAcquired, "try again later"},
+	{raftlock.ErrLimit, exitcode.NotAcquired, "try again when there are fewer locks, waiters or sessions"},
+	{raftlock.ErrUnsupported, exitcode.NotAcquired, console.UpgradeHint},
+	{raftlock.ErrHeld, exitcode.NotAcquired, "raftlock get shows the holder; a longer --wait waits for it"},
+	{raftlock.ErrNotHeld, exitcode.Lost, "its TTL ran out, or it was released; take it again with raftlock acquire"},
+	{raftlock.ErrNotOwner, exitcode.Lost, "raftlock get shows the holder; raftlock acquire waits for it"},
+	{raftlock.ErrStaleToken, exitcode.Lost, "the lock has since been granted again; raftlock get shows the token"},
+	{raftlock.ErrRevoked, exitcode.Lost, "an administrator revoked it; stop the work that it protects"},
+	{raftlock.ErrLost, exitcode.Lost, "stop the work that the lock protects; take it again with raftlock acquire"},
+	{raftlock.ErrExpired, exitcode.Lost, "stop the work that the lock protects; take it again with raftlock acquire"},
 }
 
 // explain turns the error of a request into an exitError. It chooses the exit status and
@@ -81,15 +75,15 @@ func (g *global) explain(err error) error {
 		}
 	}
 	if isWriteError(err) {
-		return &exitError{code: exitOutput, err: fmt.Errorf("the agent has answered, but the output could not be written: %w", err)}
+		return &exitError{code: exitcode.Output, err: fmt.Errorf("the agent has answered, but the output could not be written: %w", err)}
 	}
 	var told *raftlock.Error
 	if errors.As(err, &told) && told.Detail != "" {
 		// Only the agent sets Detail, so the agent is running and needs no hint about the socket.
-		return &exitError{code: runner.ExitNotAcquired, err: fmt.Errorf("%w; check raftlock status, then try again", err)}
+		return &exitError{code: exitcode.NotAcquired, err: fmt.Errorf("%w; check raftlock status, then try again", err)}
 	}
-	next := runner.NoAgentHint(g.socket) + socketHint(g.socket, err.Error())
-	return &exitError{code: runner.ExitNoAgent, err: fmt.Errorf("%w; %s", err, next)}
+	next := console.NoAgentHint(g.socket) + socketHint(g.socket, err.Error())
+	return &exitError{code: exitcode.NoAgent, err: fmt.Errorf("%w; %s", err, next)}
 }
 
 func isWriteError(err error) bool {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -21,7 +21,7 @@ func metadataFlag(f *pflag.FlagSet, metadata *map[string]string) {
 }
 
 func conflictFlag(f *pflag.FlagSet, status *int) {
-	f.IntVarP(status, "conflict-exit-code", "E", runner.ExitNotAcquired, "exit status if the lock is held")
+	f.IntVarP(status, "conflict-exit-code", "E", exitcode.NotAcquired, "exit status if the lock is held")
 }
 
 // checkExitStatuses refuses numbers that cannot be exit statuses.
@@ -46,7 +46,7 @@ func checkPermits(cmd *cobra.Command, permits int) error {
 // checkTTL refuses a --ttl that no agent accepts. 0 stands for the default.
 func checkTTL(ttl time.Duration) error {
 	if ttl != 0 && (ttl < raftlock.TTLMin || ttl > raftlock.TTLMax) {
-		return exit(runner.ExitUsage, fmt.Errorf("--ttl must be between %v and %v, got %v", raftlock.TTLMin, raftlock.TTLMax, ttl))
+		return exit(exitcode.Usage, fmt.Errorf("--ttl must be between %v and %v, got %v", raftlock.TTLMin, raftlock.TTLMax, ttl))
 	}
 	return nil
 }

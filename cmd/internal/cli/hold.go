@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -51,13 +52,13 @@ jobs with the same owner share the lock, and the first to end releases it.`,
 func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	process, err := runner.OpenProcess(pid)
 	if err != nil {
-		return exit(runner.ExitUsage, fmt.Errorf("--pid %d: %w; pass the ID of a running process, such as $$ in a shell", pid, err))
+		return exit(exitcode.Usage, fmt.Errorf("--pid %d: %w; pass the ID of a running process, such as $$ in a shell", pid, err))
 	}
 	living, done := process.While(cmd.Context())
 	defer done()
 	if !cmd.Flags().Changed("owner") {
 		if a.req.Owner, err = runner.NameProcess(pid); err != nil {
-			return exit(runner.ExitUsage, fmt.Errorf("%w; choose a name for the lock's holder with --owner", err))
+			return exit(exitcode.Usage, fmt.Errorf("%w; choose a name for the lock's holder with --owner", err))
 		}
 	}
 	a.describe(pid)
@@ -69,14 +70,14 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 			return nil
 		}
 		if _, failed := c.Release(ctx, raftlock.PlainRelease{Lock: l.Name, Owner: l.Owner, Token: l.Token}); failed != nil {
-			return exit(runner.ExitNotAcquired, fmt.Errorf("%w; the release failed too (%v), so the lock may stay taken until its TTL ends", err, failed))
+			return exit(exitcode.NotAcquired, fmt.Errorf("%w; the release failed too (%v), so the lock may stay taken until its TTL ends", err, failed))
 		}
-		return exit(runner.ExitNotAcquired, fmt.Errorf("%w; the lock was released, try again later", err))
+		return exit(exitcode.NotAcquired, fmt.Errorf("%w; the lock was released, try again later", err))
 	}
 	cmd.SetContext(living)
 	err = a.run(cmd, lock)
 	if err != nil && living.Err() != nil {
-		return exit(runner.ExitLost, fmt.Errorf("process %d has ended while waiting for the lock; if the lock was just granted, it expires after its TTL", pid))
+		return exit(exitcode.Lost, fmt.Errorf("process %d has ended while waiting for the lock; if the lock was just granted, it expires after its TTL", pid))
 	}
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 // interruptedBy is the cause of a context that a signal cancelled.
@@ -55,7 +55,7 @@ func withSignalStatus(ctx context.Context, err error) error {
 	if errors.As(err, &told) {
 		err = told.err
 	}
-	ending := &exitError{code: runner.ExitSignal + int(by.signal), err: err}
+	ending := &exitError{code: exitcode.Signal + int(by.signal), err: err}
 	if by.signal == syscall.SIGINT && hasTerminal() {
 		ending.signal = by.signal
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -62,7 +62,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	if l.Held {
 		state = cmp.Or(severalText(l), "held by "+who(l.Owner, l.Session, l.Agent))
 	}
-	if kept := runner.KeptText(l); kept != "" {
+	if kept := console.KeptText(l); kept != "" {
 		state = kept + ", after " + who(l.Owner, l.Session, l.Agent)
 	}
 	if l.Revoked {
@@ -84,7 +84,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 			}
 			fmt.Fprintf(&b, "holder:   %s\n", plain(text))
 		}
-	} else if len(l.HeldBy) == 1 && runner.KeptText(l) == "" {
+	} else if len(l.HeldBy) == 1 && console.KeptText(l) == "" {
 		if process := processText(l.HeldBy[0]); process != "" {
 			fmt.Fprintf(&b, "process:  %s\n", process)
 		}
@@ -96,7 +96,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	for i, w := range l.Queue {
 		fmt.Fprintf(&b, "%8d: %s\n", i+1, plain(waiterText(w)))
 	}
-	if queue := runner.QueueText(l); queue != "" {
+	if queue := console.QueueText(l); queue != "" {
 		fmt.Fprintf(&b, "queue:    %s\n", plain(queue))
 	}
 	for _, k := range sortedKeys(l.Metadata) {

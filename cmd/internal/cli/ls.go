@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -49,7 +49,7 @@ func newLs(g *global) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Prefix = strings.Join(args, "")
 			if err := ls.check(cmd); err != nil {
-				return exit(runner.ExitUsage, err)
+				return exit(exitcode.Usage, err)
 			}
 			show := ls.showLocks
 			if ls.byUser {

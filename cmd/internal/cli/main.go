@@ -20,7 +20,8 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/internal/completion"
 )
 
@@ -44,16 +45,16 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	case errors.As(err, &exit):
 	case isWriteError(err):
-		exit = &exitError{code: exitOutput, err: fmt.Errorf("the output could not be written: %w", err)}
+		exit = &exitError{code: exitcode.Output, err: fmt.Errorf("the output could not be written: %w", err)}
 	default:
 		// Our commands return only exitErrors and write errors, so this is a usage error from
 		// cobra.
-		exit = &exitError{code: runner.ExitUsage, err: errors.New(usage(cmd.CommandPath(), err.Error()))}
+		exit = &exitError{code: exitcode.Usage, err: errors.New(usage(cmd.CommandPath(), err.Error()))}
 	}
 	if exit.err != nil {
-		// runner.Log never blocks. A direct write to a standard error that nobody reads could keep
+		// console.Log never blocks. A direct write to a standard error that nobody reads could keep
 		// the program from exiting.
-		log := runner.OpenLog(stderr)
+		log := console.OpenLog(stderr)
 		_, _ = fmt.Fprintf(log, "raftlock: %s\n", cleanError(exit.err.Error()))
 		log.Close()
 	}

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 const (
@@ -55,15 +55,15 @@ func (m *matchingHolds) args(cmd *cobra.Command, args []string) error {
 	case given < 0:
 		return oneLock(cmd, args)
 	case len(args) > 0:
-		return exit(runner.ExitUsage, fmt.Errorf("--%s cannot be combined with a lock's name, got %q; use --pattern, in quotes", filters[given], args[0]))
+		return exit(exitcode.Usage, fmt.Errorf("--%s cannot be combined with a lock's name, got %q; use --pattern, in quotes", filters[given], args[0]))
 	case flags.Changed("token") || flags.Changed("session"):
-		return exit(runner.ExitUsage, fmt.Errorf("--token and --session need a lock's name, and cannot be combined with --%s", filters[given]))
+		return exit(exitcode.Usage, fmt.Errorf("--token and --session need a lock's name, and cannot be combined with --%s", filters[given]))
 	case !slices.ContainsFunc(selecting, flags.Changed):
-		return exit(runner.ExitUsage, fmt.Errorf("--%s needs --pattern, --owner or --user; --pattern '*' matches all locks", filters[given]))
+		return exit(exitcode.Usage, fmt.Errorf("--%s needs --pattern, --owner or --user; --pattern '*' matches all locks", filters[given]))
 	}
 	for _, name := range selecting {
 		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
-			return exit(runner.ExitUsage, fmt.Errorf("--%s must not be empty", name))
+			return exit(exitcode.Usage, fmt.Errorf("--%s must not be empty", name))
 		}
 	}
 	return nil
@@ -83,7 +83,7 @@ func (m *matchingHolds) release(cmd *cobra.Command, how *raftlockv1.ForceRelease
 	if !yes {
 		_ = printMatching(cmd.ErrOrStderr(), holds, previewMax)
 		if !confirmed(cmd, m.question()) {
-			return exit(runner.ExitUsage, errors.New("nothing was done; filters need confirmation: pass --yes, or type yes at a terminal"))
+			return exit(exitcode.Usage, errors.New("nothing was done; filters need confirmation: pass --yes, or type yes at a terminal"))
 		}
 	}
 	var revoked []*raftlockv1.MatchingHold
@@ -116,7 +116,7 @@ func (m *matchingHolds) allPages(cmd *cobra.Command) (holds []*raftlockv1.Matchi
 		err := m.admin.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
 			page, err = c.FindHolds(ctx, &m.req, grpc.MaxCallRecvMsgSize(matchingBytesMax))
 			if status.Code(err) == codes.Unimplemented {
-				return exit(runner.ExitNotAcquired, errors.New("filters need an agent of 0.4.0 or later; restart this host's agent if it was upgraded"))
+				return exit(exitcode.NotAcquired, errors.New("filters need an agent of 0.4.0 or later; restart this host's agent if it was upgraded"))
 			}
 			return err
 		})
@@ -153,9 +153,9 @@ func (m *matchingHolds) report(cmd *cobra.Command, holds []*raftlockv1.MatchingH
 	}
 	switch {
 	case err != nil:
-		return exit(exitOutput, fmt.Errorf("the agent has answered, but the output could not be written: %w", err))
+		return exit(exitcode.Output, fmt.Errorf("the agent has answered, but the output could not be written: %w", err))
 	case len(holds) == 0:
-		return exit(runner.ExitLost, errors.New("no hold matches; nothing was done; raftlock ls shows the locks"))
+		return exit(exitcode.Lost, errors.New("no hold matches; nothing was done; raftlock ls shows the locks"))
 	}
 	return nil
 }

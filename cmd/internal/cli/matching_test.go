@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -18,7 +18,7 @@ func TestFiltersThatAreRefused(t *testing.T) {
 		"--token and --session need a lock's n": {"--owner", "job", "--token", "7"},
 	} {
 		code, _, errs := typed(append([]string{"admin", "force-release", "--now", "--yes", "--admin-socket", "/nowhere"}, args...)...)
-		if code != runner.ExitUsage || !strings.Contains(errs, says) {
+		if code != exitcode.Usage || !strings.Contains(errs, says) {
 			t.Errorf("%q: %d, %q", args, code, errs)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 // verbs are the actions that the agent's policy can allow.
@@ -41,13 +41,13 @@ Exit status 77: denied.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(verbs, args[1]) {
-				return exit(runner.ExitUsage, fmt.Errorf("VERB must be take, read or force-release, got %q", args[1]))
+				return exit(exitcode.Usage, fmt.Errorf("VERB must be take, read or force-release, got %q", args[1]))
 			}
 			req.Verb, req.Lock, req.Http = args[1], args[2], args[0] == "http"
 			if !req.Http {
 				var err error
 				if req.Uid, req.Groups, err = idsOf(cmd.Context(), args[0]); err != nil {
-					return exit(runner.ExitUsage, err)
+					return exit(exitcode.Usage, err)
 				}
 			}
 			return a.may(cmd, req)
@@ -73,7 +73,7 @@ func (a *admin) may(cmd *cobra.Command, req *raftlockv1.MayRequest) error {
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), plain(resp.GetText()))
 	}
 	if err == nil && !resp.GetAllowed() {
-		err = exit(runner.ExitDenied, nil)
+		err = exit(exitcode.Denied, nil)
 	}
 	return err
 }

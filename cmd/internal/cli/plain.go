@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -71,19 +73,19 @@ func (a *acquisition) addFlags(f *pflag.FlagSet) {
 // check refuses flags that contradict each other, before any request is sent.
 func (a *acquisition) check(cmd *cobra.Command) error {
 	if err := checkExitStatuses(a.conflict); err != nil {
-		return exit(runner.ExitUsage, fmt.Errorf("--conflict-exit-code: %w", err))
+		return exit(exitcode.Usage, fmt.Errorf("--conflict-exit-code: %w", err))
 	}
 	if err := checkTTL(a.req.TTL); err != nil {
 		return err
 	}
 	if a.req.Wait < 0 {
-		return exit(runner.ExitUsage, fmt.Errorf("--wait must not be negative, got %v", a.req.Wait))
+		return exit(exitcode.Usage, fmt.Errorf("--wait must not be negative, got %v", a.req.Wait))
 	}
 	if err := checkPermits(cmd, a.req.Permits); err != nil {
-		return exit(runner.ExitUsage, err)
+		return exit(exitcode.Usage, err)
 	}
 	if err := a.terms().Validate(); err != nil {
-		return exit(runner.ExitUsage, err)
+		return exit(exitcode.Usage, err)
 	}
 	return nil
 }
@@ -111,7 +113,7 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 		return l, withSignalStatus(ctx, err)
 	}))
 	var refused *exitError
-	if errors.As(err, &refused) && refused.code == runner.ExitNotAcquired && errors.Is(err, raftlock.ErrHeld) {
+	if errors.As(err, &refused) && refused.code == exitcode.NotAcquired && errors.Is(err, raftlock.ErrHeld) {
 		refused.code = a.conflict
 		if a.quiet {
 			refused.err = nil
@@ -126,7 +128,7 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 	waiting, over := context.WithCancel(ctx)
 	var notice sync.WaitGroup
 	if a.req.Wait > 0 && !a.quiet {
-		log := runner.OpenLog(stderr)
+		log := console.OpenLog(stderr)
 		defer log.Close()
 		w := runner.Waiting{Client: c, Socket: a.socket, Lock: a.req.Lock, Log: log}
 		notice.Go(func() { w.Report(waiting) })
@@ -137,7 +139,7 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 	if errors.Is(err, raftlock.ErrHeld) && (a.req.Shared || a.req.Permits > 0) && !a.quiet {
 		info, _ := c.Get(ctx, a.req.Lock, raftlock.WithPeople()) // if this fails, the error is only less detailed
 		if blocked := runner.BlockedText(info, a.terms()); blocked != "" {
-			return l, exit(runner.ExitNotAcquired, explained{fmt.Sprintf("acquire %q: %s", a.req.Lock, blocked), err})
+			return l, exit(exitcode.NotAcquired, explained{fmt.Sprintf("acquire %q: %s", a.req.Lock, blocked), err})
 		}
 	}
 	return l, adviseWait(adviseIfUnknown(err, fmt.Sprintf("%q may hold it: repeat the command, or run raftlock release", a.req.Owner)), a.req)
@@ -242,14 +244,14 @@ Exit status 76: OWNER did not hold the lock, or not with this token.`,
 // printToken calls ask, which takes or renews a lock. It prints the lock's token, or with
 // --json the whole answer. ttl is the value of --ttl.
 func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask func(context.Context, *raftlock.Client) (raftlock.PlainLock, error)) error {
-	runner.SurviveLostOutput()
+	console.SurviveLostOutput()
 	return g.call(cmd, longer, func(ctx context.Context, c *raftlock.Client) error {
 		l, err := ask(ctx, c)
 		if err != nil {
 			return err
 		}
 		if cmd.Flags().Changed("ttl") && ttl > 0 && l.TTL > ttl && (longer == 0 || l.TTL > waitTTLMin) {
-			log := runner.OpenLog(cmd.ErrOrStderr())
+			log := console.OpenLog(cmd.ErrOrStderr())
 			defer log.Close()
 			_, _ = fmt.Fprintf(log, "raftlock: --ttl %v is ignored: %q keeps its TTL of %v, because the TTL of a held lock only rises; to shorten it, release the lock and acquire it again\n", ttl, l.Name, l.TTL)
 		}
@@ -261,7 +263,7 @@ func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask f
 		if err != nil {
 			// Do not release the lock: the same owner may have held it before this command, and may
 			// still be using it.
-			return exit(exitOutput, fmt.Errorf("the output could not be written: %w; %q holds %q with token %d: raftlock release frees it", err, l.Owner, l.Name, l.Token))
+			return exit(exitcode.Output, fmt.Errorf("the output could not be written: %w; %q holds %q with token %d: raftlock release frees it", err, l.Owner, l.Name, l.Token))
 		}
 		return nil
 	})
@@ -281,7 +283,7 @@ func tokenFlag(cmd *cobra.Command, token *uint64) {
 // not mean "any token".
 func checkToken(cmd *cobra.Command, token uint64) error {
 	if token == 0 && cmd.Flags().Changed("token") {
-		return exit(runner.ExitUsage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
+		return exit(exitcode.Usage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
 	}
 	return nil
 }

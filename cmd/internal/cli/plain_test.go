@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -192,8 +192,8 @@ func TestEveryReasonHasAStatus(t *testing.T) {
 
 func TestHelpListsTheStatuses(t *testing.T) {
 	_, out, _ := typed("help")
-	for _, status := range []int{runner.ExitUsage, runner.ExitNoAgent, runner.ExitNotAcquired, runner.ExitLost, runner.ExitDenied,
-		runner.ExitNotRunnable, runner.ExitNotFound} {
+	for _, status := range []int{exitcode.Usage, exitcode.NoAgent, exitcode.NotAcquired, exitcode.Lost, exitcode.Denied,
+		exitcode.NotRunnable, exitcode.NotFound} {
 		if !regexp.MustCompile(fmt.Sprintf(`(?m)^  %d +\w`, status)).MatchString(out) {
 			t.Errorf("help does not list %d", status)
 		}
@@ -327,6 +327,6 @@ func TestAcquireWithoutAReaderSaysThatItHolds(t *testing.T) {
 	p := prepare(t, nil, "acquire", "a", "--owner", "me", "--socket", socket)
 	_ = p.out.Close()
 	p.begin()
-	p.exits(exitOutput)
+	p.exits(exitcode.Output)
 	p.says(`"me" holds "a" with token 1`)
 }

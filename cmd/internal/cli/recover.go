@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 const (
@@ -66,9 +66,9 @@ Exit status 75: refused, nothing changed; the output says what to do.`,
 func refusalOf(look *raftlockv1.RecoverResponse, above uint64) error {
 	switch {
 	case look.GetRefusal() != "":
-		return exit(runner.ExitNotAcquired, errors.New(look.GetRefusal()))
+		return exit(exitcode.NotAcquired, errors.New(look.GetRefusal()))
 	case look.GetTokensAbove() < above:
-		return exit(runner.ExitNotAcquired, errors.New("this host's agent runs an older version, which ignores --above: upgrade and restart it first"))
+		return exit(exitcode.NotAcquired, errors.New("this host's agent runs an older version, which ignores --above: upgrade and restart it first"))
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (a *admin) recover(cmd *cobra.Command, req *raftlockv1.RecoverRequest, yes 
 		return err
 	}
 	if !yes && !confirmed(cmd, "Are the others lost for good? Type yes to make a new cluster: ") {
-		return exit(runner.ExitUsage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
+		return exit(exitcode.Usage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
 	}
 	if wait := time.Duration(left.GetLeaseLeftNanos()); wait > 0 && !req.Now {
 		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "waiting %s for the last lease; to change nothing, interrupt now\n", roundUp(wait))
@@ -232,7 +232,7 @@ func (a *admin) awaitReturn(cmd *cobra.Command, clusterID string, timeout time.D
 		case <-cmd.Context().Done():
 		}
 	}
-	return exit(runner.ExitNotAcquired, fmt.Errorf("this host now belongs to cluster %s, but its agent is not back yet; restart the agent, and check raftlock status", plain(clusterID)))
+	return exit(exitcode.NotAcquired, fmt.Errorf("this host now belongs to cluster %s, but its agent is not back yet; restart the agent, and check raftlock status", plain(clusterID)))
 }
 
 func newFollow(a *admin) *cobra.Command {

@@ -13,7 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -88,7 +89,7 @@ func newHelp() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			about, rest, err := cmd.Root().Find(args)
 			if err != nil || about == nil || len(rest) > 0 {
-				return exit(runner.ExitUsage, fmt.Errorf("there is no command %q%s", strings.Join(args, " "), didYouMean(suggestions(cmd.Root(), args[0]))))
+				return exit(exitcode.Usage, fmt.Errorf("there is no command %q%s", strings.Join(args, " "), didYouMean(suggestions(cmd.Root(), args[0]))))
 			}
 			about.InitDefaultHelpFlag()
 			about.InitDefaultVersionFlag()
@@ -117,7 +118,7 @@ func checkTimeout(timeout time.Duration) error {
 	if timeout > 0 {
 		return nil
 	}
-	return exit(runner.ExitUsage, fmt.Errorf("--timeout must be positive, got %v", timeout))
+	return exit(exitcode.Usage, fmt.Errorf("--timeout must be positive, got %v", timeout))
 }
 
 // read calls f with a client, within --timeout. Read-only commands use it. If no agent is running,
@@ -173,7 +174,7 @@ func (g *global) checkAgent(ctx context.Context) (obstacle, denied error) {
 	case err == nil:
 		return nil, conn.Close()
 	case errors.Is(err, fs.ErrPermission):
-		return err, exit(runner.ExitDenied, fmt.Errorf("%w; %s", err, runner.SocketDeniedHint))
+		return err, exit(exitcode.Denied, fmt.Errorf("%w; %s", err, console.SocketDeniedHint))
 	}
 	return err, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
 )
 
@@ -52,10 +53,10 @@ func newRun(g *global, warden, witness []string) *cobra.Command {
 				cfg.Try = true // waiting would repeat work that the holder has done
 			}
 			if err := setTimeouts(cmd, &cfg, wait, timeout); err != nil {
-				return exit(runner.ExitUsage, err)
+				return exit(exitcode.Usage, err)
 			}
 			if err := errors.Join(checkExitStatuses(cfg.ConflictExit, cfg.FailureExit), checkPermits(cmd, cfg.Terms.Permits)); err != nil {
-				return exit(runner.ExitUsage, err)
+				return exit(exitcode.Usage, err)
 			}
 			cfg.Linger = cfg.StopTimeout
 			if !cmd.Flags().Changed("stop-timeout") {

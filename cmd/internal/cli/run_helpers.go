@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
 )
 
@@ -60,5 +61,5 @@ func internalOnly(err error) error {
 	if err == nil {
 		return nil
 	}
-	return exit(runner.ExitUsage, fmt.Errorf("%w; only raftlock run may start this command", err))
+	return exit(exitcode.Usage, fmt.Errorf("%w; only raftlock run may start this command", err))
 }

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
 )
 
 // These escape sequences work on all current terminals, from xterm to the Linux console.
@@ -48,7 +48,7 @@ type screen struct {
 // openScreen switches to the terminal's alternate screen. The caller has to close it.
 func openScreen(in, out *os.File) (*screen, error) {
 	s := &screen{out: out, colourless: os.Getenv("NO_COLOR") != ""}
-	if runner.IsTerminal(in) {
+	if console.IsTerminal(in) {
 		settings, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS)
 		if err != nil {
 			return nil, fmt.Errorf("read the terminal's settings: %w", err)

@@ -17,7 +17,8 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/backup"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -63,7 +64,7 @@ func (a *admin) save(cmd *cobra.Command, file string, stale, force bool) error {
 	}
 	out := cmd.OutOrStdout()
 	if file == standard && isTerminal(out) {
-		return exit(runner.ExitUsage, errors.New("cannot write a binary backup to a terminal; name a file, or redirect standard output"))
+		return exit(exitcode.Usage, errors.New("cannot write a binary backup to a terminal; name a file, or redirect standard output"))
 	}
 	ctx, done := interruptible(cmd.Context())
 	defer done()
@@ -106,7 +107,7 @@ func (a *admin) save(cmd *cobra.Command, file string, stale, force bool) error {
 
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
-	return ok && runner.IsTerminal(f)
+	return ok && console.IsTerminal(f)
 }
 
 // explainSave adds an exit status and advice to an error from verifying or writing the backup.
@@ -115,14 +116,14 @@ func explainSave(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, backup.ErrExists):
-		return exit(runner.ExitUsage, fmt.Errorf("%w; --force replaces it", err))
+		return exit(exitcode.Usage, fmt.Errorf("%w; --force replaces it", err))
 	case errors.Is(err, backup.ErrDamaged):
-		return exit(runner.ExitNotAcquired, fmt.Errorf("nothing was saved, because the agent sent a %w; try again", err))
+		return exit(exitcode.NotAcquired, fmt.Errorf("nothing was saved, because the agent sent a %w; try again", err))
 	}
 	if file, ok := errors.AsType[*fs.PathError](err); ok {
 		err = file // the wrapping error only adds a byte offset
 	}
-	return exit(exitOutput, fmt.Errorf("nothing was saved: %w", err))
+	return exit(exitcode.Output, fmt.Errorf("nothing was saved: %w", err))
 }
 
 // download reads the backup that an agent sends.
@@ -200,7 +201,7 @@ func newSnapshotInspect() *cobra.Command {
 			contents, err := readBackup(cmd, args[0], io.Discard)
 			switch {
 			case err != nil:
-				return exit(exitInput, err)
+				return exit(exitcode.Input, err)
 			case asJSON:
 				return printJSON(cmd.OutOrStdout(), contents)
 			}
@@ -279,7 +280,7 @@ func (a *admin) restore(cmd *cobra.Command, file string, req *raftlockv1.Restore
 	var data bytes.Buffer
 	contents, err := readBackup(cmd, file, &data)
 	if err != nil {
-		return exit(exitInput, err)
+		return exit(exitcode.Input, err)
 	}
 	present, err := a.restoreRequest(cmd, &raftlockv1.RestoreSnapshotRequest{Look: true, Above: req.Above}, nil)
 	if err != nil {
@@ -294,7 +295,7 @@ func (a *admin) restore(cmd *cobra.Command, file string, req *raftlockv1.Restore
 		}
 	}
 	if !yes && !confirmed(cmd, "Type yes to replace the present cluster: ") {
-		return exit(runner.ExitUsage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
+		return exit(exitcode.Usage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
 	}
 	made, err := a.restoreRequest(cmd, req, data.Bytes())
 	if err != nil {

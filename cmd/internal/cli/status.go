@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlock/raftlock/api/health"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -45,7 +45,7 @@ In a liveness probe use --want alive, or one missing voter restarts all the othe
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains(wantValues, want) {
-				return exit(runner.ExitUsage, fmt.Errorf("--want must be one of %s, got %q", strings.Join(wantValues, ", "), want))
+				return exit(exitcode.Usage, fmt.Errorf("--want must be one of %s, got %q", strings.Join(wantValues, ", "), want))
 			}
 			var s raftlock.Status
 			err := g.read(cmd, func(ctx context.Context, c *raftlock.Client) (err error) {

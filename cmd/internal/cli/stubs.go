@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 // stubs stand for the commands that use processes and terminals in ways that only Linux offers.
@@ -26,7 +26,7 @@ func stub(name, short, instead string) *cobra.Command {
 		Short:              short + " (on Linux)",
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return exit(runner.ExitUsage, fmt.Errorf("%s needs Linux (on Windows: WSL 2); here, %s", cmd.CommandPath(), instead))
+			return exit(exitcode.Usage, fmt.Errorf("%s needs Linux (on Windows: WSL 2); here, %s", cmd.CommandPath(), instead))
 		},
 	}
 }

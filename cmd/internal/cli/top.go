@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -58,7 +58,7 @@ func (g *global) top(cmd *cobra.Command, o *overview, out *os.File) error {
 	defer client.Close()
 	s, err := openScreen(os.Stdin, out)
 	if err != nil {
-		return exit(exitOutput, err)
+		return exit(exitcode.Output, err)
 	}
 	defer s.close()
 	ctx, done := interruptible(cmd.Context())
@@ -78,14 +78,14 @@ func (g *global) top(cmd *cobra.Command, o *overview, out *os.File) error {
 	for {
 		width, height := s.size()
 		if err := s.draw(o.frame(time.Now(), width, height)); err != nil {
-			return exit(exitOutput, err)
+			return exit(exitcode.Output, err)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			var by interruptedBy
 			if errors.As(context.Cause(ctx), &by) {
-				return exit(runner.ExitSignal+int(by.signal), nil)
+				return exit(exitcode.Signal+int(by.signal), nil)
 			}
 			return nil
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/console"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -207,7 +207,7 @@ func heldByText(l raftlock.LockInfo) string {
 			text += " (" + program + ")"
 		}
 	}
-	if kept := runner.KeptText(l); kept != "" {
+	if kept := console.KeptText(l); kept != "" {
 		text = kept
 	}
 	if l.Revoked {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/traceviewer"
 	"github.com/raftlock/raftlock/internal/spans"
 )
@@ -30,7 +30,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			listener, err := net.Listen("tcp", listen)
 			if err != nil {
-				return exit(runner.ExitUsage, fmt.Errorf("%w; choose another address with --listen", err))
+				return exit(exitcode.Usage, fmt.Errorf("%w; choose another address with --listen", err))
 			}
 			server := traceviewer.New(listener, slower)
 			_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: open this link in a browser to see the traces: %s\n"+
@@ -42,11 +42,11 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 				return err
 			})
 			if err != nil {
-				return exit(exitOutput, err)
+				return exit(exitcode.Output, err)
 			}
 			var by interruptedBy
 			errors.As(context.Cause(ctx), &by) // only a signal ends Serve without an error
-			return exit(runner.ExitSignal+int(by.signal), nil)
+			return exit(exitcode.Signal+int(by.signal), nil)
 		},
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:4318", "address for OTLP/HTTP and the web page")

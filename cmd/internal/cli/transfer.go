@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 func newTransferLeader(a *admin) *cobra.Command {
@@ -27,7 +27,7 @@ Exit status 75: the leadership did not move as asked; the output says why.`,
 			q := &raftlockv1.TransferLeaderRequest{}
 			if len(args) == 1 {
 				if q.Name = args[0]; q.Name == "" {
-					return exit(runner.ExitUsage, errors.New("NAME is empty: give a voter's name, or leave it out"))
+					return exit(exitcode.Usage, errors.New("NAME is empty: give a voter's name, or leave it out"))
 				}
 			}
 			var resp *raftlockv1.TransferLeaderResponse

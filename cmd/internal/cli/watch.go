@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -82,7 +82,7 @@ func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
 	}
 	var by interruptedBy
 	if errors.As(context.Cause(ctx), &by) { // only a signal ends the watch without an error
-		return exit(runner.ExitSignal+int(by.signal), nil)
+		return exit(exitcode.Signal+int(by.signal), nil)
 	}
 	return nil
 }

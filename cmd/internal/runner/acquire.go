@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -31,7 +33,7 @@ func (r *run) open() (err error) {
 	if r.cfg.Quiet > 1 {
 		out = io.Discard
 	}
-	r.log = OpenLog(out)
+	r.log = console.OpenLog(out)
 	return nil
 }
 
@@ -152,20 +154,20 @@ func (r *run) reach(ctx context.Context) error {
 // explainRefusal maps a failed acquire to an exit status and an error with advice. The error
 // matches ErrHeld if somebody else holds the lock.
 func (r *run) explainRefusal(err error) (int, error) {
-	code, next := ExitNotAcquired, "try again later"
+	code, next := exitcode.NotAcquired, "try again later"
 	switch {
 	case errors.Is(err, errNested):
 		err = fmt.Errorf("%q: %w; use another lock, or leave out the inner raftlock run", r.cfg.Lock, err)
 		if r.cfg.Wait >= 0 { // with --wait, report the deadlock as an ordinary conflict
 			return r.cfg.ConflictExit, heldError(err.Error())
 		}
-		return ExitUsage, err
+		return exitcode.Usage, err
 	case errors.Is(err, errNoAgent):
-		code, next = ExitNoAgent, NoAgentHint(r.cfg.Socket)
+		code, next = exitcode.NoAgent, console.NoAgentHint(r.cfg.Socket)
 	case errors.Is(err, fs.ErrPermission):
-		code, next = ExitDenied, SocketDeniedHint
+		code, next = exitcode.Denied, console.SocketDeniedHint
 	case errors.Is(err, raftlock.ErrInvalid):
-		code, next = ExitUsage, "fix the request; retrying will not help"
+		code, next = exitcode.Usage, "fix the request; retrying will not help"
 	case errors.Is(err, context.DeadlineExceeded):
 		if err = r.overdue(err); errors.Is(err, raftlock.ErrHeld) {
 			return r.cfg.ConflictExit, err
@@ -176,9 +178,9 @@ func (r *run) explainRefusal(err error) (int, error) {
 	case errors.Is(err, raftlock.ErrHeld):
 		return r.cfg.ConflictExit, r.held(err)
 	case errors.Is(err, raftlock.ErrUnsupported):
-		next = UpgradeHint
+		next = console.UpgradeHint
 	case errors.Is(err, raftlock.ErrDenied):
-		code, next = ExitDenied, "ask this host's administrator for access"
+		code, next = exitcode.Denied, "ask this host's administrator for access"
 	}
 	if told := (*raftlock.Error)(nil); errors.As(err, &told) && strings.Contains(told.Detail, "; ") {
 		return r.cfg.failureStatus(code), err // the agent's text says what to do

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -60,9 +61,9 @@ func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lo
 func (o order) interruption(alive bool) int {
 	switch {
 	case !alive:
-		return ExitSignal + int(syscall.SIGKILL)
+		return exitcode.Signal + int(syscall.SIGKILL)
 	case ends(o.Arrived):
-		return ExitSignal + int(o.Arrived)
+		return exitcode.Signal + int(o.Arrived)
 	}
 	return 0
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -18,7 +19,7 @@ func TestLogsAreToldOfALongWait(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		var out bytes.Buffer
-		log := OpenLog(&out)
+		log := console.OpenLog(&out)
 		asked, began := 0, time.Now()
 		reportHolder(ctx, log, Terms{}, func(context.Context) (raftlock.LockInfo, error) {
 			if asked++; asked == 1 {

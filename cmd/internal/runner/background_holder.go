@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -60,17 +61,17 @@ func RunBackgroundHolder(ctx context.Context, config string) (int, error) {
 	var h BackgroundHolder
 	err := errors.Join(json.Unmarshal([]byte(config), &h), closeInherited(), unix.SetNonblock(inheritedLine, true))
 	if err != nil {
-		return ExitUsage, fmt.Errorf("%w; only raftlock hold may start this command", err)
+		return exitcode.Usage, fmt.Errorf("%w; only raftlock hold may start this command", err)
 	}
 	client, err := raftlock.NewClient(raftlock.WithSocket(h.Socket))
 	if err != nil {
-		return ExitUsage, err
+		return exitcode.Usage, err
 	}
 	defer client.Close()
 	living, done := (&Process{file: os.NewFile(inheritedLine, "process"), polled: h.Polled}).While(ctx)
 	defer done()
 	if h.renew(living, client) {
-		return ExitLost, nil
+		return exitcode.Lost, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.TTL) // after one TTL the lock has expired anyway
 	defer cancel()

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -70,7 +71,7 @@ func (w *warden) hold(session *raftlock.Session, lock *raftlock.Lock) (int, erro
 		w.executed = true
 		code, err = h.outcome(h.supervise(exits))
 	}
-	if err != nil && code != ExitNotFound && code != ExitNotRunnable {
+	if err != nil && code != exitcode.NotFound && code != exitcode.NotRunnable {
 		code = w.cfg.failureStatus(code)
 	}
 	return code, err
@@ -90,21 +91,21 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 				return code, nil
 			}
 			if o.Failure != "" {
-				return ExitNotAcquired, fmt.Errorf(notStarted, errors.New(o.Failure))
+				return exitcode.NotAcquired, fmt.Errorf(notStarted, errors.New(o.Failure))
 			}
 			joined = o.Joined
 		}
 		if clock() >= h.stopAt() {
-			return ExitLost, fmt.Errorf(notStarted, errNotRenewed)
+			return exitcode.Lost, fmt.Errorf(notStarted, errNotRenewed)
 		}
 	}
 	token, err := h.lock.Token()
 	if err != nil {
-		return ExitLost, fmt.Errorf(notStarted, err)
+		return exitcode.Lost, fmt.Errorf(notStarted, err)
 	}
 	catch(suspending...) // from here on, Ctrl-Z must not suspend the warden
 	if signal.Stop(h.early); len(h.early) > 0 {
-		return ExitSignal + int((<-h.early).(syscall.Signal)), nil
+		return exitcode.Signal + int((<-h.early).(syscall.Signal)), nil
 	}
 	h.moveAlarm()
 	h.job, code, err = startJob(&h.cfg, h.cfg.environ(h.lock, token), h.runner)
@@ -323,9 +324,9 @@ func (h *heldRun) letGo(left []descendant) bool {
 func (h *heldRun) outcome(unkillable error) (int, error) {
 	switch {
 	case unkillable != nil:
-		return ExitLost, unkillable
+		return exitcode.Lost, unkillable
 	case h.cause != nil:
-		return ExitLost, h.cfg.stoppedError(h.cause, h.killed)
+		return exitcode.Lost, h.cfg.stoppedError(h.cause, h.killed)
 	}
 	return exitCode(h.job.status), nil
 }

@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 // job is the command's process and its descendants, as the warden sees them.
@@ -30,7 +32,7 @@ func startJob(cfg *Config, env []string, runner int) (*job, int, error) {
 	}
 	j := &job{}
 	if j.family, err = newFamily(); err != nil {
-		return nil, ExitNotRunnable, err
+		return nil, exitcode.NotRunnable, err
 	}
 	// Pin this goroutine to its thread permanently: the kernel sends Pdeathsig when the forking
 	// thread exits, even if the process lives on.

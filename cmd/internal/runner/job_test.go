@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 )
 
 func TestStatusOf(t *testing.T) {
@@ -15,11 +17,11 @@ func TestStatusOf(t *testing.T) {
 		err  error
 		want int
 	}{
-		{"not in PATH", &exec.Error{Name: "x", Err: exec.ErrNotFound}, ExitNotFound},
-		{"no such file", syscall.ENOENT, ExitNotFound},
-		{"no permission", syscall.EACCES, ExitNotRunnable},
-		{"no format", syscall.ENOEXEC, ExitNotRunnable},
-		{"anything else", errors.New("?"), ExitNotRunnable},
+		{"not in PATH", &exec.Error{Name: "x", Err: exec.ErrNotFound}, exitcode.NotFound},
+		{"no such file", syscall.ENOENT, exitcode.NotFound},
+		{"no permission", syscall.EACCES, exitcode.NotRunnable},
+		{"no format", syscall.ENOEXEC, exitcode.NotRunnable},
+		{"anything else", errors.New("?"), exitcode.NotRunnable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := statusOf(c.err); got != c.want {

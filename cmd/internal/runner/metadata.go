@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -43,17 +42,4 @@ func holderOf(l raftlock.LockInfo) string {
 		text += fmt.Sprintf(" (process %q, %q)", pid, l.Metadata["command"])
 	}
 	return text
-}
-
-// KeptText describes a lock that has no user left and is only kept by --hold-at-least. It returns
-// "" for other locks. l must have been read with WithPeople.
-func KeptText(l raftlock.LockInfo) string {
-	isPresent := func(h raftlock.Holder) bool { return h.Process != "gone" }
-	switch {
-	case l.Kept > 0:
-		return fmt.Sprintf("used by nobody, but kept for %v more (--hold-at-least)", l.Kept.Round(time.Second))
-	case len(l.HeldBy) > 0 && !slices.ContainsFunc(l.HeldBy, isPresent): // a stale read does not report the time left
-		return "used by nobody, but kept for its minimum time (--hold-at-least)"
-	}
-	return ""
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -42,7 +43,7 @@ type Waiting struct {
 	Client       *raftlock.Client
 	Socket, Lock string
 	Terms        Terms
-	Log          *Log
+	Log          *console.Log
 }
 
 func (r *run) waiting() Waiting {
@@ -64,7 +65,7 @@ func (w Waiting) Report(ctx context.Context) {
 
 // reportHolder prints once who holds the lock that this run waits for. At a terminal it
 // does so soon. In a log it does so only if the wait is unusually long.
-func reportHolder(ctx context.Context, to *Log, terms Terms, get func(context.Context) (raftlock.LockInfo, error)) {
+func reportHolder(ctx context.Context, to *console.Log, terms Terms, get func(context.Context) (raftlock.LockInfo, error)) {
 	pause := logNoticeAfter
 	if to.Terminal {
 		pause = noticeAfter
@@ -79,7 +80,7 @@ func reportHolder(ctx context.Context, to *Log, terms Terms, get func(context.Co
 		info, err := get(reading)
 		cancel()
 		if err == nil && info.Held && ctx.Err() == nil {
-			how := cmp.Or(KeptText(info), BlockedText(info, terms), fmt.Sprintf("held by %s with token %d", holderOf(info), info.Token))
+			how := cmp.Or(console.KeptText(info), BlockedText(info, terms), fmt.Sprintf("held by %s with token %d", holderOf(info), info.Token))
 			printMessage(to, "waiting for %q: %s, %d in the queue", info.Name, how, info.Waiters)
 			return
 		}
@@ -180,8 +181,8 @@ func (r *run) overdue(err error) error {
 		return heldError(fmt.Sprintf("still held after %v; the command was not started", r.cfg.Wait))
 	case looking != nil && errors.Is(looking, context.DeadlineExceeded):
 		return fmt.Errorf("%s: no agent answers on %s%s", text, r.cfg.Socket, next)
-	case looking == nil && !r.cfg.Try && KeptText(info) != "":
-		return heldError(fmt.Sprintf("%s: the lock is %s; the command was not started", text, KeptText(info)))
+	case looking == nil && !r.cfg.Try && console.KeptText(info) != "":
+		return heldError(fmt.Sprintf("%s: the lock is %s; the command was not started", text, console.KeptText(info)))
 	case looking == nil && !r.cfg.Try && BlockedText(info, r.cfg.Terms) != "":
 		return heldError(fmt.Sprintf("%s: %s; the command was not started", text, BlockedText(info, r.cfg.Terms)))
 	case looking == nil && info.Held && !r.cfg.Try:
@@ -196,7 +197,7 @@ func (r *run) held(err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), holderLookupTimeout) // the try's context may have ended
 	defer cancel()
 	info, looking := r.client.Get(ctx, r.cfg.Lock, raftlock.WithPeople())
-	switch kept, blocked := KeptText(info), BlockedText(info, r.cfg.Terms); {
+	switch kept, blocked := console.KeptText(info), BlockedText(info, r.cfg.Terms); {
 	case looking != nil || !info.Held:
 	case kept != "":
 		err = heldError("the lock is " + kept)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -44,7 +45,7 @@ func lookup(name string) (string, error) {
 func lookupError(name string, err error) error {
 	next := "check the command's name and PATH"
 	switch {
-	case statusOf(err) == ExitNotRunnable:
+	case statusOf(err) == exitcode.NotRunnable:
 		next = "the command must be an executable file"
 	case strings.ContainsAny(name, " |&;<>$"):
 		next = fmt.Sprintf("to run a shell command line, write sh -c %q", name)
@@ -56,15 +57,15 @@ func lookupError(name string, err error) error {
 // that cannot be executed.
 func statusOf(err error) int {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return ExitNotFound
+		return exitcode.NotFound
 	}
-	return ExitNotRunnable
+	return exitcode.NotRunnable
 }
 
 // exitCode returns the exit status as a shell would.
 func exitCode(status syscall.WaitStatus) int {
 	if status.Signaled() {
-		return ExitSignal + int(status.Signal())
+		return exitcode.Signal + int(status.Signal())
 	}
 	return status.ExitStatus()
 }

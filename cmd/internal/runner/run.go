@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -24,12 +26,12 @@ var errNoWarden = errors.New("the warden, the process that holds the lock for ra
 // the warden cannot.
 func Run(ctx context.Context, cfg Config) Outcome {
 	if err := cfg.Validate(); err != nil {
-		return Outcome{Code: ExitUsage, Err: err}
+		return Outcome{Code: exitcode.Usage, Err: err}
 	}
-	SurviveLostOutput()
+	console.SurviveLostOutput()
 	o, err := supervise(ctx, &cfg)
 	if err != nil {
-		o = Outcome{Code: cfg.failureStatus(ExitNotAcquired), Err: fmt.Errorf("%w; the command was not started", err)}
+		o = Outcome{Code: cfg.failureStatus(exitcode.NotAcquired), Err: fmt.Errorf("%w; the command was not started", err)}
 	}
 	if cfg.Quiet > 1 {
 		o.Err = nil
@@ -98,12 +100,12 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 	if !granted {
 		if state, err := w.process.Wait(); err == nil { // a signal may have killed the warden during its startup
 			if s := state.Sys().(syscall.WaitStatus).Signal(); ends(s) {
-				return outcomeOf(report{Code: ExitSignal + int(s)}, witness), nil
+				return outcomeOf(report{Code: exitcode.Signal + int(s)}, witness), nil
 			}
 		}
 		return Outcome{}, errNoWarden
 	}
-	return Outcome{Code: cfg.failureStatus(ExitLost), Err: takeOver(family, late)}, nil
+	return Outcome{Code: cfg.failureStatus(exitcode.Lost), Err: takeOver(family, late)}, nil
 }
 
 // outcomeOf turns the warden's last report into the runner's outcome.
@@ -119,7 +121,7 @@ func outcomeOf(r report, w *witness) Outcome {
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 		// After Ctrl-C, abort the calling script even if the command caught SIGINT and exited with
 		// its own error status.
-		if !w.saw(s).IsZero() && (r.Code == ExitSignal+int(s) || s == syscall.SIGINT && !r.Failed) {
+		if !w.saw(s).IsZero() && (r.Code == exitcode.Signal+int(s) || s == syscall.SIGINT && !r.Failed) {
 			o.Signal = s
 		}
 	}

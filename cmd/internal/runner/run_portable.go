@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -30,10 +32,10 @@ func Run(ctx context.Context, cfg Config) Outcome {
 		err = r.open()
 	}
 	if err != nil {
-		return Outcome{Code: ExitUsage, Err: err}
+		return Outcome{Code: exitcode.Usage, Err: err}
 	}
 	defer r.close()
-	SurviveLostOutput()
+	console.SurviveLostOutput()
 	signals := make(chan os.Signal, signalsMax)
 	for _, s := range messages {
 		if !signal.Ignored(s) {
@@ -45,7 +47,7 @@ func Run(ctx context.Context, cfg Config) Outcome {
 	if cfg.Quiet > 1 || cfg.Quiet > 0 && errors.Is(o.Err, raftlock.ErrHeld) {
 		o.Err = nil
 	}
-	if r.interrupted && o.Code == ExitSignal+int(syscall.SIGINT) {
+	if r.interrupted && o.Code == exitcode.Signal+int(syscall.SIGINT) {
 		o.Signal = syscall.SIGINT // so that Ctrl-C ends the calling script
 	}
 	return o
@@ -65,7 +67,7 @@ func (r *single) work(ctx context.Context, signals <-chan os.Signal) (code int, 
 	acquired()
 	switch s := <-ended; {
 	case s != 0:
-		code, err, r.interrupted = ExitSignal+int(s), nil, true
+		code, err, r.interrupted = exitcode.Signal+int(s), nil, true
 	case err != nil:
 		code, err = r.explainRefusal(err)
 	default:
@@ -95,7 +97,7 @@ func awaitEnding(ctx context.Context, signals <-chan os.Signal) syscall.Signal {
 func (r *single) hold(lock *raftlock.Lock, signals <-chan os.Signal) (int, error) {
 	token, err := lock.Token()
 	if err != nil || lock.Left() <= r.cfg.stopReserve() {
-		return r.cfg.failureStatus(ExitLost), fmt.Errorf("%w; the command was not started", cmp.Or(err, errNotRenewed))
+		return r.cfg.failureStatus(exitcode.Lost), fmt.Errorf("%w; the command was not started", cmp.Or(err, errNotRenewed))
 	}
 	g, code, err := startGroup(r.cfg.Command, r.cfg.environ(lock, token))
 	if err != nil {
@@ -113,11 +115,11 @@ func (r *single) hold(lock *raftlock.Lock, signals <-chan os.Signal) (int, error
 	killed := !g.stop(syscall.SIGTERM, grace)
 	switch {
 	case killed && !g.stop(syscall.SIGKILL, killTimeout):
-		return r.cfg.failureStatus(ExitLost), fmt.Errorf("%w; process group %d still runs, without the lock", cause, g.id)
+		return r.cfg.failureStatus(exitcode.Lost), fmt.Errorf("%w; process group %d still runs, without the lock", cause, g.id)
 	case byItself:
 		return exitCode(g.status), nil
 	}
-	return r.cfg.failureStatus(ExitLost), r.cfg.stoppedError(cause, killed)
+	return r.cfg.failureStatus(exitcode.Lost), r.cfg.stoppedError(cause, killed)
 }
 
 // supervise forwards signals until the group is empty, or returns why it must be stopped.

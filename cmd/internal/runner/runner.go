@@ -4,30 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"syscall"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/term"
-
-	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/cmd/internal/console"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-)
-
-// These are the exit statuses of Run, besides the command's own. If a signal ended the
-// command, or the wait for the lock, the status is 128 plus the signal's number.
-const (
-	ExitUsage       = reasons.ExitUsage
-	ExitNoAgent     = 69                      // EX_UNAVAILABLE: no agent on the socket
-	ExitNotAcquired = reasons.ExitNotAcquired // the command was not started
-	ExitLost        = reasons.ExitLost        // the command was stopped because the lock was lost
-	ExitDenied      = reasons.ExitDenied      // this user may not open the socket or use the agent
-	ExitNotRunnable = 126
-	ExitNotFound    = 127
-	ExitSignal      = 128
 )
 
 const (
@@ -181,7 +165,7 @@ type Outcome struct {
 type run struct {
 	cfg    Config
 	client *raftlock.Client
-	log    *Log
+	log    *console.Log
 	// executed is true once the command was executed, so its work may have begun.
 	executed bool
 }
@@ -192,7 +176,3 @@ func printMessage(to io.Writer, format string, args ...any) {
 	// If printing fails, there is no way to report that.
 	_, _ = fmt.Fprintf(to, "raftlock: "+format+"\n", args...)
 }
-
-// IsTerminal reports whether f is a terminal. Other character devices, such as /dev/null, do not
-// count.
-func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }

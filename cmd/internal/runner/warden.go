@@ -15,6 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -42,7 +44,7 @@ type warden struct {
 func Warden(ctx context.Context, lineFD, alarmFD int) error {
 	runner := os.Getppid()
 	own := catch(messages...)
-	SurviveLostOutput()
+	console.SurviveLostOutput()
 	unix.CloseOnExec(lineFD)
 	unix.CloseOnExec(alarmFD)
 	w := &warden{
@@ -87,7 +89,7 @@ func (w *warden) readOrders() {
 // an error to print.
 func (w *warden) work(ctx context.Context) (code int, err error) {
 	if err := w.open(); err != nil {
-		return ExitUsage, err
+		return exitcode.Usage, err
 	}
 	defer w.close()
 	defer w.background.Wait()

@@ -1,4 +1,4 @@
-package runner
+package console
 
 import (
 	"io"
@@ -6,6 +6,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"golang.org/x/term"
 )
 
 const (
@@ -74,3 +76,7 @@ func SurviveLostOutput() {
 		}
 	}
 }
+
+// IsTerminal reports whether f is a terminal. Other character devices, such as /dev/null, do not
+// count.
+func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
