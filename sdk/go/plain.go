@@ -29,8 +29,8 @@ type PlainLock struct {
 	Token uint64 `json:"token"`
 	// TTL is written as text in JSON, in seconds: "60s".
 	TTL time.Duration `json:"ttl"`
-	// Deadline is the time until which the lock is held at most, on this host's
-	// CLOCK_BOOTTIME. It is 0 after a release.
+	// Deadline is the time until which the holder may rely on the lock, on this host's
+	// CLOCK_BOOTTIME. The cluster frees the lock somewhat later. It is 0 after a release.
 	Deadline time.Duration `json:"deadline_nanos"`
 	// Expires is the same time on the host's wall clock, for display only. After a
 	// release, JSON leaves it out.
