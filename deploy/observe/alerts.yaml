@@ -15,7 +15,7 @@ groups:
           summary: No agent leads, so nobody gets a lock
           description: An election takes up to 3 seconds, and this lasts longer. Locks that are held stay valid until they expire.
           action: Run "raftlock status" on two hosts. If it says "no quorum", start voters until a majority runs. Otherwise check the network between the voters (TCP 7950). Do not recover a cluster whose voters may still run.
-          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+          runbook: docs/alerts.md#raftlocknoleader
 
       - alert: RaftLockHostGetsNoLocks
         # A drain is planned, so it has the two rules below.
@@ -27,7 +27,7 @@ groups:
           summary: Applications at {{ $labels.instance }} get no locks
           description: The agent reaches no leader, or it leads and a disk hangs, or the voters' disks are full. Locks that are held stay valid until they expire.
           action: Run "raftlock status" on that host. It names the cause and the hosts that do not answer.
-          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+          runbook: docs/alerts.md#raftlockhostgetsnolocks
 
       - alert: RaftLockAllHostsDrain
         expr: min by (job) (raftlock_problem{problem="draining"}) == 1
@@ -38,7 +38,7 @@ groups:
           summary: All agents of the cluster {{ $labels.job }} are being drained
           description: No agent is left to take over. Each refuses new locks when it is its turn.
           action: Start new agents, or run "raftlock admin drain --cancel" on the hosts that are to stay.
-          runbook: docs/hosts.md#stop-a-host
+          runbook: docs/alerts.md#raftlockallhostsdrain
 
       - alert: RaftLockAgentHasProblem
         expr: raftlock_problem == 1
@@ -49,7 +49,7 @@ groups:
           summary: "The agent at {{ $labels.instance }} has a problem: {{ $labels.problem }}"
           description: A drain does not end, its disk hangs, a gossip port is blocked, or something else needs a person.
           action: Run "raftlock status" on that host, and search the page for what it says.
-          runbook: docs/operate.md#when-something-fails
+          runbook: docs/alerts.md#raftlockagenthasproblem
 
       - alert: RaftLockTwoClusters
         expr: count by (job) (count by (job, cluster_id) (raftlock_cluster_info)) > 1
@@ -60,7 +60,7 @@ groups:
           summary: The agents of {{ $labels.job }} belong to {{ $value }} clusters
           description: Each cluster grants locks by itself, so two applications may hold the same lock.
           action: The metric raftlock_cluster_info says which hosts belong to which. Stop the agents of the cluster that nobody needs. If the clusters are meant to be separate, give each a job of its own.
-          runbook: docs/operate.md#a-first-start
+          runbook: docs/alerts.md#raftlocktwoclusters
 
       - alert: RaftLockNoMetrics
         expr: |
@@ -73,7 +73,7 @@ groups:
           summary: No agent of the cluster {{ $labels.job }} delivers metrics
           description: All agents are down, or Prometheus does not reach them.
           action: Run "raftlock status" on a host. If it works, look at the targets in Prometheus.
-          runbook: docs/metrics.md#dashboard-and-alerts
+          runbook: docs/alerts.md#raftlocknometrics
 
       - alert: RaftLockVoterMissing
         # Only the leader has this metric. Without "instance", the time counts on through elections.
@@ -85,7 +85,7 @@ groups:
           summary: The voter {{ $labels.voter }} is missing
           description: It is down or cut off, or its disk hangs, so fewer voters may fail now. If it does not answer for ten minutes, another agent takes its place, if there is one.
           action: Run "raftlock status" on another host. It names the cause if the voter still runs, and says how many more may fail. If it says 0, that is urgent. If the agent is down, start it; if it stops again, its log says why.
-          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+          runbook: docs/alerts.md#raftlockvotermissing
 
       - alert: RaftLockVoterSlow
         expr: max by (job, voter) (raftlock_voter_slow) == 1
@@ -96,7 +96,7 @@ groups:
           summary: The disk or the CPU of the voter {{ $labels.voter }} is slow
           description: A slow leader hands over by itself if a majority of the voters is faster. Locks are slow as soon as a majority needs this host.
           action: Run "raftlock status" on any host. It says whether it is the disk or the CPU. Repair the host, or run "raftlock admin drain" on it.
-          runbook: docs/operate.md#a-slow-voter
+          runbook: docs/alerts.md#raftlockvoterslow
 
       - alert: RaftLockDiskNearlyFull
         expr: raftlock_state_bytes >= 0.75 * raftlock_state_max_bytes
@@ -107,7 +107,7 @@ groups:
           summary: The disk of {{ $labels.instance }} has little room for more locks
           description: When no majority of the voters has room, new locks and sessions are refused. Renewals and releases go on.
           action: Run "raftlock status" on any host. Free or enlarge the disks that it names, or release locks that nobody needs.
-          runbook: docs/operate.md#full-disks
+          runbook: docs/alerts.md#raftlockdisknearlyfull
 
       - alert: RaftLockLocksLost
         expr: sum by (job, instance) (increase(lock_release_total{how="lost"}[10m])) > 0
@@ -117,7 +117,7 @@ groups:
           summary: Applications at {{ $labels.instance }} have lost locks
           description: Their locks expired before they were renewed. A process was stopped, a host had no CPU time, or there was no leader for longer than the TTL allows.
           action: Look for "holds lost" in the agent's log. Compare the time with elections on the dashboard. Choose longer TTLs if elections are the cause.
-          runbook: docs/operate.md#locks-and-requests
+          runbook: docs/alerts.md#raftlocklockslost
 
       - alert: RaftLockAcquiresFail
         expr: sum by (job, instance) (rate(lock_acquire_total{outcome="error"}[5m])) > 0
@@ -128,7 +128,7 @@ groups:
           summary: Requests for locks fail at {{ $labels.instance }}
           description: These are failures of the service. Locks that somebody else holds do not count.
           action: Run "raftlock status" on that host, and search the page for what it says.
-          runbook: docs/operate.md#when-something-fails
+          runbook: docs/alerts.md#raftlockacquiresfail
 
       - alert: RaftLockManyElections
         # A rolling restart may cost one election for each voter, and there are at most seven.
@@ -139,7 +139,7 @@ groups:
           summary: The voters have elected a leader {{ $value }} times within an hour
           description: During each election, nobody gets a lock for up to 3 seconds. The voters do not hear from the leader in time.
           action: Check the network between the voters, their disks, and whether their hosts have CPU time.
-          runbook: docs/operate.md#no-leader-no-quorum-a-voter-missing
+          runbook: docs/alerts.md#raftlockmanyelections
 
       - alert: RaftLockSlowCommits
         expr: histogram_quantile(0.99, sum by (job, le) (rate(raftlock_commit_duration_seconds_bucket[5m]))) > 0.25
@@ -150,7 +150,7 @@ groups:
           summary: One of a hundred changes of locks takes longer than {{ $value | humanizeDuration }}
           description: Each change has to be on the disks of a majority of the voters. With good disks that takes some milliseconds.
           action: Check the disks and the load of the voters, first those of the leader.
-          runbook: docs/operate.md#disks-and-data
+          runbook: docs/alerts.md#raftlockslowcommits
 
       - alert: RaftLockCertificateExpires
         expr: raftlock_certificate_expiry_timestamp_seconds - time() < 3 * 86400
@@ -160,4 +160,4 @@ groups:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: After that, the other agents refuse its connections.
           action: Check the program that renews the certificates.
-          runbook: docs/security.md#certificates-of-your-own
+          runbook: docs/alerts.md#raftlockcertificateexpires

@@ -129,26 +129,35 @@ func TestNamesOverOTLP(t *testing.T) {
 	}
 }
 
-// Each alert says what is wrong, what to do, and which section of the documentation has more.
+// Each alert says what is wrong and what to do, and links to its own section of the manual, which
+// begins with what to type. The page has no other sections.
 func TestAlertsSayWhatToDo(t *testing.T) {
+	const page = "docs/alerts.md"
+	sections := map[string]string{}
+	for _, section := range strings.Split(string(read(t, "../../"+page)), "\n## ")[1:] {
+		name, text, _ := strings.Cut(section, "\n")
+		sections[name] = text
+	}
 	for _, r := range rules(t) {
 		for _, part := range []string{"summary", "description", "action"} {
 			if r.Annotations[part] == "" {
 				t.Errorf("%s has no %s", r.Alert, part)
 			}
 		}
-		page, section, _ := strings.Cut(r.Annotations["runbook"], "#")
-		found := false
-		for line := range strings.Lines(string(read(t, "../../"+page))) {
-			heading := strings.TrimLeft(line, "#")
-			anchor := strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(strings.TrimSpace(heading)), ",", ""), " ", "-")
-			found = found || heading != line && anchor == section
+		if got, want := r.Annotations["runbook"], page+"#"+strings.ToLower(r.Alert); got != want {
+			t.Errorf("%s links to %q, want %q", r.Alert, got, want)
 		}
-		if !found {
-			t.Errorf("%s: %s has no section %q", r.Alert, page, section)
+		if !beginsWithCommand.MatchString(sections[r.Alert]) {
+			t.Errorf("%s has no section %s that begins with where to type, and a block of sh", page, r.Alert)
 		}
+		delete(sections, r.Alert)
+	}
+	for name := range sections {
+		t.Errorf("%s has a section %s, which is no alert", page, name)
 	}
 }
+
+var beginsWithCommand = regexp.MustCompile("^\n.+:\n\n(<!-- .+ -->\n)?```sh\n")
 
 // Prometheus' own tool runs the alerts on made-up metrics.
 func TestAlertsFire(t *testing.T) {

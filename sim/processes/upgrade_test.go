@@ -17,7 +17,7 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// A cluster of 0.1.0 is upgraded under load, agent by agent, as docs/hosts.md
+// A cluster of 0.1.0 is upgraded under load, agent by agent, as docs/upgrade.md
 // says. Nobody may lose a lock or wait for long, and tokens must rise. One agent goes back
 // to the last release and forward again. That works until the upgrade is finished. Shared locks
 // are refused until then, because the last release does not know them.

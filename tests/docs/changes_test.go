@@ -17,9 +17,9 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// hosts.md says how to stop, remove and add hosts. This test types that, in the order of the
-// page, in a cluster of three voters and a fourth host. Each command must end with status 0,
-// and lead to the result that the page promises.
+// hosts.md says how to stop, remove and add hosts, and upgrade.md how to finish an upgrade. This
+// test types that, in the order of the pages, in a cluster of three voters and a fourth host.
+// Each command must end with status 0, and lead to the result that the page promises.
 func TestHostsComeAndGo(t *testing.T) {
 	needs.Long(t)
 	c := newHosts(t, 3)
@@ -52,10 +52,7 @@ func TestHostsComeAndGo(t *testing.T) {
 			c.until(2, "the newest version", func(s raftlock.Status) bool { return s.ClusterVersion == s.ClusterVersionPossible })
 		}},
 	}
-	for _, b := range blocks("docs/hosts.md", read(t, "docs/hosts.md")) {
-		if name, _ := b.mark("run by:"); name != t.Name() {
-			continue
-		}
+	for _, b := range append(runBy(t, "docs/hosts.md", t.Name()), runBy(t, "docs/upgrade.md", t.Name())...) {
 		if len(steps) == 0 || strings.TrimSpace(b.text) != "raftlock admin "+steps[0].command {
 			t.Fatalf("%s: the test expects other commands: %q", b, b.text)
 		}

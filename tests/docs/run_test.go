@@ -185,34 +185,48 @@ func status(err error) int {
 	return -1
 }
 
-// console runs each line that begins with "$ ", with the lines that a backslash joins
-// to it. It compares the output with the lines that follow.
-func (r *reader) console(t *testing.T, b block) {
-	t.Helper()
-	for _, part := range strings.Split("\n"+b.text, "\n$ ")[1:] {
-		text, said, joined := "", part, true
-		for joined {
+// An exchange is a command of a console block, and the output that the page shows for it.
+type exchange struct{ command, output string }
+
+// exchanges splits a console block. A command is a line that begins with "$ ", with the lines
+// that a backslash joins to it.
+func exchanges(console string) (all []exchange) {
+	for _, part := range strings.Split("\n"+console, "\n$ ")[1:] {
+		e := exchange{output: part}
+		for joined := true; joined; {
 			var line string
-			line, said, _ = strings.Cut(said, "\n")
-			text += line + "\n"
+			line, e.output, _ = strings.Cut(e.output, "\n")
+			e.command += line + "\n"
 			joined = strings.HasSuffix(line, `\`)
 		}
-		if got := r.bash(t, b, text); !prints(said, got) {
-			t.Errorf("%s: %s prints\n%s\nand not\n%s", b, strings.TrimSpace(text), got, said)
+		all = append(all, e)
+	}
+	return all
+}
+
+func (r *reader) console(t *testing.T, b block) {
+	t.Helper()
+	for _, e := range exchanges(b.text) {
+		if got := r.bash(t, b, e.command); !prints(e.output, got) {
+			t.Errorf("%s: %s prints\n%s\nand not\n%s", b, strings.TrimSpace(e.command), got, e.output)
 		}
 	}
 }
 
 var number = regexp.MustCompile(`[0-9]+([.][0-9]+)*`)
 
-// prints reports whether the output got agrees with what the page shows.
+// prints reports whether the output got agrees with what the page shows, except for numbers.
 func prints(said, got string) bool {
-	plain := func(s string) string { return number.ReplaceAllString(strings.TrimSpace(s), "0") }
-	parts := strings.Split(plain(said), "...")
+	return matches(number.ReplaceAllString(said, "0"), number.ReplaceAllString(got, "0"))
+}
+
+// matches reports whether got is the text said, in which "..." stands for any text.
+func matches(said, got string) bool {
+	parts := strings.Split(strings.TrimSpace(said), "...")
 	for i := range parts {
 		parts[i] = regexp.QuoteMeta(parts[i])
 	}
-	return regexp.MustCompile(`(?s)^` + strings.Join(parts, ".*") + `$`).MatchString(plain(got))
+	return regexp.MustCompile(`(?s)^` + strings.Join(parts, ".*") + `$`).MatchString(strings.TrimSpace(got))
 }
 
 func TestPrints(t *testing.T) {

@@ -88,8 +88,8 @@ var others = []string{
 	"detach", "env", "input", "init", // docker
 	"max-surge", "max-unavailable", "no-index", "find-links", "save-dev", // gcloud, pip, npm
 	"append", "groups", // usermod
-	"global",                       // git config
-	"now", "strict", "build", "rm", // systemctl, mypy, docker
+	"global",                                // git config
+	"now", "since", "strict", "build", "rm", // systemctl, journalctl, mypy, docker
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", // kubectl
 	"set", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
 	"without-lock", "without-guard", // examples
@@ -174,24 +174,35 @@ func TestScreaming(t *testing.T) {
 
 var marked = regexp.MustCompile("`([^`]+)`")
 
-// docs/operate.md and docs/security.md tell operators to look for certain lines in the log.
-// The agent's code must contain them.
+var (
+	// messageLine matches the lines of docs/operate.md that quote messages.
+	messageLine = regexp.MustCompile(`(?m)^(### |Also: ).*`)
+	searchOfLog = regexp.MustCompile(`journalctl .*grep -E '([^']+)'`)
+)
+
+// The pages tell operators to look for certain lines in the log. The agent's code must contain them.
 func TestLinesOfTheLogExist(t *testing.T) {
-	sources := sources(t)
-	n := 0
-	for _, row := range append(rows(read(t, "docs/operate.md")), rows(read(t, "docs/security.md"))...) {
-		for _, m := range marked.FindAllStringSubmatch(row[0], -1) {
-			line := m[1]
-			if !strings.Contains(line, " ") || strings.HasPrefix(line, "raftlock ") || line != strings.TrimSpace(line) {
-				continue // a command or a single word
-			}
-			if n++; !strings.Contains(sources, line) {
-				t.Errorf("a page tells of %q, which no code says", line)
-			}
+	quoting := messageLine.FindAllString(read(t, "docs/operate.md"), -1)
+	for _, row := range rows(read(t, "docs/security.md")) {
+		quoting = append(quoting, row[0])
+	}
+	var lines []string
+	for _, m := range marked.FindAllStringSubmatch(strings.Join(quoting, "\n"), -1) {
+		if strings.Contains(m[1], " ") && !strings.HasPrefix(m[1], "raftlock ") { // not a single word or a command
+			lines = append(lines, m[1])
 		}
 	}
-	if n < 5 {
-		t.Errorf("only %d lines found", n)
+	for _, m := range searchOfLog.FindAllStringSubmatch(read(t, "docs/alerts.md"), -1) {
+		lines = append(lines, strings.Split(m[1], "|")...)
+	}
+	sources := sources(t)
+	for _, line := range lines {
+		if !strings.Contains(sources, line) {
+			t.Errorf("a page tells of %q, which no code says", line)
+		}
+	}
+	if len(lines) < 40 {
+		t.Errorf("only %d lines found", len(lines))
 	}
 }
 
