@@ -104,7 +104,7 @@ func read(t *testing.T, path string) []byte {
 }
 
 func TestChart(t *testing.T) {
-	for _, values := range []string{"--set=voters=5", "--set=voters=1", everything} {
+	for _, values := range []string{"--set=voters=5", "--set=voters=1", everything, withTenants} {
 		if out, err := run(t, "helm", "lint", "--strict", "--kube-version=1.34.0", "raftlock", values); err != nil {
 			t.Errorf("%s: %s", values, out)
 		}

@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	voters     = "StatefulSet/raftlock"
-	nodeAgents = "DaemonSet/raftlock-node"
-	forwarders = "MutatingAdmissionPolicy/raftlock-sidecar.default"
+	voters         = "StatefulSet/raftlock"
+	nodeAgents     = "DaemonSet/raftlock-node"
+	forwarders     = "MutatingAdmissionPolicy/raftlock-sidecar.default"
+	tenantSidecars = "MutatingAdmissionPolicy/raftlock-tenant.default"
 )
 
 func TestDefaults(t *testing.T) {
@@ -33,7 +34,7 @@ func TestDefaults(t *testing.T) {
 }
 
 func TestValuesForPlatforms(t *testing.T) {
-	all := render(t, api, everything, "--values=testdata/platforms.yaml")
+	all := render(t, api, everything, "--values=testdata/platforms.yaml", "--set-json=tenants.bank={}")
 	members := []string{`"shared-volume"`, `"/shared-path"`}
 	has(t, all[voters].Spec, append(members, "!runAsUser", "!runAsGroup", "!fsGroup", `"runAsNonRoot":true`, `"serviceAccountName":"account"`,
 		`"topologyKey":"kubernetes.io/hostname","whenUnsatisfiable":"DoNotSchedule"`, "nodeAffinity", "podAntiAffinity", "!sidecar-",
@@ -42,6 +43,8 @@ func TestValuesForPlatforms(t *testing.T) {
 	has(t, all[nodeAgents].Spec, append(members, `"tolerations":[{"key":"gpu"`, `"nodeSelector":{"pool":"work"}`, `"common":"a"`, "!sidecar-",
 		`"path":"/run/raftlock-blue"`, `"path":"/var/lib/raftlock-node-blue"`, `"priorityClassName":"raftlock-node-blue"`)...)
 	has(t, all[forwarders].Spec, append(members, "!65532", "raftlock.default.svc.example.org", "sidecar-variable", "sidecar-volume", "/sidecar-path")...)
+	// A tenant's namespace gets nothing that is meant for agents with the key.
+	has(t, all[tenantSidecars].Spec, "!shared-", `!dyn("A")`, "!65532", "raftlock.default.svc.example.org", "sidecar-variable", "sidecar-volume", "/sidecar-path")
 	if _, ok := all["PriorityClass/raftlock-node-blue"]; !ok {
 		t.Error("two releases have the same PriorityClass")
 	}
@@ -50,6 +53,15 @@ func TestValuesForPlatforms(t *testing.T) {
 			t.Errorf("%s has the labels %v", name, o.Metadata.Labels)
 		}
 	}
+}
+
+func TestComponentWithoutIDs(t *testing.T) {
+	out, err := run(t, "helm", "template", "raftlock", "raftlock", "--kube-version=1.34.0", "--namespace=mine", "--show-only=templates/kustomize.yaml",
+		"--set=kustomizeComponent=tenant,omitIDs=true")
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	has(t, string(out), "!65532", "audience: raftlock.mine", "raftlock.mine.svc", "!secret")
 }
 
 func TestUpgradeThatEnablesTheChartMakesAKey(t *testing.T) {

@@ -97,6 +97,7 @@ spec:
         app.kubernetes.io/name: raftlock
         raftlock.dev/agent: "true"
     spec:
+      # With tenants, a voter fetches the public keys that sign their tokens.
       automountServiceAccountToken: false
       # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
       enableServiceLinks: false

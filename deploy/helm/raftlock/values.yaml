@@ -10,6 +10,26 @@ imagePullSecrets: [] # a pod with a sidecar uses its own
 # 1, 3 or 5. To change it later, see "Scaling" in docs/kubernetes.md.
 voters: 5
 
+# The namespaces of applications. Their sidecars have no key, and reach only the locks listed here.
+# See "Tenants" in docs/kubernetes.md.
+#
+#   tenants:
+#     shop: {}                      # its lock "report" is "shop/report"
+#     bank:
+#       locks: [bank/, migrations/] # prefixes, or "all". The sidecar adds the first to each name...
+#       prefix: ""                  # ...or else this
+#       quotas: {sidecars: 500, memory: 16MiB, requests-per-second: 1000}
+tenants: {}
+
+# The certificate by which tenants' sidecars know the voters.
+tenantsCertificate:
+  # The name of a Secret with the entries "tls.crt" and "tls.key". If it is empty, the chart makes
+  # the Secret "raftlock-tenants" once. You need it if you set existingSecret below.
+  existingSecret: ""
+  # More certificates that new sidecars accept, as sha256:HEX. Argo CD and "helm template" cannot
+  # read the Secret, and need its pin here.
+  pins: []
+
 # The name of a Secret with the entry "raftlock.key". If it is empty, the first install makes
 # the Secret "raftlock". Set it with Argo CD or "helm template": they cannot see whether a key
 # exists, and would make a new one each time.
@@ -62,8 +82,8 @@ sidecar:
   # Add the sidecar to pods with the label raftlock.dev/sidecar=true, if the cluster has
   # MutatingAdmissionPolicy. To install the policy, you need a cluster administrator's rights.
   injection: true
-  # Other namespaces than that of the release whose pods have a sidecar. Each needs a copy of the
-  # Secret.
+  # Other namespaces than that of the release whose sidecars have the cluster's key. Each needs a
+  # copy of the Secret. Prefer "tenants".
   namespaces: []
   # As above, for all sidecars and only for them.
   env: []

@@ -1,4 +1,4 @@
-# Adds the sidecar to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes.md.
+# Adds a forwarder to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes.md.
 # Generated from deploy/helm/raftlock by "make generate". Do not edit.
 ---
 apiVersion: kustomize.config.k8s.io/v1alpha1
@@ -14,7 +14,7 @@ patches:
           metadata:
             labels: {raftlock.dev/sidecar: "true"}
           spec:
-            # Every container of the pod is in this group, and the socket and the key belong to it.
+            # Every container of the pod is in this group, and the socket and the credentials belong to it.
             securityContext: {fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
             initContainers:
               - name: raftlock
@@ -85,7 +85,7 @@ patches:
               metadata:
                 labels: {raftlock.dev/sidecar: "true"}
               spec:
-                # Every container of the pod is in this group, and the socket and the key belong to it.
+                # Every container of the pod is in this group, and the socket and the credentials belong to it.
                 securityContext: {fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
                 initContainers:
                   - name: raftlock

@@ -44,7 +44,6 @@ seccompProfile: {type: RuntimeDefault}
 
 {{/* The fields of the pods that have only an agent. */}}
 {{- define "raftlock.pod" -}}
-automountServiceAccountToken: false
 # Without this, a Service named raftlock-peer sets RAFTLOCK_PEER_PORT here.
 enableServiceLinks: false
 {{- with .Values.serviceAccountName }}

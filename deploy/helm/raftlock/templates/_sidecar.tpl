@@ -1,22 +1,39 @@
 {{/* What a pod gets with its sidecar, for the admission policy and the Kustomize component. */}}
 
-{{/* Fields of the pod's spec. The arguments are the chart's context and the domain of the voters' Services. */}}
+{{/*
+Fields of the pod's spec. The argument has the chart's context, the domain of the voters' Services,
+and the role. For a tenant it also has the pins, or else the sidecar takes them from a ConfigMap.
+*/}}
 {{- define "raftlock.sidecar" -}}
-{{- $chart := index . 0 -}}
+{{- $values := .chart.Values }}
+{{- $tenant := eq .role "tenant" -}}
 initContainers:
   - name: raftlock
     # A native sidecar: it starts before the application, and stops after it.
     restartPolicy: Always
-    {{- include "raftlock.agent" $chart | nindent 4 }}
-      {{- include "raftlock.memberEnv" $chart | nindent 6 }}
+    {{- if and $tenant (not .pins) }}
+    # It has RAFTLOCK_SERVER_PIN, and may have other settings, such as RAFTLOCK_PREFIX.
+    envFrom: [{configMapRef: {name: raftlock-tenant}}]
+    {{- end }}
+    {{- include "raftlock.agent" .chart | nindent 4 }}
+      {{- if $tenant }}
+      - name: RAFTLOCK_NAME
+        valueFrom: {fieldRef: {fieldPath: metadata.name}}
+      - {name: RAFTLOCK_TOKEN_FILE, value: /run/credentials/raftlock/token}
+      {{- with .pins }}
+      - {name: RAFTLOCK_SERVER_PIN, value: {{ quote . }}}
+      {{- end }}
+      {{- else }}
+      {{- include "raftlock.memberEnv" .chart | nindent 6 }}
       - name: POD_NAME
         valueFrom: {fieldRef: {fieldPath: metadata.name}}
       - name: POD_NAMESPACE
         valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
       - {name: RAFTLOCK_NAME, value: $(POD_NAME).$(POD_NAMESPACE)}
-      - {name: RAFTLOCK_ROLE, value: forwarder}
-      - {name: RAFTLOCK_JOIN, value: "raftlock-join{{ index . 1 }},raftlock{{ index . 1 }}"}
-      {{- include "raftlock.items" $chart.Values.sidecar.env | nindent 6 }}
+      {{- end }}
+      - {name: RAFTLOCK_ROLE, value: {{ .role }}}
+      - {name: RAFTLOCK_JOIN, value: "raftlock-join{{ .domain }},raftlock{{ .domain }}"}
+      {{- include "raftlock.items" $values.sidecar.env | nindent 6 }}
     ports:
       - {name: rl-metrics, containerPort: 7952}
     # The application starts when the socket answers, with or without a leader. A mesh would
@@ -26,10 +43,10 @@ initContainers:
       periodSeconds: 1
       timeoutSeconds: 6
       failureThreshold: 60
-    resources: {{ toJson $chart.Values.sidecar.resources }}
+    resources: {{ toJson $values.sidecar.resources }}
     securityContext:
       runAsNonRoot: true
-      {{- if not $chart.Values.omitIDs }}
+      {{- if not $values.omitIDs }}
       runAsUser: 65532
       runAsGroup: 65532
       {{- end }}
@@ -37,42 +54,29 @@ initContainers:
     volumeMounts:
       - {name: raftlock, mountPath: /run/raftlock}
       - {name: raftlock-data, mountPath: /var/lib/raftlock}
-      - {name: raftlock-key, mountPath: /run/credentials/raftlock, readOnly: true}
-      {{- include "raftlock.items" $chart.Values.extraVolumeMounts | nindent 6 }}
-      {{- include "raftlock.items" $chart.Values.sidecar.extraVolumeMounts | nindent 6 }}
+      - {name: raftlock-{{ ternary "token" "key" $tenant }}, mountPath: /run/credentials/raftlock, readOnly: true}
+      {{- include "raftlock.items" (ternary list $values.extraVolumeMounts $tenant) | nindent 6 }}
+      {{- include "raftlock.items" $values.sidecar.extraVolumeMounts | nindent 6 }}
 volumes:
   - name: raftlock
     emptyDir: {medium: Memory, sizeLimit: 1Mi}
   - name: raftlock-data
     emptyDir: {}
+  {{- if $tenant }}
+  - name: raftlock-token
+    # Kubelet renews a token after 80% of its life, so the API server may be down for over 4 hours.
+    projected:
+      sources:
+        - serviceAccountToken: {path: token, audience: raftlock.{{ .chart.Release.Namespace }}, expirationSeconds: 86400}
+  {{- else }}
   - name: raftlock-key
-    {{- include "raftlock.keyVolume" $chart | nindent 4 }}
-  {{- include "raftlock.items" $chart.Values.extraVolumes | nindent 2 }}
-  {{- include "raftlock.items" $chart.Values.sidecar.extraVolumes | nindent 2 }}
+    {{- include "raftlock.keyVolume" .chart | nindent 4 }}
+  {{- include "raftlock.items" $values.extraVolumes | nindent 2 }}
+  {{- end }}
+  {{- include "raftlock.items" $values.sidecar.extraVolumes | nindent 2 }}
 {{- end }}
 
 {{/* What follows the name of a Service of the voters, for pods in other namespaces. */}}
 {{- define "raftlock.domain" -}}
 .{{ .Release.Namespace }}.svc{{ with .Values.clusterDomain }}.{{ . }}{{ end }}
-{{- end }}
-
-{{/* Turns a value into a CEL literal. CEL wants one type in each list and map, hence dyn. */}}
-{{- define "raftlock.cel" -}}
-{{- if kindIs "map" . -}}
-dyn({ {{- range $key, $value := . }}{{ toJson $key }}: {{ include "raftlock.cel" $value }}, {{ end -}} })
-{{- else if kindIs "slice" . -}}
-dyn([ {{- range . }}{{ include "raftlock.cel" . }}, {{ end -}} ])
-{{- else -}}
-dyn({{ toJson . }})
-{{- end -}}
-{{- end }}
-
-{{/* The apiVersion of the admission policy, or nothing if none is to be installed. */}}
-{{- define "raftlock.injection" -}}
-{{- if not .Values.sidecar.injection -}}
-{{- else if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" -}}
-admissionregistration.k8s.io/v1
-{{- else if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1beta1/MutatingAdmissionPolicy" -}}
-admissionregistration.k8s.io/v1beta1
-{{- end -}}
 {{- end }}

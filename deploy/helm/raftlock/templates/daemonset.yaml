@@ -42,6 +42,7 @@ spec:
     metadata:
       {{- include "raftlock.labels" (list . (dict "app.kubernetes.io/name" "raftlock-node" "raftlock.dev/agent" "true")) | nindent 6 }}
     spec:
+      automountServiceAccountToken: false
       {{- include "raftlock.pod" . | nindent 6 }}
       # With this, the agent sees the processes of other pods, as rules of a policy need.
       hostPID: true

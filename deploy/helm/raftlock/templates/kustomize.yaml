@@ -1,4 +1,4 @@
-{{- /* This is never installed. deploy/helm/render.sh makes the Kustomize component from it. */}}
+{{- /* This is never installed. deploy/helm/render.sh makes the Kustomize components from it. */}}
 {{- if .Values.kustomizeComponent -}}
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
@@ -44,7 +44,13 @@ template:
   metadata:
     labels: {raftlock.dev/sidecar: "true"}
   spec:
-    # Every container of the pod is in this group, and the socket and the key belong to it.
+    {{- if not .Values.omitIDs }}
+    # Every container of the pod is in this group, and the socket and the credentials belong to it.
     securityContext: {fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
-    {{- include "raftlock.sidecar" (list . "") | nindent 4 }}
+    {{- end }}
+    {{- if eq (toString .Values.kustomizeComponent) "tenant" }}
+    {{- include "raftlock.sidecar" (dict "chart" . "role" "tenant" "domain" (include "raftlock.domain" .)) | nindent 4 }}
+    {{- else }}
+    {{- include "raftlock.sidecar" (dict "chart" . "role" "forwarder" "domain" "") | nindent 4 }}
+    {{- end }}
 {{- end }}

@@ -8,7 +8,7 @@ spec:
   # The name of the port selects the agents. They all get one label "job", as the alerts need.
   selector: {}
   namespaceSelector:
-    matchNames: {{ include "raftlock.namespaces" . }}
+    matchNames: {{ default dict .Values.tenants | keys | sortAlpha | concat (include "raftlock.namespaces" . | fromJsonArray) | toJson }}
   podMetricsEndpoints:
     - port: rl-metrics
       interval: {{ .Values.podMonitor.interval }}

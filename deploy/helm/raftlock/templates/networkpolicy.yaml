@@ -23,6 +23,14 @@ spec:
         - {port: 7946, protocol: UDP}
         - {port: 7946, protocol: TCP}
         - {port: 7950, protocol: TCP}
+    {{- with .Values.tenants }}
+    - from:
+        - namespaceSelector:
+            matchExpressions:
+              - {key: kubernetes.io/metadata.name, operator: In, values: {{ keys . | sortAlpha | toJson }}}
+      ports:
+        - {port: 7953, protocol: TCP}
+    {{- end }}
     # Metrics and probes, from anywhere.
     - ports:
         - {port: 7952, protocol: TCP}

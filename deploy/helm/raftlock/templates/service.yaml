@@ -13,6 +13,9 @@ spec:
     - {name: gossip-udp, port: 7946, protocol: UDP}
     - {name: gossip-tcp, port: 7946, protocol: TCP}
     - {name: peer, port: 7950, protocol: TCP}
+    {{- if .Values.tenants }}
+    - {name: tenants, port: 7953, protocol: TCP}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -25,3 +28,6 @@ spec:
   selector: {app.kubernetes.io/name: raftlock}
   ports:
     - {name: gossip-tcp, port: 7946, protocol: TCP}
+    {{- if .Values.tenants }}
+    - {name: tenants, port: 7953, protocol: TCP}
+    {{- end }}

@@ -24,6 +24,8 @@ spec:
       annotations: {{ toJson . }}
       {{- end }}
     spec:
+      # With tenants, a voter fetches the public keys that sign their tokens.
+      automountServiceAccountToken: {{ not (empty .Values.tenants) }}
       {{- include "raftlock.pod" . | nindent 6 }}
       {{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
       {{- with get $.Values $field }}
@@ -68,11 +70,20 @@ spec:
             - {name: RAFTLOCK_INITIAL, value: "{{ include "raftlock.voters" . }}"}
             - {name: RAFTLOCK_JOIN, value: "raftlock-join,{{ include "raftlock.voters" . | replace "," ".raftlock," }}.raftlock"}
             - {name: RAFTLOCK_ADMIN_SOCKET, value: /run/raftlock/admin.sock}
+            {{- if .Values.tenants }}
+            - {name: RAFTLOCK_TENANTS_FILE, value: /run/tenants/tenants.yaml}
+            - {name: RAFTLOCK_TENANTS_CERT, value: /run/tenants/tls.crt}
+            - {name: RAFTLOCK_TENANTS_KEY, value: /run/tenants/tls.key}
+            - {name: RAFTLOCK_TENANTS_AUDIENCE, value: raftlock.{{ .Release.Namespace }}}
+            {{- end }}
           ports:
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: gossip-tcp, containerPort: 7946, protocol: TCP}
             - {name: peer, containerPort: 7950, protocol: TCP}
             - {name: rl-metrics, containerPort: 7952, protocol: TCP}
+            {{- if .Values.tenants }}
+            - {name: tenants, containerPort: 7953, protocol: TCP}
+            {{- end }}
           # After a start, this succeeds only when the next voter may be stopped. The disruption
           # budget and updates rely on that.
           readinessProbe:
@@ -86,11 +97,24 @@ spec:
             - {name: data, mountPath: /var/lib/raftlock}
             - {name: run, mountPath: /run/raftlock}
             - {name: key, mountPath: /run/credentials/raftlock, readOnly: true}
+            {{- if .Values.tenants }}
+            - {name: tenants, mountPath: /run/tenants, readOnly: true}
+            {{- end }}
             {{- include "raftlock.items" .Values.extraVolumeMounts | nindent 12 }}
       volumes:
         - name: key
           {{- include "raftlock.keyVolume" . | nindent 10 }}
         {{- include "raftlock.items" .Values.extraVolumes | nindent 8 }}
+        {{- if .Values.tenants }}
+        - name: tenants
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - configMap: {name: raftlock-tenants, items: [{key: tenants.yaml, path: tenants.yaml}]}
+              - secret:
+                  name: {{ include "raftlock.tenantsSecret" . | quote }}
+                  items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+        {{- end }}
         - name: run
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
   volumeClaimTemplates:
