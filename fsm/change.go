@@ -15,7 +15,7 @@ func (s *State) editable(sess *session) *session {
 		return sess
 	}
 	s.sum -= sess.hash
-	s.bytes -= sess.bytes()
+	s.countSession(sess, -1)
 	if sess.epoch != s.epoch {
 		c := *sess
 		c.epoch = s.epoch
@@ -32,7 +32,7 @@ func (s *State) rehash() {
 	for i, sess := range s.dirty {
 		sess.dirty = false
 		if !sess.deleted {
-			s.bytes += sess.bytes()
+			s.countSession(sess, 1)
 		}
 		if s.hashing && !sess.deleted {
 			sess.hash = hashSession(sess)
@@ -43,11 +43,19 @@ func (s *State) rehash() {
 	s.dirty = s.dirty[:0]
 }
 
+// countSession adds a session's size to the counts (sign 1), or takes it out (-1).
+func (s *State) countSession(sess *session, sign int64) {
+	bytes := sign * sess.bytes()
+	s.bytes += bytes
+	s.charge(sess.identity, bytes)
+}
+
 func (s *State) addSession(sess *session) {
 	sess.epoch, sess.dirty = s.epoch, true
 	s.dirty = append(s.dirty, sess)
 	s.sessions.Set(sess)
 	s.identities[sess.identity]++
+	s.charge(sess.identity, RecordBytes)
 	if sess.plain != nil {
 		s.plains++
 	}
@@ -57,6 +65,7 @@ func (s *State) addSession(sess *session) {
 func (s *State) deleteSession(sess *session) {
 	sess.deleted = true
 	s.sessions.Delete(sess)
+	s.charge(sess.identity, -RecordBytes)
 	if sess.plain != nil {
 		s.plains--
 	}
@@ -92,7 +101,9 @@ func (s *State) deleteRequest(req *request) {
 // count adds a request to the hash and to the counts (sign 1), or takes it out (-1).
 func (s *State) count(req *request, sign int) {
 	s.sum += uint64(sign) * req.hash
-	s.bytes += int64(sign) * req.bytes()
+	bytes := req.bytes()
+	s.bytes += int64(sign) * bytes
+	s.charge(s.payer(req), int64(sign)*(RecordBytes+bytes))
 	if req.ex != nil {
 		s.extrasCount += sign
 	}

@@ -32,11 +32,13 @@ type Change struct {
 	// Session is all zeros if the holder is gone.
 	Session      ID
 	Owner, Agent string
-	Token        uint64
-	Mode         command.Mode
-	Permit       uint32
-	Gone         command.Gone
-	Reason       command.EndReason
+	// Identity is the holder's user, or empty if the holder is gone.
+	Identity string
+	Token    uint64
+	Mode     command.Mode
+	Permit   uint32
+	Gone     command.Gone
+	Reason   command.EndReason
 }
 
 // changed records a change of a hold for watchers. sess is nil if the lock has no holder any more.
@@ -44,7 +46,7 @@ func (s *State) changed(kind ChangeKind, sess *session, hold *request) *Change {
 	ex := hold.extras()
 	c := Change{Kind: kind, Lock: hold.lock, Token: hold.token, Mode: command.Mode(ex.mode), Permit: ex.number, Owner: ex.owner, Agent: ex.agent}
 	if sess != nil {
-		c.Session, c.Owner, c.Agent = sess.id, sess.owner(), sess.agent
+		c.Session, c.Owner, c.Agent, c.Identity = sess.id, sess.owner(), sess.agent, sess.identity
 	}
 	s.changes = append(s.changes, c)
 	return &s.changes[len(s.changes)-1]

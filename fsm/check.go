@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -310,6 +311,17 @@ func (c *checker) indexes() {
 	c.okUnless(s.plains != c.plains, "%d sessions are plain, but the counter says %d", c.plains, s.plains)
 	c.okUnless(s.bytes != c.bytes, "the state has %d bytes, but the counter says %d", c.bytes, s.bytes)
 	c.identities()
+	c.tenants()
+}
+
+func (c *checker) tenants() {
+	if c.err != nil {
+		return // a request may lack its session
+	}
+	counted := &State{tables: c.s.tables, tenants: map[string]int64{}}
+	c.s.sessions.Scan(func(sess *session) bool { counted.charge(sess.identity, RecordBytes+sess.bytes()); return true })
+	c.s.requests.Scan(func(req *request) bool { counted.charge(counted.payer(req), RecordBytes+req.bytes()); return true })
+	c.okUnless(!maps.Equal(counted.tenants, c.s.tenants), "the tenants have %v bytes, but the counters say %v", counted.tenants, c.s.tenants)
 }
 
 func (c *checker) identities() {

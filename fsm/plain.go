@@ -27,7 +27,10 @@ func PlainID(owner, lock string) ID { return command.PlainID(owner, lock) }
 func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras) *command.Result {
 	sess := s.session(PlainID(p.Owner, p.Lock))
 	if sess != nil && sess.plain == nil {
-		return refuse(command.Code_CODE_EXISTS, "a client's session uses the id of this owner and lock")
+		if !s.evict(sess) {
+			return refuse(command.Code_CODE_EXISTS, "a client's session uses the id of this owner and lock")
+		}
+		sess = nil
 	}
 	if sess != nil && !s.plainAny(sess).allows(ex) {
 		return refuse(command.Code_CODE_INVALID, "this owner has the lock, or waits for it, with another mode, number of permits or minimum time: release it first, or use another owner")

@@ -63,7 +63,7 @@ func (s *State) Adds(c *command.Command) bool {
 	case command.PlainAcquireOf(c) != nil:
 		p := command.PlainAcquireOf(c)
 		sess := s.session(PlainID(p.Owner, p.Lock))
-		return sess == nil || sess.plain != nil && sess.holds == 0 && s.plainWait(sess, p.RequestId) == nil
+		return sess == nil || sess.plain == nil || sess.holds == 0 && s.plainWait(sess, p.RequestId) == nil
 	case c.GetReclaim() != nil:
 		return c.GetReclaim().How == command.Reclaim_HOW_ASK
 	case c.GetDescribe() != nil:

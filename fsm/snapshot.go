@@ -216,7 +216,8 @@ func (s *State) restoreEnd(d *decoder) error {
 
 func (s *State) restoreSession(sess *session) {
 	s.sessions.Set(sess)
-	s.bytes += sess.bytes()
+	s.countSession(sess, 1)
+	s.charge(sess.identity, RecordBytes)
 	s.identities[sess.identity]++
 	if sess.plain != nil {
 		s.plains++

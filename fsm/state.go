@@ -20,6 +20,8 @@ type State struct {
 	plains int
 	// bytes is the size of all requests, and of the sessions that are not in dirty. See Bytes.
 	bytes int64
+	// tenants has the memory of each tenant that has some. See TenantBytes.
+	tenants map[string]int64
 
 	// hashing is true once startHashing has run. Until then, sum and all session and request hashes
 	// are 0.
@@ -44,6 +46,7 @@ func New() *State {
 		header:     header{version: command.VersionFirst},
 		tables:     newTables(),
 		identities: map[string]uint32{},
+		tenants:    map[string]int64{},
 	}
 }
 

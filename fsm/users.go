@@ -8,10 +8,15 @@ func (v *View) User(h *command.Holder) string {
 	if len(h.Session) == len(ID{}) {
 		return v.session(ID(h.Session)).identity
 	}
-	if h.Agent != "" { // the lock is kept after a client's session, whose owner is its identity
-		return h.Owner
-	}
-	if ex := v.request(keptBy, h.Token).extras(); !ex.asked {
+	return keptUser(v.request(keptBy, h.Token))
+}
+
+// keptUser returns the identity of the user who took a kept lock, or "" if the state does not have it.
+func keptUser(kept *request) string {
+	switch ex := kept.extras(); {
+	case ex.agent != "": // the lock is kept after a client's session, whose owner is its identity
+		return ex.owner
+	case !ex.asked:
 		return ex.by
 	}
 	return ""

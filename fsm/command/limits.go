@@ -18,6 +18,8 @@ const (
 	VersionLongMinimum = 4
 	// VersionKeptUser is the first version in which a kept lock remembers the user of a plain hold.
 	VersionKeptUser = 4
+	// VersionTenants is the first version that accepts tenants.
+	VersionTenants = 4
 
 	// EntryCommandsMax and EntryBytesMax limit one log entry. The state machine skips a larger
 	// entry.
