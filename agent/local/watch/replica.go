@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/raftlock/raftlock/fsm"
@@ -14,15 +15,25 @@ type Replica struct {
 	log *changeLog[fsm.Change]
 	// applied is the index of the last entry that was applied.
 	applied atomic.Uint64
+
+	mu        sync.Mutex // held while an entry is added, so that a new follower misses none
+	followers map[*follower]struct{}
 }
 
 // NewReplica returns a Replica for an empty state.
-func NewReplica() *Replica { return &Replica{log: newChangeLog[fsm.Change](Position{})} }
+func NewReplica() *Replica {
+	return &Replica{log: newChangeLog[fsm.Change](Position{}), followers: map[*follower]struct{}{}}
+}
 
 // Applied adds the changes that an entry has made.
 func (r *Replica) Applied(index uint64, changes []fsm.Change) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.applied.Store(index)
 	r.log.Add(changes, func(i int) Position { return Position{Index: index, Number: uint64(i) + 1} })
+	for f := range r.followers {
+		(*f)(index, changes)
+	}
 }
 
 // Index returns the index of the last entry that was applied.

@@ -1,0 +1,63 @@
+package watch
+
+import (
+	"math"
+
+	"github.com/raftlock/raftlock/fsm"
+)
+
+// follower gets the changes of each applied entry. It must not block, or keep the slice.
+type follower func(index uint64, changes []fsm.Change)
+
+// Follow calls f for each entry that is applied until stop is called. f runs with the state
+// machine's mutex held, so it must not block.
+func (r *Replica) Follow(f func(index uint64, changes []fsm.Change)) (stop func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.follow(f)
+}
+
+func (r *Replica) follow(f follower) (stop func()) {
+	r.followers[&f] = struct{}{}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.followers, &f)
+	}
+}
+
+// Only returns a Replica that has the past and future changes of some locks, until stop is called.
+// Changes of other locks neither wake its watchers nor push their changes out. It numbers the changes
+// within an entry anew, in the same way on every member. It does not follow a restore, which no leader does.
+func (r *Replica) Only(has func(lock string) bool) (part *Replica, stop func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	part = NewReplica()
+	add := func(index uint64, changes []fsm.Change) {
+		var own []fsm.Change
+		for _, c := range changes {
+			if has(c.Lock) {
+				own = append(own, c)
+			}
+		}
+		part.Applied(index, own)
+	}
+
+	r.log.mu.Lock()
+	from := r.log.from
+	if from.Number > 0 { // the first changes of this entry are gone, so the others cannot be numbered
+		from = Position{Index: from.Index + 1}
+	}
+	past := r.log.after(from, math.MaxInt)
+	r.log.mu.Unlock()
+	part.log.Restart(from)
+	var entry []fsm.Change
+	for i, c := range past {
+		if entry = append(entry, c.change); i+1 == len(past) || past[i+1].at.Index != c.at.Index {
+			add(c.at.Index, entry)
+			entry = entry[:0]
+		}
+	}
+	part.applied.Store(r.applied.Load())
+	return part, r.follow(add)
+}
