@@ -5,6 +5,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
@@ -35,6 +36,9 @@ type Proposal struct {
 	// proposer goroutine calls it, in log order, right after it has called Leader.Event
 	// for each event of that command. Done must not block.
 	Done func(*command.Result, error)
+	// Check, if it is not nil, is called before Leader.Admit and under the same conditions. If it returns
+	// a result, that is the answer, and the command neither enters the log nor touches its session.
+	Check func(*fsm.State) *command.Result
 	// Vital marks releases, cancels, session ends and reconciles. They have a separate queue limit,
 	// ten times as high, so that other load cannot get them refused.
 	Vital bool

@@ -69,6 +69,11 @@ func (l *Leadership) admit(batch []queued) []queued {
 	l.node.machine.inspect(func(s *fsm.State) {
 		touched := make(map[string]bool, len(batch))
 		for i, q := range batch {
+			if q.Check != nil {
+				if answers[i] = q.Check(s); answers[i] != nil {
+					continue
+				}
+			}
 			if answers[i] = l.answerWithoutEntry(q.Command, s, touched); answers[i] == nil {
 				touched[sessionOf(q.Command)] = true
 			}

@@ -105,6 +105,8 @@ var table = []row{
 		"it sees agents only through kubectl, and its worker is a client like any application"},
 	{[]string{"tests/conformance", "tests/portable"}, []string{"tests/devagent", "sdk/go"},
 		"it sees agents and clients only from the outside"},
+	{[]string{"tests/liar"}, []string{"fsm/command", "link/linkpb"},
+		"it only makes frames"},
 	{[]string{"tests/mutant/cmd/mutants"}, []string{"tests/mutant"},
 		"it starts tests, it does not link them"},
 	{[]string{"sim/...", "bench/..."}, []string{"..."},

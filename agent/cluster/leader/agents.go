@@ -31,7 +31,8 @@ type Agent struct {
 	Marked uint32
 }
 
-// Agents returns the agents that have a link to this leader, in the order of their names.
+// Agents returns the agents that have a link to this leader, in the order of their names. Tenants'
+// sidecars are left out.
 //
 // An agent that was just restarted can be in the list twice, until its old link has broken.
 // Two agents that run on copies of one data directory have the same server id.
@@ -39,7 +40,7 @@ func (l *Leader) Agents() []Agent {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := make([]Agent, 0, len(l.links))
-	for _, d := range l.links {
+	for d := range l.hosts {
 		out = append(out, Agent{
 			Name: d.hello.Agent, Incarnation: d.hello.Incarnation, Server: d.hello.Server, LastBeat: d.heardAt,
 			Applied: d.heard.GetApplied(), Leaving: d.heard.GetLeaving(), Marked: d.heard.GetMarked(),
@@ -52,6 +53,15 @@ func (l *Leader) Agents() []Agent {
 	return out
 }
 
+// hosts yields the links of the agents that have the cluster's key. The caller holds mu.
+func (l *Leader) hosts(yield func(*downlink) bool) {
+	for _, d := range l.links {
+		if d.guard == nil && !yield(d) {
+			return
+		}
+	}
+}
+
 // Announce sets what heartbeat answers tell each agent: whether it is a Raft member, and which
 // cluster version (mark) members must record in their data directories. members is keyed by Raft
 // server id, and must not be modified afterwards. Before the first call, the answers say nothing
@@ -62,7 +72,7 @@ func (l *Leader) Announce(members map[string]bool, mark uint32) {
 	if mark > l.mark {
 		// Send the new version now instead of at the next heartbeat: an upgrade waits until all
 		// members have recorded it.
-		for _, d := range l.links {
+		for d := range l.hosts {
 			if d.heard != nil {
 				d.answerLastBeat()
 			}

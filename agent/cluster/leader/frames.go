@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -11,15 +13,19 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// receive handles incoming frames. It blocks only on reading the connection.
+// receive handles incoming frames. Unless the link is a tenant's, it blocks only on reading the connection.
 func (d *downlink) receive() {
+	handle := d.handle
+	if d.guard != nil {
+		handle = d.handleTenant
+	}
 	for {
 		frames, err := d.conn.Recv()
 		if err != nil {
 			return
 		}
 		for _, f := range frames {
-			if !d.handle(f) {
+			if !handle(f) {
 				return
 			}
 		}
@@ -53,6 +59,9 @@ func (d *downlink) beatArrived(b *linkpb.Beat) bool {
 		if len(id) == 16 {
 			except = append(except, fsm.ID(id))
 		}
+	}
+	if d.guard != nil {
+		b = &linkpb.Beat{Number: b.Number} // the rest is about Raft servers
 	}
 	wasLeaving := d.heard.GetLeaving()
 	d.heard, d.heardAt = b, l.clock()
@@ -112,16 +121,30 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		}}))
 		return true
 	}
-	t := d.leader.traceOf(p)
+	dropUnknown(c.ProtoReflect())
+	var t *traced
 	proposal := consensus.Proposal{
-		Command: c, Vital: vital(c), Span: t.span(),
+		Command: c, Vital: vital(c),
 		Done: func(r *command.Result, err error) { t.end(r, err); d.answer(p.Id, c, r, err, t) },
 	}
+	undo, ok := func() {}, true
+	if d.guard != nil {
+		if r := d.refuse(d.guard.checkCommand(c), lockOf(c)); r != nil {
+			d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r}))
+			return true
+		}
+		if undo, ok = d.guardProposal(&proposal, proto.Size(p)); !ok {
+			return false
+		}
+	}
+	t = d.leader.traceOf(p)
+	proposal.Span = t.span()
 	if c.GetPlainRelease() != nil && p.Since != nil {
 		d.leader.noteRelease(p)
 	}
 	err := d.propose(proposal)
 	if err != nil {
+		undo()
 		d.leader.forgetRelease(c)
 		t.end(nil, err)
 	}
@@ -199,6 +222,16 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 // The caller holds the leader's mutex.
 func (d *downlink) notifyAbout(p *command.PlainAcquire) {
 	id := fsm.PlainID(p.Owner, p.Lock)
+	if _, subscribed := d.waits[id]; subscribed || d.leader.links[d.hello.Incarnation] != d {
+		return
+	}
+	d.waits[id] = struct{}{}
+	if g := d.guard; g != nil {
+		// An honest sidecar has a wait for each subscription. The new link subscribes to those again.
+		if g.waits++; int64(g.waits)*fsm.RecordBytes > 2*g.tenant.Quotas.Memory {
+			d.Close()
+		}
+	}
 	if d.leader.waits[id] == nil {
 		d.leader.waits[id] = make(map[*downlink]struct{})
 	}

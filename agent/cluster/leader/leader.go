@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/raftlock/raftlock/agent/local/watch"
 	"github.com/raftlock/raftlock/consensus"
@@ -18,7 +19,7 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// Config is what Start needs. All fields are required, except Tracer.
+// Config is what Start needs. All fields are required, except Tracer and Audit.
 type Config struct {
 	Leadership *consensus.Leadership
 	// Clock reads the host's CLOCK_BOOTTIME.
@@ -28,6 +29,8 @@ type Config struct {
 	Log     *slog.Logger
 	// Tracer makes the spans of commits. If it is nil, none are made.
 	Tracer trace.Tracer
+	// Audit gets what tenants do. It must not block.
+	Audit func(TenantEvent)
 }
 
 // Leader does the work of the leader during one leadership. See the package comment.
@@ -38,18 +41,22 @@ type Leader struct {
 	changes    *watch.Replica
 	log        *slog.Logger
 	tracer     trace.Tracer // nil: no spans are made
+	audit      func(TenantEvent)
 
 	ctx     context.Context // ends with the leadership
 	cancel  context.CancelFunc
 	running sync.WaitGroup // the goroutines of the leadership
 
 	room room
+	// tenantSlots limits the commands of all tenants in the queue of proposals.
+	tenantSlots *semaphore.Weighted
 
 	mu       sync.Mutex // guards the rest; lock after the state machine's mutex and before a link's
 	closed   bool
 	leases   *lease.Table
 	lastLook time.Duration        // the clock's value when it was last compared with deadlines
 	links    map[uint64]*downlink // key: the agent's incarnation
+	accounts map[string]*account  // key: the tenant's name
 	// waits maps a plain session to the links of the agents that have a request waiting in it.
 	waits  map[fsm.ID]map[*downlink]struct{}
 	timed  timedHolds
@@ -83,7 +90,12 @@ func newLeader(cfg Config) *Leader {
 		leases: lease.New(), links: make(map[uint64]*downlink), waits: make(map[fsm.ID]map[*downlink]struct{}),
 		releases: make(map[*command.Command]*linkpb.Propose),
 		traces:   newHolderTraces(), timed: newTimedHolds(), holds: newHoldTimes(),
-		room: room{fullAt: -1},
+		room: room{fullAt: -1}, audit: func(TenantEvent) {},
+		tenantSlots: semaphore.NewWeighted(allSlotsMax), accounts: make(map[string]*account),
+	}
+	if cfg.Audit != nil {
+		l.audit = cfg.Audit
+		context.AfterFunc(ctx, l.changes.Follow(l.auditChanges))
 	}
 	l.LimitState(math.MaxInt64)
 	return l

@@ -6,6 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -22,7 +25,14 @@ type downlink struct {
 	hello                    *linkpb.Hello
 	*link.Outbox[*link.Down] // lock order: Leader.mu first, then the outbox's mutex
 
-	ctx context.Context // ends with the link
+	ctx    context.Context // ends with the link
+	cancel context.CancelFunc
+	// reading has the goroutines that answer reads, and end with the link.
+	reading sync.WaitGroup
+
+	// These are for the link of a tenant. On other links, guard is nil.
+	guard *guard
+	beats *rate.Limiter // see freeBeats
 
 	lastBeat atomic.Uint64      // number of the newest heartbeat that waits for its answer
 	newBeat  chan struct{}      // capacity 1: signals that lastBeat was set
@@ -37,42 +47,59 @@ type downlink struct {
 	// leavingSince is when the agent's drain began. It is valid only while heard.Leaving is set.
 	leavingSince time.Duration
 	awaits       string // see AnnounceReady
+	// waits has the keys of Leader.waits that name this link.
+	waits map[fsm.ID]struct{}
 }
 
 // Serve serves the link from one agent. It returns when the link has ended: because it
 // broke, because a newer link has replaced it, or because the leadership has ended.
 func (l *Leader) Serve(hello *linkpb.Hello, conn link.DownConn) {
+	d := l.newDownlink(hello, conn)
+	defer d.cancel()
+	l.mu.Lock()
+	registered := l.registerLocked(d)
+	l.mu.Unlock()
+	if !registered {
+		conn.Close()
+		return
+	}
+	d.gets = make(chan *linkpb.Query, 2*readsMax)
+	d.reading.Go(d.answerGets)
+	d.serve()
+}
+
+func (l *Leader) newDownlink(hello *linkpb.Hello, conn link.DownConn) *downlink {
 	ctx, cancel := context.WithCancel(l.ctx)
-	defer cancel()
-	d := &downlink{
-		leader: l, conn: conn, hello: hello, ctx: ctx, awaits: "waiting until the leader has checked the voters",
+	return &downlink{
+		leader: l, conn: conn, hello: hello, ctx: ctx, cancel: cancel, awaits: "waiting until the leader has checked the voters",
 		Outbox:  link.NewOutbox[*link.Down](conn),
 		newBeat: make(chan struct{}, 1),
 		reads:   make(chan struct{}, readsMax),
 		upkeep:  make(chan struct{}, readsMax),
 		watches: make(chan struct{}, watchesMax),
-		gets:    make(chan *linkpb.Query, 2*readsMax),
+		waits:   make(map[fsm.ID]struct{}),
 	}
-	if !l.register(d) {
-		conn.Close()
-		return
-	}
-	var both sync.WaitGroup
-	both.Go(d.Run)
-	both.Go(d.answerBeats)
-	both.Go(d.answerGets)
-	d.receive()
-	cancel()
-	l.unregister(d)
-	both.Wait()
 }
 
-// register makes d the current link of its agent incarnation, and closes any older link. Heartbeats
-// on d renew a session only after the agent has opened, resumed or reconciled it there. register
+// serve serves a registered link until it ends.
+func (d *downlink) serve() {
+	var both sync.WaitGroup
+	both.Go(func() {
+		defer d.cancel() // the reader may be waiting for its tenant's turn
+		d.Run()
+	})
+	both.Go(d.answerBeats)
+	d.receive()
+	d.cancel()
+	d.leader.unregister(d)
+	both.Wait()
+	d.reading.Wait()
+}
+
+// registerLocked makes d the current link of its agent incarnation, and closes any older link. Heartbeats
+// on d renew a session only after the agent has opened, resumed or reconciled it there. It
 // returns false if the leadership has ended or a newer link exists.
-func (l *Leader) register(d *downlink) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (l *Leader) registerLocked(d *downlink) bool {
 	if l.closed {
 		return false
 	}
@@ -104,11 +131,18 @@ func (l *Leader) unregister(d *downlink) {
 
 // forgetWaits unsubscribes a link from notices about plain waits.
 func (l *Leader) forgetWaits(d *downlink) {
-	for id, waiting := range l.waits {
-		delete(waiting, d)
-		if len(waiting) == 0 {
-			delete(l.waits, id)
-		}
+	for id := range d.waits {
+		l.forgetWait(d, id)
+	}
+}
+
+func (l *Leader) forgetWait(d *downlink, id fsm.ID) {
+	delete(d.waits, id)
+	if d.guard != nil {
+		d.guard.waits--
+	}
+	if delete(l.waits[id], d); len(l.waits[id]) == 0 {
+		delete(l.waits, id)
 	}
 }
 

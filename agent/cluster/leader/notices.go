@@ -51,7 +51,9 @@ func (l *Leader) Event(e fsm.Event) {
 			Session: e.Session[:], Attachment: e.Attachment, Notice: &linkpb.Notice_Ended{Ended: e.Reason},
 		})
 		l.notifyWaits(e.Session)
-		delete(l.waits, e.Session)
+		for d := range l.waits[e.Session] {
+			l.forgetWait(d, e.Session)
+		}
 	}
 }
 

@@ -19,7 +19,7 @@ func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer) {
 	now := l.clock()
 	stalled := make(map[string]bool) // has every server with a working link
 	vitals := make(map[string]*linkpb.Vitals)
-	for _, d := range l.links {
+	for d := range l.hosts {
 		if id := d.hello.Server.GetId(); now-d.heardAt < HeartbeatTimeout {
 			stalled[id] = stalled[id] || d.heard.GetStalled()
 			vitals[id] = cmp.Or(d.heard.GetVitals(), vitals[id])

@@ -2,6 +2,8 @@ package leader
 
 import (
 	"log/slog"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,6 +28,18 @@ type voter struct {
 
 	node   *consensus.Node
 	leader *Leader
+
+	// With readingTakes, work takes time even on a virtual clock. See withTenants.
+	readingTakes, skew atomic.Int64
+
+	mu      sync.Mutex
+	audited []TenantEvent
+}
+
+func (v *voter) audit(e TenantEvent) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.audited = append(v.audited, e)
 }
 
 func newVoter(t testing.TB) *voter {
@@ -36,7 +50,7 @@ func newVoter(t testing.TB) *voter {
 	v.cfg.Logs, v.cfg.Stable, v.cfg.Snapshots = disk, disk, raft.NewInmemSnapshotStore()
 	v.cfg.Asker, v.cfg.Changes = struct{ consensus.Asker }{}, v.changes
 	v.cfg.Lead = func(l *consensus.Leadership, s *fsm.State) consensus.Leader {
-		x := Start(Config{Leadership: l, Clock: v.clock, Changes: v.changes, Log: slog.New(slog.DiscardHandler)}, s)
+		x := Start(Config{Leadership: l, Clock: v.clock, Changes: v.changes, Audit: v.audit, Log: slog.New(slog.DiscardHandler)}, s)
 		v.elected <- x
 		return deposable{x}
 	}

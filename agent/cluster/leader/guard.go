@@ -1,0 +1,154 @@
+package leader
+
+import (
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// This file decides what a tenant may do and see (design section 13). How much of it is in quotas.go.
+
+// queryBytesMax limits a tenant's read. Its sidecar has a lower limit.
+const queryBytesMax = 32 << 10
+
+// guard stands between a tenant's link and the leader.
+type guard struct {
+	*account
+	login tenants.Login
+	agent string // the sidecar's name in the cluster
+}
+
+func denied(format string, args ...any) *command.Result {
+	return &command.Result{Code: command.Code_CODE_DENIED, Detail: fmt.Sprintf(format, args...)}
+}
+
+// checkCommand refuses a valid command that the tenant may never send, whatever the state is. A
+// kind that is not listed here is refused.
+func (g *guard) checkCommand(c *command.Command) *command.Result {
+	switch k := c.Kind.(type) {
+	case *command.Command_Open:
+		return firstRefusal(g.checkAgent(k.Open.Agent.Name), g.checkUser(k.Open.Identity))
+	case *command.Command_Resume:
+		return g.checkAgent(k.Resume.Agent.Name)
+	case *command.Command_Acquire, *command.Command_Take, *command.Command_LongTake:
+		return g.checkLock(command.AcquireOf(c).Lock)
+	case *command.Command_PlainAcquire, *command.Command_PlainTake, *command.Command_LongPlainTake:
+		p := command.PlainAcquireOf(c)
+		return firstRefusal(g.checkLock(p.Lock), g.checkUser(p.Identity))
+	case *command.Command_PlainRenew, *command.Command_PlainRelease, *command.Command_PlainCancel:
+		return g.checkLock(sessionlessLock(c))
+	case *command.Command_Revoke:
+		return firstRefusal(g.checkLock(k.Revoke.Lock), g.checkUser(k.Revoke.By))
+	case *command.Command_Reclaim:
+		return firstRefusal(g.checkLock(k.Reclaim.Lock), g.checkUser(k.Reclaim.By))
+	case *command.Command_End:
+		if r := k.End.GetReason(); r != command.EndReason_END_REASON_CLOSED && r != command.EndReason_END_REASON_EXITED {
+			return denied("a tenant may close its sessions, but not end them with the reason %v", r)
+		}
+		return nil
+	case *command.Command_SetTtl, *command.Command_Release, *command.Command_Cancel, *command.Command_Reconcile,
+		*command.Command_ReconcilePage, *command.Command_Acknowledge, *command.Command_Join, *command.Command_Leave,
+		*command.Command_Convert, *command.Command_Describe, *command.Command_SetMinimum:
+		return nil // these stay within their session, which checkSession checks
+	}
+	return denied("tenant %s may not administer the cluster: do this on a host that has the cluster's key", g.tenant.Name)
+}
+
+// sessionlessLock returns the lock that a command without a session is about, or "" if c needs a session.
+func sessionlessLock(c *command.Command) string {
+	return command.PlainAcquireOf(c).GetLock() + c.GetPlainRenew().GetLock() + c.GetPlainRelease().GetLock() +
+		c.GetPlainCancel().GetLock() + c.GetRevoke().GetLock() + c.GetReclaim().GetLock()
+}
+
+func firstRefusal(a, b *command.Result) *command.Result {
+	if a != nil {
+		return a
+	}
+	return b
+}
+
+// checkLock refuses the name of a foreign lock, or a prefix that matches foreign locks.
+func (g *guard) checkLock(name string) *command.Result {
+	if g.tenant.Has(name) {
+		return nil
+	}
+	return denied("tenant %s may not use %.512q: its locks begin with %s", g.tenant.Name, name, strings.Join(g.tenant.Prefixes, " or "))
+}
+
+func (g *guard) checkAgent(name string) *command.Result {
+	if name == g.agent {
+		return nil
+	}
+	return denied("this sidecar is %s, and may not act as %.512q", g.agent, name)
+}
+
+// checkUser refuses a user of another agent. The user's name says which tenant has a session (fsm.TenantOf).
+func (g *guard) checkUser(identity string) *command.Result {
+	return g.checkAgent(identity[strings.LastIndexByte(identity, '@')+1:])
+}
+
+// checkSession refuses a command for a session that is not the tenant's.
+//
+// Other commands may be applied between this check and c, and give the session's id to somebody else.
+// So c must have the session's attachment now: no attachment is ever given twice. A resume and a join
+// have the session's secret instead.
+func (g *guard) checkSession(c *command.Command, s *fsm.State) *command.Result {
+	if sessionlessLock(c) != "" {
+		return nil
+	}
+	sess, exists := s.Session(fsm.ID(c.Session))
+	own := !sess.Plain && fsm.TenantOf(sess.Identity) == g.tenant.Name
+	switch {
+	case c.GetOpen() != nil && exists && !own:
+		return &command.Result{Code: command.Code_CODE_EXISTS, Detail: "this session id is in use: generate another one"}
+	case c.GetOpen() != nil:
+	case !own:
+		return &command.Result{Code: command.Code_CODE_NO_SESSION, Detail: "no such session: open a new one"}
+	case c.GetResume() == nil && c.GetJoin() == nil && c.Attachment != sess.Attachment:
+		return &command.Result{Code: command.Code_CODE_SUPERSEDED, Detail: "the session has been resumed since this request was made"}
+	}
+	return nil
+}
+
+// checkQuery refuses a read that the tenant may not make.
+func (g *guard) checkQuery(q *linkpb.Query) *command.Result {
+	if size := proto.Size(q); size > queryBytesMax || len(q.GetList().GetPattern()) > 2*command.NameBytesMax {
+		return &command.Result{Code: command.Code_CODE_INVALID, Detail: fmt.Sprintf(
+			"a read must have at most %d bytes and its pattern %d, got %d and %d", queryBytesMax, 2*command.NameBytesMax, size, len(q.GetList().GetPattern()))}
+	}
+	if q.Counts {
+		return denied("tenant %s may not count the cluster's locks", g.tenant.Name)
+	}
+	switch q := q.Query.(type) {
+	case *linkpb.Query_Get:
+		return g.checkLock(q.Get.GetLock())
+	case *linkpb.Query_List:
+		return g.checkLock(q.List.GetPrefix()) // filtering a wider list would leak names through its cursor
+	case *linkpb.Query_Sessions:
+		return g.checkAgent(q.Sessions.GetAgent())
+	case *linkpb.Query_Watch, *linkpb.Query_Tenant:
+		return nil
+	}
+	return denied("tenant %s may not make this kind of read", g.tenant.Name)
+}
+
+// hide removes from an outgoing frame what the tenant may not see.
+func (g *guard) hide(f *link.Down) {
+	if b, ok := f.Frame.(*linkpb.Down_Beat); ok {
+		b.Beat = &linkpb.BeatAnswer{Number: b.Beat.Number}
+	}
+	for _, lock := range f.GetQuery().GetLocks() {
+		for _, h := range lock.HeldBy {
+			if !g.tenant.Has(h.WaitsFor) {
+				h.WaitsFor, h.WaitsForOwner = "", ""
+			}
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package leader
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
+
+	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/local/watch"
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/typed"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// This file limits how much a tenant takes from the leader. What begins something is refused above
+// a quota. Releases and heartbeats must not be refused, so the leader reads them more slowly instead.
+
+const (
+	// slotsMax limits a tenant's commands in the queue of proposals, and allSlotsMax those of all tenants,
+	// which leaves half of the queue to hosts. A large or costly command takes several slots.
+	slotsMax    = 256
+	allSlotsMax = 2048
+
+	// A tenant's links are read at paceFactor times its requests per second, and at least at paceMin.
+	// Each frame counts once, and so does each bytesPerFrame in either direction.
+	paceFactor    = 4
+	paceMin       = 1000
+	bytesPerFrame = 1 << 10
+	// paceStep is how often the links of a tenant that is over its pace are read. Its commands then
+	// share few log entries, and the log is mostly idle for the other tenants.
+	paceStep = 50 * time.Millisecond
+
+	// unsentMax limits the answers that a tenant's sidecars have not read, in bytes.
+	unsentMax = 16 << 20
+	// frameBytes is about how much memory a frame takes besides its encoding.
+	frameBytes = 128
+)
+
+// The causes of refusals, in TenantUse.refusals.
+const (
+	causeDenied   = "denied"
+	causeSidecars = "sidecars"
+	causeMemory   = "memory"
+	causeRate     = "requests-per-second"
+)
+
+// account has what a tenant uses during one leadership.
+type account struct {
+	tenant *tenants.Tenant
+	clock  func() time.Duration
+
+	requests, pace, logins *rate.Limiter
+	audits                 *rate.Limiter // of refusals
+	slots                  *semaphore.Weighted
+	gets, lists, listTurn  chan struct{} // semaphores, see tenantreads.go
+
+	// The leader's mutex guards these.
+	links map[*downlink]struct{}
+	waits int // the sum of len(downlink.waits)
+
+	// changes has the tenant's part of the lock changes, from its first watch until its last link ends.
+	watching    sync.Mutex
+	changes     *watch.Replica
+	stopChanges func()
+
+	mu       sync.Mutex // guards the rest; it is locked last
+	count    uint64
+	refusals map[string]uint64
+	unsent   map[*downlink]int
+	// unsentSum is the sum of unsent.
+	unsentSum int
+}
+
+func newAccount(t *tenants.Tenant, clock func() time.Duration) *account {
+	perSecond := func(n int) *rate.Limiter { return rate.NewLimiter(rate.Limit(n), n) }
+	return &account{
+		tenant: t, clock: clock,
+		requests: perSecond(t.Quotas.RequestsPerSecond),
+		pace:     perSecond(max(paceFactor*t.Quotas.RequestsPerSecond, paceMin)),
+		logins:   perSecond(2*t.Quotas.Sidecars + 10), // a failover fits, and a reconnect loop does not
+		audits:   rate.NewLimiter(1, 20),
+		slots:    semaphore.NewWeighted(slotsMax),
+		gets:     make(chan struct{}, getsMax), lists: make(chan struct{}, listsMax), listTurn: make(chan struct{}, 1),
+		links: map[*downlink]struct{}{}, refusals: map[string]uint64{}, unsent: map[*downlink]int{},
+	}
+}
+
+// now is the leader's clock in the form that package rate needs.
+func (a *account) now() time.Time { return time.Unix(0, 0).Add(a.clock()) }
+
+// spend takes from the tenant's pace, and returns how long the tenant has to wait to pay its debt.
+func (a *account) spend(frames int) time.Duration {
+	now := a.now()
+	return a.pace.ReserveN(now, min(frames, a.pace.Burst())).DelayFrom(now)
+}
+
+// await waits until a frame of this size may be handled. It returns false if ctx has ended.
+func (a *account) await(ctx context.Context, bytes int) bool {
+	wait := a.spend(1 + bytes/bytesPerFrame)
+	return wait == 0 || sleep(ctx, wait+paceStep-(a.clock()+wait)%paceStep)
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// slotsOf returns how many slots a command takes. So the commands in the queue add at most about
+// 1 MiB to the state, and take a few milliseconds to apply.
+func slotsOf(c *command.Command, bytes int) int64 {
+	n := 1 + bytes>>12 + len(c.AckAbove)/16
+	switch {
+	case c.GetRevoke() != nil, c.GetReclaim() != nil: // they may concern thousands of holders
+		n += 63
+	case command.PageOf(c) != nil:
+		n += 7
+	}
+	return int64(min(n, slotsMax))
+}
+
+// workOf returns how many frames the work of applying a small command is worth, beyond the usual.
+func workOf(c *command.Command, s *fsm.State) int {
+	switch {
+	case c.GetRevoke() != nil, c.GetReclaim() != nil:
+		return s.Holders(sessionlessLock(c)) / 4
+	case c.GetPlainRelease() != nil && s.Holders(sessionlessLock(c)) > 0:
+		return 8 // admitRelease searches the past changes
+	case command.PageOf(c) != nil:
+		sess, _ := s.Session(fsm.ID(c.Session))
+		return (sess.Holds + sess.Waits + sess.Answers) / 256
+	}
+	return 0
+}
+
+// checkMemory refuses what would add to a tenant that has no memory left. Answers and acknowledgements
+// are needed to give locks back, so they may take the same amount again.
+func (a *account) checkMemory(c *command.Command, s *fsm.State) *command.Result {
+	used, quota := s.TenantBytes(a.tenant.Name), a.tenant.Quotas.Memory
+	far := used/2 >= quota
+	if far {
+		c.AckAbove = nil // the state machine may ignore these too (command.SinglesMax)
+	}
+	if used < quota || !s.Adds(c) && !(far && s.AddsRecord(c)) {
+		return nil
+	}
+	return &command.Result{Code: command.Code_CODE_LIMIT, Limit: command.Limit_LIMIT_TENANT_MEMORY, Detail: fmt.Sprintf(
+		"tenant %s has used up its quota \"memory\": its locks and sessions take %s of %s; release locks, or ask for a higher quota",
+		a.tenant.Name, typed.Size(used), typed.Size(quota))}
+}
+
+// checkRate counts a request that begins something, and refuses it above the quota.
+func (a *account) checkRate() *command.Result {
+	if a.requests.AllowN(a.now(), 1) {
+		return nil
+	}
+	return &command.Result{Code: command.Code_CODE_RATE_LIMITED, Detail: fmt.Sprintf(
+		"tenant %s is over its quota \"requests-per-second\" of %d; try again later", a.tenant.Name, a.tenant.Quotas.RequestsPerSecond)}
+}
+
+// queued counts bytes that wait to be sent on a link, or that were sent if the number is negative.
+// If the tenant has too many, the link with the most ends.
+func (a *account) queued(d *downlink, bytes int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if _, open := a.unsent[d]; !open {
+		return
+	}
+	a.unsent[d] += bytes
+	if a.unsentSum += bytes; a.unsentSum > unsentMax {
+		a.closeLocked(slices.MaxFunc(slices.Collect(maps.Keys(a.unsent)), func(x, y *downlink) int { return a.unsent[x] - a.unsent[y] }))
+	}
+}
+
+func (a *account) closeLocked(d *downlink) {
+	d.Close()
+	a.unsentSum -= a.unsent[d]
+	delete(a.unsent, d)
+}
+
+// TenantUse returns how much of its quotas a tenant uses.
+func (l *Leader) TenantUse(t *tenants.Tenant) *linkpb.TenantUse {
+	use := &linkpb.TenantUse{
+		Name: t.Name, SidecarsMax: uint32(t.Quotas.Sidecars), MemoryBytesMax: uint64(t.Quotas.Memory),
+		RequestsPerSecondMax: uint32(t.Quotas.RequestsPerSecond),
+	}
+	l.replica.Inspect(func(s *fsm.State) { use.MemoryBytes = uint64(s.TenantBytes(t.Name)) })
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if a := l.accounts[t.Name]; a != nil {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		use.Sidecars, use.Requests, use.Refusals = uint32(len(a.links)), a.count, maps.Clone(a.refusals)
+	}
+	return use
+}

@@ -1,0 +1,69 @@
+package leader
+
+import (
+	"strings"
+
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// TenantEvent is something that a tenant did. A tenant can falsify its sidecar's audit log, but not these.
+type TenantEvent struct {
+	// What is "connect", "refuse", "grant" or "release".
+	What          string
+	Tenant, Agent string
+	Lock          string
+	Token         uint64
+	Detail        string
+}
+
+// auditChanges reports the grants and releases of tenants in one log entry.
+func (l *Leader) auditChanges(_ uint64, changes []fsm.Change) {
+	for _, c := range changes {
+		e := TenantEvent{Tenant: fsm.TenantOf(c.Identity), Lock: c.Lock, Token: c.Token}
+		switch {
+		case e.Tenant == "":
+			continue
+		case c.Kind == fsm.ChangeTaken, c.Kind == fsm.ChangeConverted:
+			e.What = "grant"
+		case c.Kind == fsm.ChangeFreed, c.Kind == fsm.ChangeKept:
+			e.What, e.Detail = "release", whyEnded(c)
+		default:
+			continue
+		}
+		e.Agent = c.Identity[strings.LastIndexByte(c.Identity, '@')+1:]
+		l.audit(e)
+	}
+}
+
+// whyEnded returns a word such as "released" or "expired".
+func whyEnded(c fsm.Change) string {
+	if c.Gone != command.Gone_GONE_UNSPECIFIED {
+		return strings.ToLower(strings.TrimPrefix(c.Gone.String(), "GONE_"))
+	}
+	return strings.ToLower(strings.TrimPrefix(c.Reason.String(), "END_REASON_"))
+}
+
+// refuse counts and reports the refusal of a tenant's request, if r is one. It returns r.
+func (d *downlink) refuse(r *command.Result, lock string) *command.Result {
+	switch r.GetCode() {
+	case command.Code_CODE_DENIED:
+		d.refused(causeDenied, lock, r.Detail)
+	case command.Code_CODE_LIMIT:
+		d.refused(causeMemory, lock, r.Detail)
+	case command.Code_CODE_RATE_LIMITED:
+		d.refused(causeRate, lock, r.Detail)
+	}
+	return r
+}
+
+// refused counts every refusal, but audits only a few each second, so that a flood cannot fill the disk.
+func (d *downlink) refused(cause, lock, detail string) {
+	g := d.guard
+	g.mu.Lock()
+	g.refusals[cause]++
+	g.mu.Unlock()
+	if g.audits.AllowN(g.now(), 1) {
+		d.leader.audit(TenantEvent{What: "refuse", Tenant: g.tenant.Name, Agent: g.agent, Lock: lock[:min(len(lock), command.NameBytesMax)], Detail: detail})
+	}
+}
