@@ -1,16 +1,18 @@
-# The agent and the CLI in an image that has nothing else: no shell, no libc.
+# The agent and the CLI in an image with only their licenses: no shell, no libc.
 # From the root of the repository:
 #
 #   docker build -f deploy/docker/Dockerfile -t raftlock .
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
-RUN mkdir -p /out/bin /out/empty
+RUN mkdir -p /out/bin /out/doc /out/empty
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s -w" -o /out/bin/raftlock-sidecar ./cmd/sidecar
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s -w" -o /out/bin/raftlock ./cmd/raftlock
+RUN cp LICENSE /out/doc/ && deploy/release/notices.sh linux >/out/doc/THIRD_PARTY_NOTICES
 
 FROM scratch
 COPY --from=build /out/bin/ /usr/bin/
+COPY --from=build /out/doc/ /usr/share/doc/raftlock/
 # Directories that the agent may write to. New volumes inherit their owner and mode.
 COPY --from=build --chown=65532:65532 --chmod=0700 /out/empty /var/lib/raftlock
 COPY --from=build --chown=65532:65532 --chmod=0750 /out/empty /run/raftlock

@@ -158,7 +158,10 @@ func TestProgramsAreStatic(t *testing.T) {
 		files = append(files, strings.TrimSpace(line))
 	}
 	slices.Sort(files)
-	if want := []string{"usr/bin/raftlock 755", "usr/bin/raftlock-sidecar 755"}; !slices.Equal(files, want) {
+	if want := []string{
+		"usr/bin/raftlock 755", "usr/bin/raftlock-sidecar 755",
+		"usr/share/doc/raftlock/LICENSE 644", "usr/share/doc/raftlock/THIRD_PARTY_NOTICES 644",
+	}; !slices.Equal(files, want) {
 		t.Errorf("the image has %q, want %q", files, want)
 	}
 	if _, err := os.Stat(i.root + "/lib64"); !errors.Is(err, os.ErrNotExist) {

@@ -5,7 +5,7 @@
 #
 # The parts are packages (.deb and .rpm), archives, images, sboms, python, node, wheels and npm;
 # without any, all of them are built. ARCHITECTURES says for which CPUs ("amd64 arm64"), and SYSTEMS
-# for which systems the wheels and the npm package are ("linux darwin").
+# for which systems ("linux darwin windows"). Windows gets only an archive with the CLI.
 #
 # The same commit gives the same bytes, on any host with the same Go. So all files get the
 # time SOURCE_DATE_EPOCH (in seconds since 1970; default: that of the commit).
@@ -19,7 +19,7 @@ shift 2
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=(packages archives images sboms python node wheels npm)
 read -ra architectures <<<"${ARCHITECTURES:-amd64 arm64}"
-read -ra systems <<<"${SYSTEMS:-linux darwin}"
+read -ra systems <<<"${SYSTEMS:-linux darwin windows}"
 
 go=${GO:-go}
 host=$("$go" env GOHOSTARCH)
@@ -49,11 +49,16 @@ programs() {
 	program "$1" "$2" ./cmd/raftlock "$work/$1_$2/raftlock"
 }
 
+# Every file with a program in it has these two.
+licenses=(LICENSE "$work/THIRD_PARTY_NOTICES")
+deploy/release/notices.sh linux "${systems[@]}" >"$work/THIRD_PARTY_NOTICES"
+
 # What is installed on a host, with this host's programs: they write the completions.
 tree=$work/tree
 programs linux "$host"
 BIN=$work/linux_$host DESTDIR=$tree deploy/install.sh
 install -m 0644 LICENSE "$tree/usr/share/doc/raftlock/copyright"
+install -m 0644 "$work/THIRD_PARTY_NOTICES" "$tree/usr/share/doc/raftlock/"
 sed 's,](docs/,](,g' CHANGELOG.md >"$tree/usr/share/doc/raftlock/CHANGELOG.md" # the pages are beside it there
 chmod 0644 "$tree/usr/share/doc/raftlock/CHANGELOG.md"
 
@@ -92,7 +97,7 @@ packages() {
 archive() {
 	local name=raftlock_${version}_$1_$2
 	mkdir -p "$work/$name"
-	cp LICENSE CHANGELOG.md "$work/$name/"
+	cp "${licenses[@]}" CHANGELOG.md "$work/$name/"
 	if [[ $1 == windows ]]; then
 		program "$1" "$2" ./cmd/raftlock "$work/$name/raftlock.exe"
 		same "$work/$name"
@@ -111,11 +116,9 @@ archive() {
 }
 
 archives() {
-	local architecture
-	for architecture in "${architectures[@]}"; do
-		archive linux "$architecture"
-		archive darwin "$architecture"
-		archive windows "$architecture"
+	local system architecture
+	for system in "${systems[@]}"; do
+		for architecture in "${architectures[@]}"; do archive "$system" "$architecture"; done
 	done
 }
 
@@ -123,11 +126,13 @@ archives() {
 image() {
 	local root=$work/image_$1 layer config
 	programs linux "$1"
-	mkdir -p "$root"/{usr/bin,run/raftlock,var/lib/raftlock} "$root.files"
+	mkdir -p "$root"/{usr/bin,usr/share/doc/raftlock,run/raftlock,var/lib/raftlock} "$root.files"
 	cp "$work/linux_$1"/* "$root/usr/bin/"
+	cp "${licenses[@]}" "$root/usr/share/doc/raftlock/"
 	same "$root"
 	local add=(tar --directory="$root" --format=ustar --sort=name --numeric-owner --no-recursion --file="$root.files/layer.tar")
 	"${add[@]}" --create --owner=0 --group=0 --mode=0755 usr usr/bin usr/bin/raftlock usr/bin/raftlock-sidecar run var var/lib
+	"${add[@]}" --append --owner=0 --group=0 --recursion usr/share
 	"${add[@]}" --append --owner=65532 --group=65532 --mode=0750 run/raftlock
 	"${add[@]}" --append --owner=65532 --group=65532 --mode=0700 var/lib/raftlock
 	layer=$(sha256sum <"$root.files/layer.tar" | cut -d' ' -f1)
@@ -169,9 +174,10 @@ node() {
 wheels() {
 	local system architecture
 	for system in "${systems[@]}"; do
+		[[ $system != windows ]] || continue
 		for architecture in "${architectures[@]}"; do
 			programs "$system" "$architecture"
-			python3 deploy/release/pack_wheel.py "$version" "$system" "$architecture" "$work/${system}_$architecture" "$dist"
+			python3 deploy/release/pack_wheel.py "$version" "$system" "$architecture" "$work/${system}_$architecture" "$dist" "${licenses[@]}"
 		done
 	done
 }
@@ -180,10 +186,11 @@ wheels() {
 npm() {
 	local system architecture
 	cp -r deploy/release/npm "$work/package"
-	cp LICENSE "$work/package/"
+	cp "${licenses[@]}" "$work/package/"
 	cp "$work/package"/{raftlock,raftlock-sidecar}
 	sed -i "s/VERSION/$version/" "$work/package/package.json"
 	for system in "${systems[@]}"; do
+		[[ $system != windows ]] || continue
 		for architecture in "${architectures[@]}"; do
 			programs "$system" "$architecture"
 			cp -r "$work/${system}_$architecture" "$work/package/"

@@ -1,6 +1,6 @@
 """Packs the two programs as the wheel raftlock-bin. build.sh calls it:
 
-python3 pack_wheel.py VERSION SYSTEM ARCHITECTURE PROGRAMS DIST
+python3 pack_wheel.py VERSION SYSTEM ARCHITECTURE PROGRAMS DIST LICENSE...
 """
 
 import base64
@@ -25,12 +25,12 @@ def record(name: str, content: bytes) -> str:
     return f"{name},sha256={digest},{len(content)}\n"
 
 
-def main(version: str, system: str, architecture: str, programs: str, dist: str) -> None:
+def main(version: str, system: str, architecture: str, programs: str, dist: str, *licenses: str) -> None:
     platforms = PLATFORMS[system, architecture]
     name = f"raftlock_bin-{version}"
     scripts, info = f"{name}.data/scripts", f"{name}.dist-info"
     files = {f"{scripts}/{path.name}": path.read_bytes() for path in sorted(Path(programs).iterdir())}
-    files[f"{info}/LICENSE"] = Path("LICENSE").read_bytes()
+    files |= {f"{info}/{path.name}": path.read_bytes() for path in map(Path, licenses)}
     files[f"{info}/METADATA"] = (
         f"Metadata-Version: 2.1\nName: raftlock-bin\nVersion: {version}\nLicense: MIT\n"
         "Summary: The programs raftlock-sidecar and raftlock, for development and tests\n"
