@@ -131,6 +131,15 @@ portable-test: ## run the code for macOS on Linux, and vet what only a Mac can r
 	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags portable -run 'TestSocket' ./sdk/go
 	GO='$(GO)' tools/vet_macos.sh
 
+# A socket's path is too long in the temporary directory of macOS.
+.PHONY: macos-test
+macos-test: programs ## run the tests of portable-test on a Mac
+	TMPDIR=/tmp $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
+
+.PHONY: vulncheck
+vulncheck: ## look up the code that the programs and the Go SDK call in Go's vulnerability database
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/... ./sdk/go/...
+
 .PHONY: race
 race: export CGO_ENABLED := 1
 race: host-race $(PYTHON_DEV)/$(MADE) ## run the tests of packages with goroutines under the race detector, with -short
@@ -158,14 +167,14 @@ lint-format:
 
 .PHONY: lint-vet
 lint-vet:
-	$(GO) vet -tags kubernetes,release ./...
+	$(GO) vet -tags kubernetes,release,schemathesis ./...
 	$(GO) -C deploy/schematest vet ./...
 	$(GO) -C bench/others vet ./...
 	GO='$(GO)' tools/vet_macos.sh
 
 .PHONY: lint-static
 lint-static:
-	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags kubernetes,release ./... # in 0.8 GB, and a fifth faster
+	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags kubernetes,release,schemathesis ./... # in 0.8 GB, and a fifth faster
 
 # The Python SDK has three virtual environments: one with today's dependencies, to
 # work with; one with the oldest that the package supports; and one to generate
@@ -301,6 +310,40 @@ java-lint: ## check the client for Java with Checkstyle and all warnings of java
 	@$(HOST) java maven
 	$(MVN) test-compile checkstyle:check
 
+SDK_DOCS    := bin/docs
+PYTHON_DOCS := $(BIN)/python-docs
+
+$(PYTHON_DOCS)/$(MADE): sdk/python/requirements/docs.txt sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MADE)
+	$(call venv,$(PYTHON_DOCS))
+	$(PIP) -r $<
+	@touch $@
+
+.PHONY: sdk-docs python-docs node-docs java-docs
+sdk-docs: python-docs node-docs java-docs ## build the references for Python, Node.js and Java into bin/docs
+python-docs: $(PYTHON_DOCS)/$(MADE)
+	PYTHONPATH=sdk/python/src $(PYTHON_DOCS)/bin/pdoc --no-show-source --output-directory $(SDK_DOCS)/python raftlock \
+		$(subst /,.,$(patsubst sdk/python/src/%.py,%,$(wildcard sdk/python/src/raftlock/[a-z]*.py)))
+# TypeDoc does not run with TypeScript 7, so it gets a compiler of its own.
+node-docs: node-tools
+	npm install --prefix $(BIN)/typedoc --ignore-scripts --no-audit --no-fund typedoc@0.28.20 typescript@6.0.3
+	cd sdk/node && ../../$(BIN)/typedoc/node_modules/.bin/typedoc --treatWarningsAsErrors --out ../../$(SDK_DOCS)/node
+java-docs:
+	@$(HOST) java maven
+	$(MVN) javadoc:javadoc
+	mkdir -p $(SDK_DOCS) && rm -rf $(SDK_DOCS)/java && cp -r sdk/java/target/reports/apidocs $(SDK_DOCS)/java
+
+PYTHON_OPENAPI := $(BIN)/python-openapi
+
+$(PYTHON_OPENAPI)/$(MADE): tests/openapi/testdata/requirements.txt | $(PYTHON_PIP)/$(MADE)
+	$(call venv,$(PYTHON_OPENAPI))
+	$(PIP) -r $<
+	@touch $@
+
+.PHONY: openapi-test
+openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## compare a real agent's answers with docs/openapi.yaml, with schemathesis
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
+		$(GO) test -count=1 -v -tags schemathesis ./tests/openapi
+
 # The newest version in the changelog.
 VERSION = $(shell awk '/^## / { print $$2; exit }' CHANGELOG.md)
 
@@ -324,8 +367,9 @@ release: $(PYTHON_RELEASE)/$(MADE) node-tools ## build packages, archives, image
 # another HOME, umask and time zone. It builds what is committed. The third is an older
 # version, to upgrade from.
 .PHONY: release-test
-release-test: release ## install, upgrade and remove the packages in fresh roots (as root; installed: mmdebstrap)
+release-test: release ## install, upgrade and remove the packages in fresh roots (as root; installed: mmdebstrap, bsdtar)
 	$(GO) -C tools/release mod tidy -diff
+	$(GO) test -count=1 -tags release -run '^TestEveryArtifactHasItsNotices$$' ./deploy/release
 	rm -rf $(BIN)/release
 	git clone --quiet . $(BIN)/release/clone
 	ln -s '$(CURDIR)/sdk/node/node_modules' $(BIN)/release/clone/sdk/node/

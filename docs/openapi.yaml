@@ -19,7 +19,9 @@ paths:
     post:
       operationId: acquire
       summary: Take a lock
-      description: If this owner holds the lock, it is renewed, and keeps its `version`, `metadata` and `priority`. Safe to retry.
+      description: |
+        If this owner holds the lock, it is renewed, and keeps its `version`, `metadata` and `priority`.
+        A different `shared`, `permits` or `hold_at_least` is then `INVALID`. Safe to retry.
       requestBody:
         required: true
         content:
@@ -105,7 +107,7 @@ paths:
         - name: owner
           in: query
           description: Only locks that this owner holds.
-          schema: {$ref: "#/components/schemas/Name"}
+          schema: {type: string, minLength: 1}
           example: worker-1
         - name: held
           in: query
@@ -130,7 +132,7 @@ paths:
         - name: after
           in: query
           description: Start after this name. Give the `next` of the previous page.
-          schema: {$ref: "#/components/schemas/Name"}
+          schema: {type: string, minLength: 1}
           example: jobs/hourly
         - name: limit
           in: query
@@ -232,13 +234,13 @@ components:
       name: prefix
       in: query
       description: Only names that begin with this.
-      schema: {$ref: "#/components/schemas/Name"}
+      schema: {type: string, minLength: 1}
       example: jobs/
     pattern:
       name: pattern
       in: query
       description: Only names that match this glob, with `*` and `?`.
-      schema: {$ref: "#/components/schemas/Name"}
+      schema: {type: string, minLength: 1}
       example: "*/nightly"
     stale:
       name: stale
