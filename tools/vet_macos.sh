@@ -16,3 +16,4 @@ comm -13 <(echo "$linux") <(echo "$darwin") | while read -r package names; do
 	# shellcheck disable=SC2086 # the names are to be split
 	GOOS=darwin GOARCH=arm64 "$GO" -C "${package#github.com/raftlock/raftlock/}" vet $names
 done
+GOOS=darwin GOARCH=arm64 "$GO" vet ./tests/portable

@@ -14,12 +14,13 @@ type Process struct {
 	kill  sync.Once
 }
 
-// Spawn starts cmd in a process group of its own. cmd dies with this program, however that ends.
+// Spawn starts cmd in a process group of its own. On Linux, cmd dies with this program, however that ends.
 func Spawn(cmd *exec.Cmd) (*Process, error) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
-	cmd.SysProcAttr.Pdeathsig, cmd.SysProcAttr.Setpgid = syscall.SIGKILL, true
+	cmd.SysProcAttr.Setpgid = true
+	dieWithParent(cmd.SysProcAttr)
 	started, ended := make(chan error, 1), make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -1,6 +1,7 @@
-// Package portable runs the code for macOS on Linux. Its tests build both programs with the build tag
-// portable, and use them as a developer on a Mac would. They cannot run the files named *_darwin.go,
-// nor show that macOS behaves as its sources say. "make portable-test" also vets those files.
+// Package portable tests the code for macOS. Its tests use both programs as a developer on a Mac would.
+// On Linux ("make portable-test") they build the programs with the build tag portable. There they cannot
+// run the files named *_darwin.go, nor show that macOS behaves as its sources say: "make macos-test"
+// does that, on a Mac.
 //
 // It has only tests.
 package portable

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package portable
 
@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"flag"
 	"io"
 	"os"
 	"os/exec"
@@ -14,8 +13,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
@@ -28,34 +25,11 @@ const patience = 25 * time.Second
 
 var bin string
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); testing.Short() { // every test leaves itself out: the programs take too long to compile
-		os.Exit(m.Run())
-	}
-	if os.Getenv(reapedVariable) == "" {
-		panic(startUnderReaper())
-	}
-	_ = os.Unsetenv("RAFTLOCK_PROGRAMS") // those are built without the tag
-	_ = os.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -tags=portable")
-	os.Exit(devagent.Main(m, root, &bin))
-}
-
-const reapedVariable = "RAFTLOCK_TEST_REAPED"
-
-// startUnderReaper replaces this process by a shell that runs the tests, and reaps their orphans as
-// launchd would. A container's PID 1 may not, and a zombie counts as a member of its process group.
-func startUnderReaper() error {
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return err
-	}
-	return syscall.Exec("/bin/sh", append([]string{"sh", "-c", `"$0" "$@"; exit`}, os.Args...), append(os.Environ(), reapedVariable+"=1"))
-}
-
 func startAgent(t *testing.T) *devagent.Agent {
 	t.Helper()
 	needs.Long(t)
 	t.Parallel()
-	return devagent.Start(t, bin)
+	return devagent.Start(t, bin, "--http=") // a Mac has only one loopback address
 }
 
 // script is a running shell.
