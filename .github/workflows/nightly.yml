@@ -1,0 +1,66 @@
+# What is too slow for each change, or can fail without one.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  linux:
+    name: ${{ matrix.run }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - run: make fuzz FUZZ_TIME=2m
+          - run: make search SEARCH=20m
+          - run: make race TEST_TIMEOUT=90m
+          - run: make adapters-test
+            packages: postgresql
+          - run: make release-test
+            packages: libarchive-tools mmdebstrap
+          - run: make openapi-test sdk-docs
+          - run: make vulncheck
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init # tests create namespaces, and their orphans have to be reaped
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/install
+      - if: matrix.packages
+        run: apt-get install -y --no-install-recommends ${{ matrix.packages }}
+        env:
+          DEBIAN_FRONTEND: noninteractive
+      - run: ${{ matrix.run }}
+      - name: Keep the inputs that fuzzing has found
+        if: failure() && startsWith(matrix.run, 'make fuzz')
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz
+          path: "**/testdata/fuzz"
+
+  # The tests' own cluster needs cgroups v1, so this uses the runner's kind, Helm and kubectl.
+  kubernetes:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: sudo apt-get update && sudo apt-get install -y busybox-static
+      - run: kind create cluster --wait 5m
+      - run: make kubernetes-test
+        env:
+          KUBE_CONTEXT: kind-kind
+          LOAD_IMAGE: kind load image-archive

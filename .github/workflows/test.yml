@@ -1,0 +1,47 @@
+# What a change must pass: the steps of .ci/run, in parallel.
+name: Test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  linux:
+    name: ${{ matrix.run }}
+    strategy:
+      fail-fast: false
+      matrix:
+        run:
+          - .ci/as-user make test
+          - make --keep-going lint verify-generated verify-tidy
+          - make mutants hunt-soon
+          - make race-soon
+          - make test-all
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init # tests create namespaces, and their orphans have to be reaped
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/install
+      - run: ${{ matrix.run }}
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: make macos-test
