@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -38,7 +40,7 @@ type joiner struct {
 
 	mu             sync.Mutex // guards the rest
 	untried        int        // targets whose first attempt has not ended
-	lastWarning    time.Time
+	unreachable    rate.Sometimes
 	foreignTargets foreignTargets
 }
 
@@ -48,7 +50,7 @@ type targetAddresses struct {
 }
 
 func newJoiner(p *Pool, dial func(string) error) *joiner {
-	return &joiner{pool: p, dial: dial, untried: len(p.targets),
+	return &joiner{pool: p, dial: dial, untried: len(p.targets), unreachable: rate.Sometimes{Interval: unreachableWarningInterval},
 		foreignTargets: foreignTargets{log: p.log, known: make(map[netip.AddrPort]foreignTarget)}}
 }
 
@@ -171,7 +173,7 @@ func (j *joiner) report(first bool, err error) {
 	}
 	j.pool.targetsWereTried(j.foreignTargets.list())
 	if err != nil && j.alone() && len(j.foreignTargets.known) == 0 {
-		j.warnUnreachable(err)
+		j.unreachable.Do(func() { j.warnUnreachable(err) })
 	}
 }
 
@@ -190,14 +192,11 @@ func (j *joiner) mayTryDefaultPort(ctx context.Context, at netip.AddrPort) bool 
 func (j *joiner) alone() bool { return j.pool.view.Load().others == 0 }
 
 func (j *joiner) warnUnreachable(err error) {
-	if now := time.Now(); now.Sub(j.lastWarning) >= unreachableWarningInterval {
-		j.lastWarning = now
-		attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(key.Error, err)}
-		if port := j.pool.cfg.Port; port != 0 && port != defaultPort && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
-			attrs = append(attrs, slog.String("hint", fmt.Sprintf("a --join without a port means port %d, as this agent's --gossip-port; write host:port if the other has another one", port)))
-		}
-		j.pool.log.Warn("no --join address answers and no other agent is known: retrying", attrs...)
+	attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(key.Error, err)}
+	if port := j.pool.cfg.Port; port != 0 && port != defaultPort && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
+		attrs = append(attrs, slog.String("hint", fmt.Sprintf("a --join without a port means port %d, as this agent's --gossip-port; write host:port if the other has another one", port)))
 	}
+	j.pool.log.Warn("no --join address answers and no other agent is known: retrying", attrs...)
 }
 
 // waitForLoss waits for d. It returns true early if this agent loses its last live peer, or a

@@ -293,7 +293,7 @@ func TestAllHasEveryLivingAgentOfAName(t *testing.T) {
 	}
 }
 
-func TestForeignTargetsAreLoggedOnceInBoundedMemory(t *testing.T) {
+func TestInvalidTagsAreLoggedOnceInBoundedMemory(t *testing.T) {
 	var log journal
 	s := newInvalidTags(log.logger())
 	for i := range 3 * unreadableMax {

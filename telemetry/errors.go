@@ -2,11 +2,13 @@ package telemetry
 
 import (
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel"
+
+	"github.com/raftlock/raftlock/internal/throttle"
 )
 
 // sendErrorInterval is how often a failure to send is logged: a collector that is down
@@ -17,7 +19,7 @@ const sendErrorInterval = time.Minute
 // process-wide, so the last Setup wins.
 func logSDKErrors(log *slog.Logger) *sdkErrors {
 	log = log.With("component", "telemetry")
-	c := &sdkErrors{log: log}
+	c := newSDKErrors(log)
 	otel.SetErrorHandler(c)
 	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
 	return c
@@ -25,38 +27,24 @@ func logSDKErrors(log *slog.Logger) *sdkErrors {
 
 // sdkErrors logs the OpenTelemetry SDK's errors, and rate-limits failed exports.
 type sdkErrors struct {
-	log *slog.Logger
+	log     *slog.Logger
+	isSetUp atomic.Bool // Setup is done, so errors are about sending
+	exports throttle.Lines
+}
 
-	mu         sync.Mutex // guards the rest
-	isSetUp    bool       // Setup is done, so errors are about sending
-	last       time.Time
-	suppressed int // errors not logged since the last logged one
+func newSDKErrors(log *slog.Logger) *sdkErrors {
+	return &sdkErrors{log: log, exports: throttle.Lines{Interval: sendErrorInterval}}
 }
 
 // setupDone turns rate limiting on. During Setup every error is logged, because each
 // concerns a different OTEL_* variable.
-func (c *sdkErrors) setupDone() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.isSetUp = true
-}
+func (c *sdkErrors) setupDone() { c.isSetUp.Store(true) }
 
 // Handle implements otel.ErrorHandler.
 func (c *sdkErrors) Handle(err error) {
-	c.mu.Lock()
-	if !c.isSetUp {
-		c.mu.Unlock()
+	if !c.isSetUp.Load() {
 		c.log.Warn("an OTEL_ variable cannot be used, and has no effect", "error", err)
-		return
+	} else if suppressed, ok := c.exports.Count(""); ok {
+		c.log.Warn("cannot export telemetry", "error", err, "suppressed", suppressed)
 	}
-	now := time.Now()
-	if !c.last.IsZero() && now.Sub(c.last) < sendErrorInterval {
-		c.suppressed++
-		c.mu.Unlock()
-		return
-	}
-	suppressed := c.suppressed
-	c.last, c.suppressed = now, 0
-	c.mu.Unlock()
-	c.log.Warn("cannot export telemetry", "error", err, "suppressed", suppressed)
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -419,18 +420,20 @@ func TestLogsCarryTheirSpan(t *testing.T) {
 }
 
 func TestComplaintsAreFew(t *testing.T) {
-	var log lines
-	c := &sdkErrors{log: slog.New(slog.NewTextHandler(&log, nil))}
-	c.setupDone()
-	for range 1000 {
+	synctest.Test(t, func(t *testing.T) {
+		var log lines
+		c := newSDKErrors(slog.New(slog.NewTextHandler(&log, nil)))
+		c.setupDone()
+		for range 1000 {
+			c.Handle(status.Error(codes.Unavailable, "away"))
+		}
+		if got := strings.Count(log.String(), "\n"); got != 1 {
+			t.Errorf("%d lines", got)
+		}
+		time.Sleep(sendErrorInterval)
 		c.Handle(status.Error(codes.Unavailable, "away"))
-	}
-	if got := strings.Count(log.String(), "\n"); got != 1 {
-		t.Errorf("%d lines", got)
-	}
-	c.last = time.Now().Add(-sendErrorInterval)
-	c.Handle(status.Error(codes.Unavailable, "away"))
-	if !strings.Contains(log.String(), "suppressed=999") {
-		t.Errorf("does not tell how many: %s", &log)
-	}
+		if !strings.Contains(log.String(), "suppressed=999") {
+			t.Errorf("does not tell how many: %s", &log)
+		}
+	})
 }

@@ -99,7 +99,7 @@ func (g *Guard) Accept(conn net.Conn) (net.Conn, error) {
 		if withoutPort, _, err := net.SplitHostPort(host); err == nil {
 			host = withoutPort
 		}
-		if g.refusals.add(host+" "+err.Error(), refusalLogInterval) {
+		if g.refusals.Allow(host + " " + err.Error()) {
 			g.log.Warn("refused a connection from another host", key.Address, host, key.Error, err)
 		}
 		waitForClose(conn)

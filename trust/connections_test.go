@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -200,25 +199,6 @@ func TestForeignPeersAreLoggedOnce(t *testing.T) {
 				t.Errorf("%d lines, want %d:\n%s", got, want, log.String())
 			}
 			time.Sleep(refusalLogInterval / 2)
-		}
-	})
-}
-
-func TestAFloodOfForeignPeersDoesNotFloodTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var r recent
-		lines := 0
-		for i := range 10 * recentMax {
-			if r.add(fmt.Sprint(i), time.Minute) {
-				lines++
-			}
-		}
-		if lines != recentMax {
-			t.Errorf("%d lines", lines)
-		}
-		time.Sleep(time.Minute)
-		if !r.add("later", time.Minute) {
-			t.Error("the log stays silent")
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -56,7 +57,7 @@ type Guard struct {
 	// keyFile and certificateFiles are the contents that Open has read.
 	keyFile, certificateFiles []string
 	// refusals has the recently logged refusals, so that they are not logged again.
-	refusals recent
+	refusals throttle.Lines
 
 	mu          sync.Mutex // guards the rest
 	keys        []clusterKey
@@ -68,6 +69,7 @@ type Guard struct {
 // Open reads the files. Its error has one line for each problem, beginning with the flag to fix.
 func Open(c Config) (*Guard, error) {
 	g := &Guard{config: c, log: c.Log, plaintext: c.Plaintext || c.KeyFile == "", changed: make(chan struct{}), connections: map[*provedConn]struct{}{}}
+	g.refusals.Interval = refusalLogInterval
 	if g.log == nil {
 		g.log = slog.New(slog.DiscardHandler)
 	}

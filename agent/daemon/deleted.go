@@ -8,6 +8,8 @@ import (
 	"os"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/raftlock/raftlock/internal/chore"
 )
 
@@ -57,7 +59,7 @@ func (d *dataDir) unmarked() error {
 // watchData reports a problem when somebody deletes the data of the running agent. The agent
 // goes on with what it has in memory, so its applications lose nothing until it stops.
 func (d *Daemon) watchData(ctx context.Context) error {
-	var logged time.Time
+	logged := rate.Sometimes{Interval: deletedLogInterval}
 	marked := false
 	for {
 		select {
@@ -75,9 +77,8 @@ func (d *Daemon) watchData(ctx context.Context) error {
 			}
 		}
 		d.agent.ReportProblem("the data directory " + d.opt.DataDir + " was deleted or moved away: its copy of the locks and tokens is lost when this agent stops")
-		if time.Since(logged) >= deletedLogInterval {
-			logged = time.Now()
+		logged.Do(func() {
 			d.log.Error("the data directory was deleted or moved away; this agent's state is lost when it stops", "path", d.opt.DataDir)
-		}
+		})
 	}
 }

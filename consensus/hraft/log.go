@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -22,11 +23,11 @@ type logger struct {
 	hclog.Logger // the null logger, for methods that raft never calls
 	to           *slog.Logger
 	name         string
-	repeats      *repeats // shared by all loggers that were made from the same newLogger
+	repeats      *throttle.Lines // shared by all loggers that were made from the same newLogger
 }
 
 func newLogger(to *slog.Logger) hclog.Logger {
-	return &logger{Logger: hclog.NewNullLogger(), to: to, repeats: newRepeats()}
+	return &logger{Logger: hclog.NewNullLogger(), to: to, repeats: &throttle.Lines{Interval: repeatsEvery}}
 }
 
 func (l *logger) Trace(msg string, args ...any) { l.Log(hclog.Trace, msg, args...) }
@@ -52,7 +53,7 @@ func (l *logger) Log(level hclog.Level, msg string, args ...any) {
 	}
 	args = rendered(args)
 	if repeats {
-		suppressed, ok := l.repeats.take(repeat{msg, peer})
+		suppressed, ok := l.repeats.Count(msg + " " + peer)
 		if !ok {
 			return
 		}

@@ -3,7 +3,6 @@ package hraft
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"strings"
@@ -57,24 +56,6 @@ func TestPeerThatIsDownFillsNoLog(t *testing.T) {
 			if !strings.Contains(out.String(), want) {
 				t.Errorf("%q is not in\n%s", want, out.String())
 			}
-		}
-	})
-}
-
-func TestRepeatsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, told := newRepeats(), 0
-		for i := range 4 * repeatsMax {
-			if _, ok := r.take(repeat{"m", fmt.Sprint(i)}); ok {
-				told++
-			}
-		}
-		if len(r.logged) > repeatsMax+1 || told != repeatsMax+1 {
-			t.Errorf("%d kept, %d told", len(r.logged), told)
-		}
-		time.Sleep(repeatsEvery)
-		if _, ok := r.take(repeat{"m", "new"}); !ok || len(r.logged) != 1 {
-			t.Errorf("%v, %d kept: what is over takes no place", ok, len(r.logged))
 		}
 	})
 }

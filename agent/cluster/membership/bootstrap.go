@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/throttle"
 )
 
 var (
@@ -117,8 +119,7 @@ type Bootstrap struct {
 	// was logged.
 	logged   string
 	loggedAt time.Time
-	// warnedAt maps each warning to the time when it was last logged.
-	warnedAt map[string]time.Time
+	warnings throttle.Lines
 }
 
 // New reads the record from disk. It makes no decision yet. It returns an error if the
@@ -142,7 +143,7 @@ func New(cfg Config) (*Bootstrap, error) {
 		writing:  make(writing, 1),
 		rec:      rec,
 		leftOut:  make(map[string]time.Time),
-		warnedAt: make(map[string]time.Time),
+		warnings: throttle.Lines{Interval: warnInterval},
 	}, nil
 }
 
@@ -289,15 +290,6 @@ func (b *Bootstrap) jitter(most time.Duration) time.Duration {
 		return most / 2
 	}
 	return time.Duration(binary.BigEndian.Uint64(r[:]) % uint64(max(most, 1)))
-}
-
-// mayWarn rate-limits warnings: it returns true at most once per warnInterval for each name.
-func (b *Bootstrap) mayWarn(name string) bool {
-	if last, ok := b.warnedAt[name]; ok && time.Since(last) < warnInterval {
-		return false
-	}
-	b.warnedAt[name] = time.Now()
-	return true
 }
 
 // Forget cancels this agent's agreement to a bootstrap attempt. The operator uses it when the

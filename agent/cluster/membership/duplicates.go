@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -69,16 +71,18 @@ type DuplicatesConfig struct {
 // Duplicates looks for a duplicate: another agent that runs as the same Raft server, on a copy of
 // this agent's data directory.
 type Duplicates struct {
-	cfg DuplicatesConfig
+	cfg    DuplicatesConfig
+	logged rate.Sometimes
 
 	mu      sync.Mutex // guards the rest
 	address string     // where a duplicate was last seen
 	seen    time.Time  // when it was last seen
-	logged  time.Time  // when it was last logged
 }
 
 // NewDuplicates makes a Duplicates. It starts nothing.
-func NewDuplicates(cfg DuplicatesConfig) *Duplicates { return &Duplicates{cfg: cfg} }
+func NewDuplicates(cfg DuplicatesConfig) *Duplicates {
+	return &Duplicates{cfg: cfg, logged: rate.Sometimes{Interval: duplicateLogInterval}}
+}
 
 // Address returns where another agent with this server id was seen recently, or "".
 func (t *Duplicates) Address() string {
@@ -101,16 +105,12 @@ func (t *Duplicates) Heard(other *linkpb.Twin) {
 // note records the address of a duplicate agent, and logs it at most once per duplicateLogInterval.
 func (t *Duplicates) note(address string) {
 	t.mu.Lock()
-	log := time.Since(t.logged) >= duplicateLogInterval
 	t.address, t.seen = address, time.Now()
-	if log {
-		t.logged = t.seen
-	}
 	t.mu.Unlock()
-	if log {
+	t.logged.Do(func() {
 		t.cfg.Log.Error("two agents run on copies of one data directory: stop one of them, and start it with an empty --data-dir and the other one in --join",
 			key.Node, t.cfg.ServerID, "this", t.cfg.Address, "other", address)
-	}
+	})
 }
 
 // AwaitNone blocks until no other agent answers as this server, or ctx ends. members is as for

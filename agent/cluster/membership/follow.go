@@ -24,7 +24,7 @@ func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapsh
 		b.joinCluster(clusterID)
 		return
 	}
-	if b.mayWarn("unconfirmed") && ctx.Err() == nil {
+	if b.warnings.Allow("unconfirmed") && ctx.Err() == nil {
 		b.log.Warn("gossip shows a cluster, but none of its agents answers", "cluster", clusterID)
 	}
 }
@@ -96,7 +96,7 @@ func (b *Bootstrap) founderAnswered(l *list, a *linkpb.FoundingAnswer) {
 // operator can fix.
 func (b *Bootstrap) warnSilentFounder(l *list, founder peer, err error) {
 	since := b.founderSilentSince()
-	if time.Since(since) < warnInterval || !b.mayWarn("silent") {
+	if time.Since(since) < warnInterval || !b.warnings.Allow("silent") {
 		return
 	}
 	hint := "start it again; only if its data is lost for ever, run raftlock admin forget-founder with the list at each agent that waits"

@@ -20,7 +20,7 @@ type attempt struct {
 // a cluster that gossip shows, starts an attempt, or waits for an agent with a lower name
 // to start one.
 func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
-	if copies := v.copiedServers(); len(copies) > 0 && b.mayWarn("copied") {
+	if copies := v.copiedServers(); len(copies) > 0 && b.warnings.Allow("copied") {
 		b.log.Error("two agents have one server id: a data directory was copied; empty one of them", "servers", strings.Join(copies, " "))
 	}
 	switch len(v.clusters) {
@@ -250,7 +250,7 @@ func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t pr
 		b.abandon(ctx, l, v, "an agent with a lower name is starting a cluster", t.without...)
 		return 0
 	}
-	if b.mayWarn("incomplete") {
+	if b.warnings.Allow("incomplete") {
 		b.log.Warn("bootstrap: not all of the first voters have agreed yet", "list", l.ClusterID, "lacks", strings.Join(t.why, "; "))
 	}
 	wait := roundPause

@@ -58,7 +58,7 @@ func (b *Bootstrap) tellToStart(ctx context.Context, l *list, v snapshot, acknow
 			b.log.Debug("not told to start yet", "agent", r.peer.Name, "error", r.err)
 		case r.answer.GetOk():
 			acknowledged[r.peer.ServerID] = true
-		case b.mayWarn("refused " + r.peer.Name):
+		case b.warnings.Allow("refused " + r.peer.Name):
 			b.log.Error("bootstrap: one of the first voters refuses to start Raft", "agent", r.peer.Name, "answer", refusal(r))
 		}
 	}
@@ -82,7 +82,7 @@ func (b *Bootstrap) reportClusters(v snapshot, own string) bool {
 	b.mu.Lock()
 	b.note.clusters = ids
 	b.mu.Unlock()
-	if len(ids) > 1 && b.mayWarn("clusters") {
+	if len(ids) > 1 && b.warnings.Allow("clusters") {
 		b.log.Error("more than one cluster in one gossip pool", "clusters", strings.Join(ids, " "), "own", own)
 	}
 	return len(ids) > 1
