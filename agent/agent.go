@@ -101,7 +101,7 @@ func New(cfg Config) (*Agent, error) {
 		Audit: cfg.Audit, Caller: cfg.Caller,
 	})
 	a.watching = watch.NewHub(a.plain.Query)
-	a.names = membership.NewNames(cfg.Gossip)
+	a.names = membership.NewNames(cfg.Gossip, cfg.Log)
 	a.raft = replica.New(replica.Config{
 		Name: cfg.Name, Clock: cfg.Clock, Tracer: tracer, Network: cfg.Network, Gossip: cfg.Gossip, Link: a.sessions,
 		Places: func() []string { return a.router.Voters() },

@@ -16,8 +16,8 @@
 //
 //   - Members, All, Changed, Address and Publish do not wait for Serf or the network.
 //   - Members has one entry for each agent name, and always one for this agent. After restarts, the
-//     entry is for the newest live incarnation. If different agents use the same name, a warning is
-//     logged, and All has each of them.
+//     entry is for the newest live incarnation. If different agents use the same name, All has
+//     each of them.
 //   - An agent may come back under its name with another address or another server id. The others
 //     see this as soon as the gossip arrives, without waiting for the old incarnation to be
 //     declared dead.
@@ -50,7 +50,7 @@
 //
 //   - drain takes Serf's events and does nothing else, because Serf holds locks while
 //     an event waits;
-//   - watchMembers copies Serf's members into the view when they change, and warns if a name is used twice;
+//   - watchMembers copies Serf's members into the view when they change;
 //   - sendMetadata passes published values to Serf, which waits until they are broadcast;
 //   - the joiner has one for each join target;
 //   - the exchanger syncs the full state with a few other agents, soon after

@@ -133,7 +133,6 @@ func newRunner(t testing.TB, c Config) *runner {
 		t.Fatal(err)
 	}
 	r := &runner{Pool: pool, t: t, done: make(chan struct{})}
-	pool.refresh = 200 * time.Millisecond
 	pool.tune = func(c *serf.Config) {
 		faster(c)
 		r.sockets = c.MemberlistConfig.Transport.(*transport)

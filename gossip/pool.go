@@ -24,27 +24,12 @@ var (
 	ErrRan = errors.New("the gossip pool has already run")
 )
 
-// refreshInterval is how often duplicate agent names are rechecked. The warning is delayed, so the
-// check must run even without membership changes.
-const refreshInterval = 5 * time.Second
-
 // watchMembers sleeps after each update of the member list, for pauseShare per member and at most
 // pauseMax, because an update's cost grows with the number of members. Changes during the sleep are
 // batched.
 const (
 	pauseShare = 2 * time.Millisecond
 	pauseMax   = time.Second
-)
-
-const (
-	// duplicateAfter is how long two nodes with the same agent name must both be alive to count as
-	// two agents, and not as a restart. In a pool of a few hundred, Serf can need this long to
-	// detect a failure.
-	duplicateAfter = 60 * time.Second
-	// surelyDuplicateAfter replaces duplicateAfter if the two nodes differ in both address and
-	// server id. A restart looks like that only if the agent crashed, moved and lost its disk. Even
-	// with refreshInterval added, the warning comes within ten seconds.
-	surelyDuplicateAfter = 4 * time.Second
 )
 
 // Pool is this agent's membership in the gossip pool. All methods may be called from any
@@ -82,11 +67,9 @@ type Pool struct {
 	foreignTargets map[netip.AddrPort]string
 	targetsTried   bool
 
-	// Tests change these, for shorter intervals and other results of name lookups.
-	tune           func(*serf.Config)
-	refresh        time.Duration
-	duplicateAfter time.Duration
-	lookup         lookup
+	// Tests change these, for faster timing in Serf and other results of name lookups.
+	tune   func(*serf.Config)
+	lookup lookup
 }
 
 // New validates the configuration and starts nothing. Its error lists all mistakes.
@@ -103,8 +86,6 @@ func New(cfg Config) (*Pool, error) {
 		membersChanged: make(chan struct{}, 1),
 		published:      make(chan struct{}, 1),
 		tune:           func(*serf.Config) {},
-		refresh:        refreshInterval,
-		duplicateAfter: duplicateAfter,
 		lookup:         lookupHost,
 		self: sighting{alive: true, metadata: metadata{
 			name:        cfg.Name,
@@ -311,21 +292,13 @@ func (p *Pool) drain(events <-chan serf.Event, shutdown <-chan struct{}) {
 
 // watchMembers copies Serf's members into the view.
 func (p *Pool) watchMembers(ctx context.Context, s *serf.Serf) {
-	duplicates := newDuplicateNames(p.duplicateAfter)
 	unreadable := newInvalidTags(p.log)
 	for {
 		members := s.Members()
 		p.updateView(members, unreadable)
-		twice := p.view.Load().duplicates
-		duplicates.check(time.Now(), twice, p.log)
-		var again <-chan time.Time
-		if len(twice) > 0 {
-			again = time.After(p.refresh)
-		}
 		sleep(ctx, min(time.Duration(len(members))*pauseShare, pauseMax))
 		select {
 		case <-p.membersChanged:
-		case <-again:
 		case <-ctx.Done():
 			return
 		}

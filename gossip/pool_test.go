@@ -47,7 +47,6 @@ func TestBackAtNewAddressBeforeTheOldOneFailed(t *testing.T) {
 	t.Parallel()
 	slow := func(r *runner) *runner {
 		tune := r.tune
-		r.refresh = time.Hour
 		r.Pool.tune = func(c *serf.Config) { tune(c); c.MemberlistConfig.ProbeInterval = time.Hour }
 		r.start()
 		return r
@@ -222,12 +221,9 @@ func TestTargetThatHangs(t *testing.T) {
 	}
 }
 
-func TestNameTwiceIsWarnedOf(t *testing.T) {
+func TestAllHasEachAgentOfOneName(t *testing.T) {
 	t.Parallel()
-	var log journal
-	c := testConfig("a", newIP())
-	c.Log = log.logger()
-	a := newRunner(t, c)
+	a := newRunner(t, testConfig("a", newIP()))
 	a.start()
 	one := newRunner(t, testConfig("duplicate", newIP(), a.GossipAddress()))
 	one.Publish("one", "", false)
@@ -235,9 +231,7 @@ func TestNameTwiceIsWarnedOf(t *testing.T) {
 	other := newRunner(t, testConfig("duplicate", newIP(), a.GossipAddress()))
 	other.Publish("other", "", false)
 	other.start()
-	eventually(t, "a warning of the name", func() bool {
-		return log.count("level=WARN", "two agents have one name", "agent=duplicate", one.cfg.PeerAddress, other.cfg.PeerAddress) == 1
-	})
+	eventually(t, "both seen by a", func() bool { return len(a.All()) == 3 })
 	a.sees("a", "duplicate")
 	for id, r := range map[string]*runner{"one": one, "other": other} {
 		if address, ok := a.Address(id); !ok || address != r.cfg.PeerAddress {

@@ -87,8 +87,6 @@ type view struct {
 	reachable map[netip.AddrPort]bool
 	// others is the number of living nodes without this one.
 	others int
-	// duplicates maps each agent name that several live nodes share to those nodes.
-	duplicates map[string][]sighting
 	// cannotUnseal has the names in Serf of the nodes that have no key in common with this
 	// agent.
 	cannotUnseal map[string]bool
@@ -111,7 +109,6 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 		reachable: reachable,
 		changed:   make(chan struct{}),
 
-		duplicates:   make(map[string][]sighting),
 		cannotUnseal: make(map[string]bool),
 	}
 	byServer := make(map[string]*sighting, len(seen))
@@ -169,9 +166,6 @@ func (v *view) addName(starts []*sighting, self *sighting) {
 	}
 	for _, s := range distinctAgents(*shown, living)[1:] {
 		v.all = append(v.all, s.member())
-	}
-	if len(living) > 1 {
-		v.duplicates[shown.metadata.name] = living
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/serf/serf"
@@ -108,21 +107,20 @@ func TestWhoIsTold(t *testing.T) {
 	renamed := young
 	renamed.metadata.name = "c"
 	for name, tt := range map[string]struct {
-		seen       []sighting
-		told       string // name@address of each member, with ! if it has failed
-		servers    map[string]string
-		duplicates string
+		seen    []sighting
+		told    string // name@address of each member, with ! if it has failed
+		servers map[string]string
 	}{
-		"alone":           {nil, "a@self:1", map[string]string{"A": "self:1"}, ""},
-		"both alive":      {[]sighting{living(old), living(young)}, "a@self:1 b@young:1", map[string]string{"A": "self:1", "B": "young:1"}, "b"},
-		"old one failed":  {[]sighting{old, living(young)}, "a@self:1 b@young:1", map[string]string{"A": "self:1", "B": "young:1"}, ""},
-		"new one failed":  {[]sighting{young, living(old)}, "a@self:1 b@old:1", map[string]string{"A": "self:1", "B": "old:1"}, ""},
-		"both failed":     {[]sighting{young, old}, "a@self:1 b@young:1!", map[string]string{"A": "self:1", "B": "young:1"}, ""},
-		"renamed":         {[]sighting{living(renamed), old}, "a@self:1 b@old:1! c@young:1", map[string]string{"A": "self:1", "B": "young:1"}, ""},
-		"another self":    {[]sighting{living(sighting{metadata: metadata{name: "a", incarnation: 7, started: 99, address: "x:1", serverID: "A"}})}, "a@self:1", map[string]string{"A": "self:1"}, "a"},
-		"own server id":   {[]sighting{living(sighting{metadata: metadata{name: "z", started: 99, address: "x:1", serverID: "A"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}, ""},
-		"no server id":    {[]sighting{living(sighting{metadata: metadata{name: "z", address: "x:1"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}, ""},
-		"same start time": {[]sighting{living(old), living(func() sighting { s := young; s.metadata.started = 10; return s }())}, "a@self:1 b@old:1", map[string]string{"A": "self:1", "B": "old:1"}, "b"},
+		"alone":           {nil, "a@self:1", map[string]string{"A": "self:1"}},
+		"both alive":      {[]sighting{living(old), living(young)}, "a@self:1 b@young:1", map[string]string{"A": "self:1", "B": "young:1"}},
+		"old one failed":  {[]sighting{old, living(young)}, "a@self:1 b@young:1", map[string]string{"A": "self:1", "B": "young:1"}},
+		"new one failed":  {[]sighting{young, living(old)}, "a@self:1 b@old:1", map[string]string{"A": "self:1", "B": "old:1"}},
+		"both failed":     {[]sighting{young, old}, "a@self:1 b@young:1!", map[string]string{"A": "self:1", "B": "young:1"}},
+		"renamed":         {[]sighting{living(renamed), old}, "a@self:1 b@old:1! c@young:1", map[string]string{"A": "self:1", "B": "young:1"}},
+		"another self":    {[]sighting{living(sighting{metadata: metadata{name: "a", incarnation: 7, started: 99, address: "x:1", serverID: "A"}})}, "a@self:1", map[string]string{"A": "self:1"}},
+		"own server id":   {[]sighting{living(sighting{metadata: metadata{name: "z", started: 99, address: "x:1", serverID: "A"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}},
+		"no server id":    {[]sighting{living(sighting{metadata: metadata{name: "z", address: "x:1"}})}, "a@self:1 z@x:1", map[string]string{"A": "self:1"}},
+		"same start time": {[]sighting{living(old), living(func() sighting { s := young; s.metadata.started = 10; return s }())}, "a@self:1 b@old:1", map[string]string{"A": "self:1", "B": "old:1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for range 2 {
@@ -140,9 +138,6 @@ func TestWhoIsTold(t *testing.T) {
 				}
 				if !maps.Equal(v.servers, tt.servers) {
 					t.Errorf("servers %v, want %v", v.servers, tt.servers)
-				}
-				if got := strings.Join(slices.Sorted(maps.Keys(v.duplicates)), " "); got != tt.duplicates {
-					t.Errorf("duplicates %q, want %q", got, tt.duplicates)
 				}
 				slices.Reverse(tt.seen) // Serf's order means nothing
 			}
@@ -182,74 +177,6 @@ func TestReaper(t *testing.T) {
 				t.Errorf("kept for %s, want %s", got, tt.want)
 			}
 		})
-	}
-}
-
-func TestTwiceIsPatientAndNotNoisy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log journal
-		double := newDuplicateNames(time.Minute)
-		start := time.Now()
-		pair := []sighting{{metadata: metadata{serverID: "1", address: "x:1"}}, {metadata: metadata{serverID: "2", address: "x:1"}}}
-		copied := []sighting{{metadata: metadata{serverID: "1", address: "x:1"}}, {metadata: metadata{serverID: "1", address: "y:1"}}}
-		look := func(after time.Duration, duplicates map[string][]sighting, want int) {
-			t.Helper()
-			double.check(start.Add(after), duplicates, log.logger())
-			if got := log.count("level=WARN"); got != want {
-				t.Errorf("%s after the start there are %d warnings, want %d", after, got, want)
-			}
-		}
-		look(0, map[string][]sighting{"b": pair}, 0)
-		look(59*time.Second, map[string][]sighting{"b": pair}, 0)
-		look(60*time.Second, map[string][]sighting{"b": pair}, 1)
-		look(100*time.Second, map[string][]sighting{"b": pair}, 1)
-		look(120*time.Second, map[string][]sighting{"b": pair}, 2)
-		look(121*time.Second, nil, 2)
-		look(180*time.Second, map[string][]sighting{"b": copied}, 2)
-		look(240*time.Second, map[string][]sighting{"b": copied}, 3)
-		if log.count("one data directory") != 1 {
-			t.Error("a copied directory is not named")
-		}
-		many := make(map[string][]sighting)
-		for _, r := range "ABCDEFGHIJKLMNOP" {
-			many[string(r)] = pair
-		}
-		look(500*time.Second, many, 3)
-		look(560*time.Second, many, 3+duplicateWarningsMax)
-		if len(double.since) != len(many) || len(double.warned) > len(many) {
-			t.Error("memory is kept of names that are gone")
-		}
-	})
-}
-
-// Two starts with different server ids and different addresses cannot be a restart. So
-// the warning must come soon, name both agents, say what to do, and be repeated once a
-// minute.
-func TestTwoAgentsOfOneNameAreWarnedOfSoon(t *testing.T) {
-	var log journal
-	double := newDuplicateNames(duplicateAfter)
-	one := sighting{alive: true, metadata: metadata{name: "b", incarnation: 1, serverID: "1", address: "x:1"}}
-	again := sighting{alive: true, metadata: metadata{name: "b", incarnation: 2, serverID: "1", address: "z:1"}}
-	other := sighting{alive: true, metadata: metadata{name: "b", incarnation: 3, serverID: "2", address: "y:1"}}
-	start := time.Now()
-	// First there is only a restart of the agent "one". The time until the warning must
-	// be counted from when the other agent appears.
-	for second := range 200 {
-		starts := []sighting{one, again}
-		if second >= 30 {
-			starts = append(starts, other)
-		}
-		double.check(start.Add(time.Duration(second)*time.Second), map[string][]sighting{"b": starts}, log.logger())
-		want := 0
-		if soonest := 30 + int(surelyDuplicateAfter/time.Second); second >= soonest {
-			want = 1 + (second-soonest)/60
-		}
-		if got := log.count("level=WARN", "--name", "agent=b", "x:1", "y:1"); got != want || log.count("level=WARN") != want {
-			t.Fatalf("second %d: %d warnings, want %d", second, got, want)
-		}
-	}
-	if surelyDuplicateAfter+refreshInterval >= 10*time.Second {
-		t.Error("ten seconds may pass before the first warning")
 	}
 }
 
