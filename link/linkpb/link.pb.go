@@ -259,7 +259,7 @@ func (x LockChange_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LockChange_What.Descriptor instead.
 func (LockChange_What) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22, 0}
 }
 
 type Proposed_Outcome int32
@@ -314,7 +314,7 @@ func (x Proposed_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Proposed_Outcome.Descriptor instead.
 func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27, 0}
 }
 
 // The status of a list, as far as the answering agent knows for certain.
@@ -371,7 +371,7 @@ func (x FoundingAnswer_Standing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundingAnswer_Standing.Descriptor instead.
 func (FoundingAnswer_Standing) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{59, 0}
 }
 
 type SnapshotRequest struct {
@@ -947,8 +947,6 @@ type TenantWelcome struct {
 	// Why the link is refused, for people.
 	Detail    string `protobuf:"bytes,1,opt,name=detail,proto3" json:"detail,omitempty"`
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The clusters from which this one was recovered.
-	Ancestors []string `protobuf:"bytes,3,rep,name=ancestors,proto3" json:"ancestors,omitempty"`
 	// NOT_LEADER: this server cannot reach a majority of the voters.
 	NoQuorum bool   `protobuf:"varint,4,opt,name=no_quorum,json=noQuorum,proto3" json:"no_quorum,omitempty"`
 	Tenant   string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1006,13 +1004,6 @@ func (x *TenantWelcome) GetClusterId() string {
 		return x.ClusterId
 	}
 	return ""
-}
-
-func (x *TenantWelcome) GetAncestors() []string {
-	if x != nil {
-		return x.Ancestors
-	}
-	return nil
 }
 
 func (x *TenantWelcome) GetNoQuorum() bool {
@@ -1423,6 +1414,8 @@ type Vitals struct {
 	CpuDelayNanos  uint64 `protobuf:"varint,2,opt,name=cpu_delay_nanos,json=cpuDelayNanos,proto3" json:"cpu_delay_nanos,omitempty"`
 	// The size of the largest state for which the disk has room. Unset: unknown.
 	StateMaxBytes *uint64 `protobuf:"varint,3,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
+	// Unset: the member has no tenants' port.
+	TenantPort    *TenantPort `protobuf:"bytes,10,opt,name=tenant_port,json=tenantPort,proto3" json:"tenant_port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1478,6 +1471,77 @@ func (x *Vitals) GetStateMaxBytes() uint64 {
 	return 0
 }
 
+func (x *Vitals) GetTenantPort() *TenantPort {
+	if x != nil {
+		return x.TenantPort
+	}
+	return nil
+}
+
+// TenantPort says whom a member would accept if it became the leader.
+type TenantPort struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the loaded tenants file.
+	Digest string `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The pin of its certificate.
+	Pin string `protobuf:"bytes,2,opt,name=pin,proto3" json:"pin,omitempty"`
+	// What an operator should mend, or empty.
+	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantPort) Reset() {
+	*x = TenantPort{}
+	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantPort) ProtoMessage() {}
+
+func (x *TenantPort) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantPort.ProtoReflect.Descriptor instead.
+func (*TenantPort) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *TenantPort) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *TenantPort) GetPin() string {
+	if x != nil {
+		return x.Pin
+	}
+	return ""
+}
+
+func (x *TenantPort) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 type Propose struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unique on this link; the answer names it.
@@ -1496,7 +1560,7 @@ type Propose struct {
 
 func (x *Propose) Reset() {
 	*x = Propose{}
-	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	mi := &file_link_linkpb_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1572,7 @@ func (x *Propose) String() string {
 func (*Propose) ProtoMessage() {}
 
 func (x *Propose) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[14]
+	mi := &file_link_linkpb_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1585,7 @@ func (x *Propose) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Propose.ProtoReflect.Descriptor instead.
 func (*Propose) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{14}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Propose) GetId() uint64 {
@@ -1570,7 +1634,7 @@ type Trace struct {
 
 func (x *Trace) Reset() {
 	*x = Trace{}
-	mi := &file_link_linkpb_link_proto_msgTypes[15]
+	mi := &file_link_linkpb_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1646,7 @@ func (x *Trace) String() string {
 func (*Trace) ProtoMessage() {}
 
 func (x *Trace) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[15]
+	mi := &file_link_linkpb_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1659,7 @@ func (x *Trace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trace.ProtoReflect.Descriptor instead.
 func (*Trace) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{15}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Trace) GetTraceparent() string {
@@ -1635,7 +1699,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_link_linkpb_link_proto_msgTypes[16]
+	mi := &file_link_linkpb_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1711,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[16]
+	mi := &file_link_linkpb_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1724,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{16}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Query) GetId() uint64 {
@@ -1788,7 +1852,7 @@ type GetLock struct {
 
 func (x *GetLock) Reset() {
 	*x = GetLock{}
-	mi := &file_link_linkpb_link_proto_msgTypes[17]
+	mi := &file_link_linkpb_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +1864,7 @@ func (x *GetLock) String() string {
 func (*GetLock) ProtoMessage() {}
 
 func (x *GetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[17]
+	mi := &file_link_linkpb_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +1877,7 @@ func (x *GetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLock.ProtoReflect.Descriptor instead.
 func (*GetLock) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{17}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetLock) GetLock() string {
@@ -1842,7 +1906,7 @@ type WatchLocks struct {
 
 func (x *WatchLocks) Reset() {
 	*x = WatchLocks{}
-	mi := &file_link_linkpb_link_proto_msgTypes[18]
+	mi := &file_link_linkpb_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +1918,7 @@ func (x *WatchLocks) String() string {
 func (*WatchLocks) ProtoMessage() {}
 
 func (x *WatchLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[18]
+	mi := &file_link_linkpb_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +1931,7 @@ func (x *WatchLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLocks.ProtoReflect.Descriptor instead.
 func (*WatchLocks) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{18}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchLocks) GetAfter() *Position {
@@ -1889,7 +1953,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_link_linkpb_link_proto_msgTypes[19]
+	mi := &file_link_linkpb_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +1965,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[19]
+	mi := &file_link_linkpb_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +1978,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{19}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -1947,7 +2011,7 @@ type LockChanges struct {
 
 func (x *LockChanges) Reset() {
 	*x = LockChanges{}
-	mi := &file_link_linkpb_link_proto_msgTypes[20]
+	mi := &file_link_linkpb_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2023,7 @@ func (x *LockChanges) String() string {
 func (*LockChanges) ProtoMessage() {}
 
 func (x *LockChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[20]
+	mi := &file_link_linkpb_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2036,7 @@ func (x *LockChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockChanges.ProtoReflect.Descriptor instead.
 func (*LockChanges) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{20}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LockChanges) GetChanges() []*LockChange {
@@ -2019,7 +2083,7 @@ type LockChange struct {
 
 func (x *LockChange) Reset() {
 	*x = LockChange{}
-	mi := &file_link_linkpb_link_proto_msgTypes[21]
+	mi := &file_link_linkpb_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2095,7 @@ func (x *LockChange) String() string {
 func (*LockChange) ProtoMessage() {}
 
 func (x *LockChange) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[21]
+	mi := &file_link_linkpb_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2108,7 @@ func (x *LockChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockChange.ProtoReflect.Descriptor instead.
 func (*LockChange) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{21}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LockChange) GetPosition() *Position {
@@ -2108,7 +2172,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_link_linkpb_link_proto_msgTypes[22]
+	mi := &file_link_linkpb_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2184,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[22]
+	mi := &file_link_linkpb_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2197,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{22}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -2207,7 +2271,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_link_linkpb_link_proto_msgTypes[23]
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2283,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[23]
+	mi := &file_link_linkpb_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2296,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{23}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListSessions) GetAgent() string {
@@ -2278,7 +2342,7 @@ type Down struct {
 
 func (x *Down) Reset() {
 	*x = Down{}
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2354,7 @@ func (x *Down) String() string {
 func (*Down) ProtoMessage() {}
 
 func (x *Down) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[24]
+	mi := &file_link_linkpb_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2367,7 @@ func (x *Down) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Down.ProtoReflect.Descriptor instead.
 func (*Down) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{24}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Down) GetFrame() isDown_Frame {
@@ -2398,7 +2462,7 @@ type BeatAnswer struct {
 
 func (x *BeatAnswer) Reset() {
 	*x = BeatAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2474,7 @@ func (x *BeatAnswer) String() string {
 func (*BeatAnswer) ProtoMessage() {}
 
 func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[25]
+	mi := &file_link_linkpb_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2487,7 @@ func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatAnswer.ProtoReflect.Descriptor instead.
 func (*BeatAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{25}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BeatAnswer) GetNumber() uint64 {
@@ -2481,7 +2545,7 @@ type Proposed struct {
 
 func (x *Proposed) Reset() {
 	*x = Proposed{}
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2557,7 @@ func (x *Proposed) String() string {
 func (*Proposed) ProtoMessage() {}
 
 func (x *Proposed) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[26]
+	mi := &file_link_linkpb_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2570,7 @@ func (x *Proposed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proposed.ProtoReflect.Descriptor instead.
 func (*Proposed) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{26}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Proposed) GetId() uint64 {
@@ -2578,7 +2642,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2654,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[27]
+	mi := &file_link_linkpb_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2667,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{27}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Notice) GetSession() []byte {
@@ -2738,7 +2802,7 @@ type QueryAnswer struct {
 
 func (x *QueryAnswer) Reset() {
 	*x = QueryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2814,7 @@ func (x *QueryAnswer) String() string {
 func (*QueryAnswer) ProtoMessage() {}
 
 func (x *QueryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[28]
+	mi := &file_link_linkpb_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2827,7 @@ func (x *QueryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryAnswer.ProtoReflect.Descriptor instead.
 func (*QueryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *QueryAnswer) GetId() uint64 {
@@ -2870,7 +2934,7 @@ type LockCounts struct {
 
 func (x *LockCounts) Reset() {
 	*x = LockCounts{}
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +2946,7 @@ func (x *LockCounts) String() string {
 func (*LockCounts) ProtoMessage() {}
 
 func (x *LockCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[29]
+	mi := &file_link_linkpb_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +2959,7 @@ func (x *LockCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockCounts.ProtoReflect.Descriptor instead.
 func (*LockCounts) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{29}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LockCounts) GetLocks() uint64 {
@@ -2939,7 +3003,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3015,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[30]
+	mi := &file_link_linkpb_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3028,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{30}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SessionInfo) GetSession() []byte {
@@ -3027,7 +3091,7 @@ type LockInfo struct {
 
 func (x *LockInfo) Reset() {
 	*x = LockInfo{}
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3103,7 @@ func (x *LockInfo) String() string {
 func (*LockInfo) ProtoMessage() {}
 
 func (x *LockInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[31]
+	mi := &file_link_linkpb_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3116,7 @@ func (x *LockInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
 func (*LockInfo) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{31}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LockInfo) GetLock() string {
@@ -3159,7 +3223,7 @@ type LockHolder struct {
 
 func (x *LockHolder) Reset() {
 	*x = LockHolder{}
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3235,7 @@ func (x *LockHolder) String() string {
 func (*LockHolder) ProtoMessage() {}
 
 func (x *LockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[32]
+	mi := &file_link_linkpb_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3248,7 @@ func (x *LockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockHolder.ProtoReflect.Descriptor instead.
 func (*LockHolder) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{32}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LockHolder) GetHolder() *command.Holder {
@@ -3254,7 +3318,7 @@ type LockWaiter struct {
 
 func (x *LockWaiter) Reset() {
 	*x = LockWaiter{}
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3266,7 +3330,7 @@ func (x *LockWaiter) String() string {
 func (*LockWaiter) ProtoMessage() {}
 
 func (x *LockWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[33]
+	mi := &file_link_linkpb_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3279,7 +3343,7 @@ func (x *LockWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockWaiter.ProtoReflect.Descriptor instead.
 func (*LockWaiter) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{33}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LockWaiter) GetWaiter() *command.Holder {
@@ -3343,7 +3407,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3355,7 +3419,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[34]
+	mi := &file_link_linkpb_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3368,7 +3432,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{34}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Question) GetFrom() string {
@@ -3495,7 +3559,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3571,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[35]
+	mi := &file_link_linkpb_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3584,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{35}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Order) GetOrder() isOrder_Order {
@@ -3595,7 +3659,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3607,7 +3671,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[36]
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3620,7 +3684,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{36}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Transfer) GetTo() string {
@@ -3648,7 +3712,7 @@ type OrderAnswer struct {
 
 func (x *OrderAnswer) Reset() {
 	*x = OrderAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3660,7 +3724,7 @@ func (x *OrderAnswer) String() string {
 func (*OrderAnswer) ProtoMessage() {}
 
 func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3673,7 +3737,7 @@ func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderAnswer.ProtoReflect.Descriptor instead.
 func (*OrderAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OrderAnswer) GetOk() bool {
@@ -3705,7 +3769,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3781,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3794,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Recovery) GetRecovery() isRecovery_Recovery {
@@ -3783,7 +3847,7 @@ type Survey struct {
 
 func (x *Survey) Reset() {
 	*x = Survey{}
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3859,7 @@ func (x *Survey) String() string {
 func (*Survey) ProtoMessage() {}
 
 func (x *Survey) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3872,7 @@ func (x *Survey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survey.ProtoReflect.Descriptor instead.
 func (*Survey) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
 }
 
 // Follow tells an agent to leave the lost cluster, and to belong to the one that was made
@@ -3825,7 +3889,7 @@ type Follow struct {
 
 func (x *Follow) Reset() {
 	*x = Follow{}
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3837,7 +3901,7 @@ func (x *Follow) String() string {
 func (*Follow) ProtoMessage() {}
 
 func (x *Follow) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3850,7 +3914,7 @@ func (x *Follow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Follow.ProtoReflect.Descriptor instead.
 func (*Follow) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Follow) GetParent() string {
@@ -3906,7 +3970,7 @@ type RecoveryAnswer struct {
 
 func (x *RecoveryAnswer) Reset() {
 	*x = RecoveryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +3982,7 @@ func (x *RecoveryAnswer) String() string {
 func (*RecoveryAnswer) ProtoMessage() {}
 
 func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +3995,7 @@ func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryAnswer.ProtoReflect.Descriptor instead.
 func (*RecoveryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RecoveryAnswer) GetOk() bool {
@@ -4023,7 +4087,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4035,7 +4099,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4048,7 +4112,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Term) GetElection() bool {
@@ -4091,7 +4155,7 @@ type Twin struct {
 
 func (x *Twin) Reset() {
 	*x = Twin{}
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4103,7 +4167,7 @@ func (x *Twin) String() string {
 func (*Twin) ProtoMessage() {}
 
 func (x *Twin) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4116,7 +4180,7 @@ func (x *Twin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Twin.ProtoReflect.Descriptor instead.
 func (*Twin) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Twin) GetServerId() string {
@@ -4142,14 +4206,16 @@ func (x *Twin) GetAddress() string {
 
 // Members asks for the agent's Raft configuration, for status output.
 type Members struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Also list the links of this tenant.
+	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4161,7 +4227,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4174,7 +4240,14 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *Members) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 type MembersAnswer struct {
@@ -4193,13 +4266,18 @@ type MembersAnswer struct {
 	// Unset: it knows no limit.
 	StateBytes    uint64  `protobuf:"varint,14,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
 	StateMaxBytes *uint64 `protobuf:"varint,15,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
+	// The answering agent's address for tenants. Empty: it has no such port.
+	TenantsAddress string `protobuf:"bytes,20,opt,name=tenants_address,json=tenantsAddress,proto3" json:"tenants_address,omitempty"`
+	// The tenants of the answering leader, and the links of Members.tenant.
+	Tenants       []*TenantUse  `protobuf:"bytes,21,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	TenantLinks   []*TenantLink `protobuf:"bytes,22,rep,name=tenant_links,json=tenantLinks,proto3" json:"tenant_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MembersAnswer) Reset() {
 	*x = MembersAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4211,7 +4289,7 @@ func (x *MembersAnswer) String() string {
 func (*MembersAnswer) ProtoMessage() {}
 
 func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4302,7 @@ func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersAnswer.ProtoReflect.Descriptor instead.
 func (*MembersAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MembersAnswer) GetServers() []*RaftServer {
@@ -4283,6 +4361,89 @@ func (x *MembersAnswer) GetStateMaxBytes() uint64 {
 	return 0
 }
 
+func (x *MembersAnswer) GetTenantsAddress() string {
+	if x != nil {
+		return x.TenantsAddress
+	}
+	return ""
+}
+
+func (x *MembersAnswer) GetTenants() []*TenantUse {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+func (x *MembersAnswer) GetTenantLinks() []*TenantLink {
+	if x != nil {
+		return x.TenantLinks
+	}
+	return nil
+}
+
+type TenantLink struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Which token the sidecar has shown. It is no secret.
+	Credential string `protobuf:"bytes,2,opt,name=credential,proto3" json:"credential,omitempty"`
+	// When the token expires, in Unix seconds. 0: never.
+	Expires       int64 `protobuf:"varint,3,opt,name=expires,proto3" json:"expires,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantLink) Reset() {
+	*x = TenantLink{}
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantLink) ProtoMessage() {}
+
+func (x *TenantLink) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantLink.ProtoReflect.Descriptor instead.
+func (*TenantLink) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *TenantLink) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *TenantLink) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *TenantLink) GetExpires() int64 {
+	if x != nil {
+		return x.Expires
+	}
+	return 0
+}
+
 type RaftServer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	ServerId string                 `protobuf:"bytes,1,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
@@ -4318,7 +4479,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4330,7 +4491,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4343,7 +4504,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RaftServer) GetServerId() string {
@@ -4474,7 +4635,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4486,7 +4647,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4499,7 +4660,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Answer) GetClusterId() string {
@@ -4662,7 +4823,7 @@ type TermAnswer struct {
 
 func (x *TermAnswer) Reset() {
 	*x = TermAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4674,7 +4835,7 @@ func (x *TermAnswer) String() string {
 func (*TermAnswer) ProtoMessage() {}
 
 func (x *TermAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4687,7 +4848,7 @@ func (x *TermAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermAnswer.ProtoReflect.Descriptor instead.
 func (*TermAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TermAnswer) GetTerm() uint64 {
@@ -4779,7 +4940,7 @@ type LogEnd struct {
 
 func (x *LogEnd) Reset() {
 	*x = LogEnd{}
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +4952,7 @@ func (x *LogEnd) String() string {
 func (*LogEnd) ProtoMessage() {}
 
 func (x *LogEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +4965,7 @@ func (x *LogEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEnd.ProtoReflect.Descriptor instead.
 func (*LogEnd) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LogEnd) GetTerm() uint64 {
@@ -4837,7 +4998,7 @@ type Founding struct {
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +5010,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +5023,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Founding) GetFounding() isFounding_Founding {
@@ -4949,7 +5110,7 @@ type FoundingList struct {
 
 func (x *FoundingList) Reset() {
 	*x = FoundingList{}
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4961,7 +5122,7 @@ func (x *FoundingList) String() string {
 func (*FoundingList) ProtoMessage() {}
 
 func (x *FoundingList) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4974,7 +5135,7 @@ func (x *FoundingList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingList.ProtoReflect.Descriptor instead.
 func (*FoundingList) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FoundingList) GetClusterId() string {
@@ -5009,7 +5170,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5021,7 +5182,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5034,7 +5195,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FoundingMember) GetName() string {
@@ -5068,7 +5229,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5080,7 +5241,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5093,7 +5254,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Promise) GetList() *FoundingList {
@@ -5114,7 +5275,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_link_linkpb_link_proto_msgTypes[54]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5126,7 +5287,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[54]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5139,7 +5300,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{54}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Abandon) GetClusterId() string {
@@ -5160,7 +5321,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_link_linkpb_link_proto_msgTypes[55]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5172,7 +5333,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[55]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5185,7 +5346,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{55}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Start) GetClusterId() string {
@@ -5208,7 +5369,7 @@ type Inquire struct {
 
 func (x *Inquire) Reset() {
 	*x = Inquire{}
-	mi := &file_link_linkpb_link_proto_msgTypes[56]
+	mi := &file_link_linkpb_link_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5220,7 +5381,7 @@ func (x *Inquire) String() string {
 func (*Inquire) ProtoMessage() {}
 
 func (x *Inquire) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[56]
+	mi := &file_link_linkpb_link_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5233,7 +5394,7 @@ func (x *Inquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquire.ProtoReflect.Descriptor instead.
 func (*Inquire) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{56}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Inquire) GetClusterId() string {
@@ -5268,7 +5429,7 @@ type FoundingAnswer struct {
 
 func (x *FoundingAnswer) Reset() {
 	*x = FoundingAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[57]
+	mi := &file_link_linkpb_link_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5280,7 +5441,7 @@ func (x *FoundingAnswer) String() string {
 func (*FoundingAnswer) ProtoMessage() {}
 
 func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[57]
+	mi := &file_link_linkpb_link_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5293,7 +5454,7 @@ func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingAnswer.ProtoReflect.Descriptor instead.
 func (*FoundingAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FoundingAnswer) GetOk() bool {
@@ -5394,12 +5555,11 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x0fREFUSAL_VERSION\x10\x03\x12\x14\n" +
 	"\x10REFUSAL_OLD_LINK\x10\x04\x12\x12\n" +
 	"\x0eREFUSAL_DENIED\x10\x05\x12\x11\n" +
-	"\rREFUSAL_QUOTA\x10\x06\"\xfb\x01\n" +
+	"\rREFUSAL_QUOTA\x10\x06\"\xdd\x01\n" +
 	"\rTenantWelcome\x12\x16\n" +
 	"\x06detail\x18\x01 \x01(\tR\x06detail\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x1c\n" +
-	"\tancestors\x18\x03 \x03(\tR\tancestors\x12\x1b\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tno_quorum\x18\x04 \x01(\bR\bnoQuorum\x12\x16\n" +
 	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05agent\x18\x06 \x01(\tR\x05agent\x12\x1a\n" +
@@ -5433,12 +5593,20 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\rleaving_nanos\x18\x06 \x01(\x04R\fleavingNanos\x12\x18\n" +
 	"\astalled\x18\a \x01(\bR\astalled\x12\x1a\n" +
 	"\bstarting\x18\b \x01(\bR\bstarting\x120\n" +
-	"\x06vitals\x18\t \x01(\v2\x18.raftlock.link.v1.VitalsR\x06vitals\"\x9b\x01\n" +
+	"\x06vitals\x18\t \x01(\v2\x18.raftlock.link.v1.VitalsR\x06vitals\"\xda\x01\n" +
 	"\x06Vitals\x12(\n" +
 	"\x10disk_delay_nanos\x18\x01 \x01(\x04R\x0ediskDelayNanos\x12&\n" +
 	"\x0fcpu_delay_nanos\x18\x02 \x01(\x04R\rcpuDelayNanos\x12+\n" +
-	"\x0fstate_max_bytes\x18\x03 \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01B\x12\n" +
-	"\x10_state_max_bytes\"\xbb\x01\n" +
+	"\x0fstate_max_bytes\x18\x03 \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\x12=\n" +
+	"\vtenant_port\x18\n" +
+	" \x01(\v2\x1c.raftlock.link.v1.TenantPortR\n" +
+	"tenantPortB\x12\n" +
+	"\x10_state_max_bytes\"P\n" +
+	"\n" +
+	"TenantPort\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x10\n" +
+	"\x03pin\x18\x02 \x01(\tR\x03pin\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xbb\x01\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -5665,8 +5833,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04Twin\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\"\t\n" +
-	"\aMembers\"\xd6\x02\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\"!\n" +
+	"\aMembers\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\xf7\x03\n" +
 	"\rMembersAnswer\x126\n" +
 	"\aservers\x18\x01 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\aservers\x12\x18\n" +
 	"\aoutlook\x18\x02 \x03(\tR\aoutlook\x12\x18\n" +
@@ -5676,8 +5845,18 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06others\x18\x06 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\x06others\x12\x1f\n" +
 	"\vstate_bytes\x18\x0e \x01(\x04R\n" +
 	"stateBytes\x12+\n" +
-	"\x0fstate_max_bytes\x18\x0f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01B\x12\n" +
-	"\x10_state_max_bytes\"\xb6\x03\n" +
+	"\x0fstate_max_bytes\x18\x0f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\x12'\n" +
+	"\x0ftenants_address\x18\x14 \x01(\tR\x0etenantsAddress\x125\n" +
+	"\atenants\x18\x15 \x03(\v2\x1b.raftlock.link.v1.TenantUseR\atenants\x12?\n" +
+	"\ftenant_links\x18\x16 \x03(\v2\x1c.raftlock.link.v1.TenantLinkR\vtenantLinksB\x12\n" +
+	"\x10_state_max_bytes\"\\\n" +
+	"\n" +
+	"TenantLink\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x02 \x01(\tR\n" +
+	"credential\x12\x18\n" +
+	"\aexpires\x18\x03 \x01(\x03R\aexpires\"\xb6\x03\n" +
 	"\n" +
 	"RaftServer\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x18\n" +
@@ -5796,7 +5975,7 @@ func file_link_linkpb_link_proto_rawDescGZIP() []byte {
 }
 
 var file_link_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_link_linkpb_link_proto_goTypes = []any{
 	(Membership)(0),              // 0: raftlock.link.v1.Membership
 	(Memory)(0),                  // 1: raftlock.link.v1.Memory
@@ -5818,157 +5997,162 @@ var file_link_linkpb_link_proto_goTypes = []any{
 	(*Up)(nil),                   // 17: raftlock.link.v1.Up
 	(*Beat)(nil),                 // 18: raftlock.link.v1.Beat
 	(*Vitals)(nil),               // 19: raftlock.link.v1.Vitals
-	(*Propose)(nil),              // 20: raftlock.link.v1.Propose
-	(*Trace)(nil),                // 21: raftlock.link.v1.Trace
-	(*Query)(nil),                // 22: raftlock.link.v1.Query
-	(*GetLock)(nil),              // 23: raftlock.link.v1.GetLock
-	(*WatchLocks)(nil),           // 24: raftlock.link.v1.WatchLocks
-	(*Position)(nil),             // 25: raftlock.link.v1.Position
-	(*LockChanges)(nil),          // 26: raftlock.link.v1.LockChanges
-	(*LockChange)(nil),           // 27: raftlock.link.v1.LockChange
-	(*ListLocks)(nil),            // 28: raftlock.link.v1.ListLocks
-	(*ListSessions)(nil),         // 29: raftlock.link.v1.ListSessions
-	(*Down)(nil),                 // 30: raftlock.link.v1.Down
-	(*BeatAnswer)(nil),           // 31: raftlock.link.v1.BeatAnswer
-	(*Proposed)(nil),             // 32: raftlock.link.v1.Proposed
-	(*Notice)(nil),               // 33: raftlock.link.v1.Notice
-	(*QueryAnswer)(nil),          // 34: raftlock.link.v1.QueryAnswer
-	(*LockCounts)(nil),           // 35: raftlock.link.v1.LockCounts
-	(*SessionInfo)(nil),          // 36: raftlock.link.v1.SessionInfo
-	(*LockInfo)(nil),             // 37: raftlock.link.v1.LockInfo
-	(*LockHolder)(nil),           // 38: raftlock.link.v1.LockHolder
-	(*LockWaiter)(nil),           // 39: raftlock.link.v1.LockWaiter
-	(*Question)(nil),             // 40: raftlock.link.v1.Question
-	(*Order)(nil),                // 41: raftlock.link.v1.Order
-	(*Transfer)(nil),             // 42: raftlock.link.v1.Transfer
-	(*OrderAnswer)(nil),          // 43: raftlock.link.v1.OrderAnswer
-	(*Recovery)(nil),             // 44: raftlock.link.v1.Recovery
-	(*Survey)(nil),               // 45: raftlock.link.v1.Survey
-	(*Follow)(nil),               // 46: raftlock.link.v1.Follow
-	(*RecoveryAnswer)(nil),       // 47: raftlock.link.v1.RecoveryAnswer
-	(*Term)(nil),                 // 48: raftlock.link.v1.Term
-	(*Twin)(nil),                 // 49: raftlock.link.v1.Twin
-	(*Members)(nil),              // 50: raftlock.link.v1.Members
-	(*MembersAnswer)(nil),        // 51: raftlock.link.v1.MembersAnswer
-	(*RaftServer)(nil),           // 52: raftlock.link.v1.RaftServer
-	(*Answer)(nil),               // 53: raftlock.link.v1.Answer
-	(*TermAnswer)(nil),           // 54: raftlock.link.v1.TermAnswer
-	(*LogEnd)(nil),               // 55: raftlock.link.v1.LogEnd
-	(*Founding)(nil),             // 56: raftlock.link.v1.Founding
-	(*FoundingList)(nil),         // 57: raftlock.link.v1.FoundingList
-	(*FoundingMember)(nil),       // 58: raftlock.link.v1.FoundingMember
-	(*Promise)(nil),              // 59: raftlock.link.v1.Promise
-	(*Abandon)(nil),              // 60: raftlock.link.v1.Abandon
-	(*Start)(nil),                // 61: raftlock.link.v1.Start
-	(*Inquire)(nil),              // 62: raftlock.link.v1.Inquire
-	(*FoundingAnswer)(nil),       // 63: raftlock.link.v1.FoundingAnswer
-	nil,                          // 64: raftlock.link.v1.TenantUse.RefusalsEntry
-	(*command.Command)(nil),      // 65: raftlock.command.v1.Command
-	(*command.Holder)(nil),       // 66: raftlock.command.v1.Holder
-	(command.Gone)(0),            // 67: raftlock.command.v1.Gone
-	(command.EndReason)(0),       // 68: raftlock.command.v1.EndReason
-	(*command.Pair)(nil),         // 69: raftlock.command.v1.Pair
-	(*command.Result)(nil),       // 70: raftlock.command.v1.Result
-	(*command.Standing)(nil),     // 71: raftlock.command.v1.Standing
-	(command.Code)(0),            // 72: raftlock.command.v1.Code
-	(*command.Process)(nil),      // 73: raftlock.command.v1.Process
+	(*TenantPort)(nil),           // 20: raftlock.link.v1.TenantPort
+	(*Propose)(nil),              // 21: raftlock.link.v1.Propose
+	(*Trace)(nil),                // 22: raftlock.link.v1.Trace
+	(*Query)(nil),                // 23: raftlock.link.v1.Query
+	(*GetLock)(nil),              // 24: raftlock.link.v1.GetLock
+	(*WatchLocks)(nil),           // 25: raftlock.link.v1.WatchLocks
+	(*Position)(nil),             // 26: raftlock.link.v1.Position
+	(*LockChanges)(nil),          // 27: raftlock.link.v1.LockChanges
+	(*LockChange)(nil),           // 28: raftlock.link.v1.LockChange
+	(*ListLocks)(nil),            // 29: raftlock.link.v1.ListLocks
+	(*ListSessions)(nil),         // 30: raftlock.link.v1.ListSessions
+	(*Down)(nil),                 // 31: raftlock.link.v1.Down
+	(*BeatAnswer)(nil),           // 32: raftlock.link.v1.BeatAnswer
+	(*Proposed)(nil),             // 33: raftlock.link.v1.Proposed
+	(*Notice)(nil),               // 34: raftlock.link.v1.Notice
+	(*QueryAnswer)(nil),          // 35: raftlock.link.v1.QueryAnswer
+	(*LockCounts)(nil),           // 36: raftlock.link.v1.LockCounts
+	(*SessionInfo)(nil),          // 37: raftlock.link.v1.SessionInfo
+	(*LockInfo)(nil),             // 38: raftlock.link.v1.LockInfo
+	(*LockHolder)(nil),           // 39: raftlock.link.v1.LockHolder
+	(*LockWaiter)(nil),           // 40: raftlock.link.v1.LockWaiter
+	(*Question)(nil),             // 41: raftlock.link.v1.Question
+	(*Order)(nil),                // 42: raftlock.link.v1.Order
+	(*Transfer)(nil),             // 43: raftlock.link.v1.Transfer
+	(*OrderAnswer)(nil),          // 44: raftlock.link.v1.OrderAnswer
+	(*Recovery)(nil),             // 45: raftlock.link.v1.Recovery
+	(*Survey)(nil),               // 46: raftlock.link.v1.Survey
+	(*Follow)(nil),               // 47: raftlock.link.v1.Follow
+	(*RecoveryAnswer)(nil),       // 48: raftlock.link.v1.RecoveryAnswer
+	(*Term)(nil),                 // 49: raftlock.link.v1.Term
+	(*Twin)(nil),                 // 50: raftlock.link.v1.Twin
+	(*Members)(nil),              // 51: raftlock.link.v1.Members
+	(*MembersAnswer)(nil),        // 52: raftlock.link.v1.MembersAnswer
+	(*TenantLink)(nil),           // 53: raftlock.link.v1.TenantLink
+	(*RaftServer)(nil),           // 54: raftlock.link.v1.RaftServer
+	(*Answer)(nil),               // 55: raftlock.link.v1.Answer
+	(*TermAnswer)(nil),           // 56: raftlock.link.v1.TermAnswer
+	(*LogEnd)(nil),               // 57: raftlock.link.v1.LogEnd
+	(*Founding)(nil),             // 58: raftlock.link.v1.Founding
+	(*FoundingList)(nil),         // 59: raftlock.link.v1.FoundingList
+	(*FoundingMember)(nil),       // 60: raftlock.link.v1.FoundingMember
+	(*Promise)(nil),              // 61: raftlock.link.v1.Promise
+	(*Abandon)(nil),              // 62: raftlock.link.v1.Abandon
+	(*Start)(nil),                // 63: raftlock.link.v1.Start
+	(*Inquire)(nil),              // 64: raftlock.link.v1.Inquire
+	(*FoundingAnswer)(nil),       // 65: raftlock.link.v1.FoundingAnswer
+	nil,                          // 66: raftlock.link.v1.TenantUse.RefusalsEntry
+	(*command.Command)(nil),      // 67: raftlock.command.v1.Command
+	(*command.Holder)(nil),       // 68: raftlock.command.v1.Holder
+	(command.Gone)(0),            // 69: raftlock.command.v1.Gone
+	(command.EndReason)(0),       // 70: raftlock.command.v1.EndReason
+	(*command.Pair)(nil),         // 71: raftlock.command.v1.Pair
+	(*command.Result)(nil),       // 72: raftlock.command.v1.Result
+	(*command.Standing)(nil),     // 73: raftlock.command.v1.Standing
+	(command.Code)(0),            // 74: raftlock.command.v1.Code
+	(*command.Process)(nil),      // 75: raftlock.command.v1.Process
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
 	11, // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
 	17, // 1: raftlock.link.v1.UpBatch.frames:type_name -> raftlock.link.v1.Up
 	11, // 2: raftlock.link.v1.Login.hello:type_name -> raftlock.link.v1.Hello
 	13, // 3: raftlock.link.v1.DownBatch.welcome:type_name -> raftlock.link.v1.Welcome
-	30, // 4: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
+	31, // 4: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
 	12, // 5: raftlock.link.v1.Hello.server:type_name -> raftlock.link.v1.HelloServer
 	2,  // 6: raftlock.link.v1.Welcome.refusal:type_name -> raftlock.link.v1.Welcome.Refusal
 	14, // 7: raftlock.link.v1.Welcome.tenant:type_name -> raftlock.link.v1.TenantWelcome
-	64, // 8: raftlock.link.v1.TenantUse.refusals:type_name -> raftlock.link.v1.TenantUse.RefusalsEntry
+	66, // 8: raftlock.link.v1.TenantUse.refusals:type_name -> raftlock.link.v1.TenantUse.RefusalsEntry
 	18, // 9: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
-	20, // 10: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
-	22, // 11: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
+	21, // 10: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
+	23, // 11: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
 	19, // 12: raftlock.link.v1.Beat.vitals:type_name -> raftlock.link.v1.Vitals
-	65, // 13: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
-	21, // 14: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
-	23, // 15: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
-	28, // 16: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
-	29, // 17: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
-	24, // 18: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
-	16, // 19: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
-	25, // 20: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
-	27, // 21: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
-	25, // 22: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
-	25, // 23: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
-	3,  // 24: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	66, // 25: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	67, // 26: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	68, // 27: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	69, // 28: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
-	31, // 29: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
-	32, // 30: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
-	33, // 31: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
-	34, // 32: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
-	0,  // 33: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
-	4,  // 34: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	70, // 35: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
-	21, // 36: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	66, // 37: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	71, // 38: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	68, // 39: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
-	37, // 40: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
-	36, // 41: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
-	26, // 42: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
-	35, // 43: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
-	15, // 44: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
-	72, // 45: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
-	73, // 46: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	66, // 47: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	69, // 48: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
-	38, // 49: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
-	39, // 50: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	66, // 51: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	66, // 52: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
-	48, // 53: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	56, // 54: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
-	50, // 55: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
-	22, // 56: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
-	41, // 57: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
-	44, // 58: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
-	42, // 59: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
-	45, // 60: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
-	46, // 61: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
-	54, // 62: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	55, // 63: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	55, // 64: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	49, // 65: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	52, // 66: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	52, // 67: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	19, // 68: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
-	54, // 69: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	63, // 70: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	51, // 71: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	34, // 72: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	43, // 73: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	47, // 74: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	1,  // 75: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	55, // 76: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	59, // 77: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	60, // 78: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	61, // 79: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	62, // 80: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	58, // 81: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	57, // 82: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 83: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 84: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	40, // 85: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 86: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	10, // 87: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	53, // 88: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 89: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	87, // [87:90] is the sub-list for method output_type
-	84, // [84:87] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	20, // 13: raftlock.link.v1.Vitals.tenant_port:type_name -> raftlock.link.v1.TenantPort
+	67, // 14: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
+	22, // 15: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
+	24, // 16: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
+	29, // 17: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
+	30, // 18: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
+	25, // 19: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
+	16, // 20: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
+	26, // 21: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
+	28, // 22: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
+	26, // 23: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
+	26, // 24: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
+	3,  // 25: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
+	68, // 26: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	69, // 27: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	70, // 28: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	71, // 29: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	32, // 30: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
+	33, // 31: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
+	34, // 32: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
+	35, // 33: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
+	0,  // 34: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
+	4,  // 35: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
+	72, // 36: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	22, // 37: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
+	68, // 38: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	73, // 39: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	70, // 40: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	38, // 41: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
+	37, // 42: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
+	27, // 43: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
+	36, // 44: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
+	15, // 45: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
+	74, // 46: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
+	75, // 47: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	68, // 48: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	71, // 49: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	39, // 50: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
+	40, // 51: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
+	68, // 52: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	68, // 53: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	49, // 54: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
+	58, // 55: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	51, // 56: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
+	23, // 57: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
+	42, // 58: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
+	45, // 59: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
+	43, // 60: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
+	46, // 61: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
+	47, // 62: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
+	56, // 63: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
+	57, // 64: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	57, // 65: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	50, // 66: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	54, // 67: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	54, // 68: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	15, // 69: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
+	53, // 70: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
+	19, // 71: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	56, // 72: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	65, // 73: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	52, // 74: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	35, // 75: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	44, // 76: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	48, // 77: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	1,  // 78: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	57, // 79: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	61, // 80: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	62, // 81: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	63, // 82: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	64, // 83: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	60, // 84: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	59, // 85: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	5,  // 86: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	8,  // 87: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	41, // 88: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	6,  // 89: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	10, // 90: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	55, // 91: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	7,  // 92: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	90, // [90:93] is the sub-list for method output_type
+	87, // [87:90] is the sub-list for method input_type
+	87, // [87:87] is the sub-list for extension type_name
+	87, // [87:87] is the sub-list for extension extendee
+	0,  // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }
@@ -5982,30 +6166,30 @@ func file_link_linkpb_link_proto_init() {
 		(*Up_Query)(nil),
 	}
 	file_link_linkpb_link_proto_msgTypes[13].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[14].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[16].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[15].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[17].OneofWrappers = []any{
 		(*Query_Get)(nil),
 		(*Query_List)(nil),
 		(*Query_Sessions)(nil),
 		(*Query_Watch)(nil),
 		(*Query_Tenant)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[24].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[25].OneofWrappers = []any{
 		(*Down_Beat)(nil),
 		(*Down_Proposed)(nil),
 		(*Down_Notice)(nil),
 		(*Down_Query)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[27].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[28].OneofWrappers = []any{
 		(*Notice_Standing)(nil),
 		(*Notice_Ended)(nil),
 		(*Notice_Moved)(nil),
 		(*Notice_Ending)(nil),
 		(*Notice_Stirred)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[31].OneofWrappers = []any{}
 	file_link_linkpb_link_proto_msgTypes[32].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[34].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[33].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[35].OneofWrappers = []any{
 		(*Question_Term)(nil),
 		(*Question_Founding)(nil),
 		(*Question_Members)(nil),
@@ -6013,17 +6197,17 @@ func file_link_linkpb_link_proto_init() {
 		(*Question_Order)(nil),
 		(*Question_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[35].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[36].OneofWrappers = []any{
 		(*Order_Remove)(nil),
 		(*Order_FinishUpgrade)(nil),
 		(*Order_Transfer)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[38].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[39].OneofWrappers = []any{
 		(*Recovery_Survey)(nil),
 		(*Recovery_Follow)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[45].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[47].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[46].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[49].OneofWrappers = []any{
 		(*Answer_Term)(nil),
 		(*Answer_Founding)(nil),
 		(*Answer_Members)(nil),
@@ -6031,7 +6215,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Answer_Order)(nil),
 		(*Answer_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[50].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[52].OneofWrappers = []any{
 		(*Founding_Promise)(nil),
 		(*Founding_Abandon)(nil),
 		(*Founding_Start)(nil),
@@ -6043,7 +6227,7 @@ func file_link_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_linkpb_link_proto_rawDesc), len(file_link_linkpb_link_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   59,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

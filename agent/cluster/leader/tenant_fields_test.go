@@ -39,7 +39,7 @@ var decisions = []struct{ why, fields string }{
 			"ListLocks: pattern owner contested metadata after limit people; ListSessions: not_incarnation after limit"},
 
 	{"the tenant may know the cluster's leader, and its own entry",
-		"Welcome: refusal version server_id term leader_address tenant; TenantWelcome: detail cluster_id ancestors no_quorum tenant agent prefixes links expires;" +
+		"Welcome: refusal version server_id term leader_address tenant; TenantWelcome: detail cluster_id no_quorum tenant agent prefixes links expires;" +
 			"TenantUse: name sidecars sidecars_max memory_bytes memory_bytes_max requests_per_second_max requests refusals"},
 	{"hidden, with all that it contains", "BeatAnswer: applied membership mark awaits; QueryAnswer: counts"},
 	{"hidden if the lock is foreign", "LockHolder: waits_for waits_for_owner"},
