@@ -1,0 +1,71 @@
+package tenants
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func TestParse(t *testing.T) {
+	f, err := parse("f", `
+tenants:
+  shop:
+    kubernetes-namespace: shop-prod
+    locks: [shop/, migrations/]
+    quotas: {sidecars: 3, memory: 2GiB, requests-per-second: 1e+06}
+  bank:
+    tokens: [`+Hash("b")+`]
+  db: {locks: migrations/, tokens: , quotas: {memory: 64Ki}}
+  ops: {locks: all}
+  parked:
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []*Tenant{
+		{"bank", []string{"bank/"}, DefaultQuotas},
+		{"db", []string{"migrations/"}, Quotas{DefaultQuotas.Sidecars, 64 << 10, DefaultQuotas.RequestsPerSecond}},
+		{"ops", []string{""}, DefaultQuotas},
+		{"parked", []string{"parked/"}, DefaultQuotas},
+		{"shop", []string{"shop/", "migrations/"}, Quotas{3, 2 << 30, 1000000}},
+	}
+	if !reflect.DeepEqual(f.tenants, want) {
+		t.Errorf("got %+v, want %+v", f.tenants, want)
+	}
+	if owners := map[string]*Tenant{Hash("b"): want[0], namespaceKey("shop-prod"): want[4]}; !reflect.DeepEqual(f.owners, owners) {
+		t.Errorf("got the owners %v, want %v", f.owners, owners)
+	}
+}
+
+func TestParseRefuses(t *testing.T) {
+	in := func(entries string) string { return "tenants:\n  " + entries }
+	for text, want := range map[string]string{
+		"# nothing":                      "f is empty",
+		"tenants: [":                     "f: yaml:",
+		"tenants:\n---\ntenants:":        "second YAML document",
+		"tenant: {}":                     `f:1: unknown key "tenant": give tenants`,
+		"tenants: [shop]":                "f:1: expected lines of the form key: value",
+		in("a/b:"):                       `f:2: the tenant's name "a/b"`,
+		in("a:\n  a:"):                   "f:3: a is given twice, first in line 2",
+		in("a: {lock: x}"):               `unknown key "lock": give kubernetes-namespace, locks, quotas, tokens`,
+		in("a: {tokens: [secret]}"):      "tokens lists hashes",
+		in("a: {locks: []}"):             "locks is empty",
+		in("a: {locks: ['']}"):           "write locks: all",
+		in("a: {locks: [all]}"):          "write locks: all",
+		in("a: {locks: [a/*]}"):          "not patterns",
+		in(`a: {locks: ["a\n"]}`):        "no control characters",
+		in("a: {locks: [[a/]]}"):         "expected a list of words",
+		in("a:\n  b: {locks: a/b/}"):     `f:3: the prefix "a/b/" of b overlaps "a/" of a`,
+		in("ab:\n  b: {locks: a}"):       `the prefix "a" of b overlaps "ab/" of ab`,
+		in("a: {quotas: {memory: 16}}"):  `memory "16"`,
+		in("a: {quotas: {sidecars: 0}}"): `the quota "0"`,
+
+		in("a: {kubernetes-namespace: [x]}"):                                           "give the name of one namespace",
+		in("a: {kubernetes-namespace: x}\n  b: {kubernetes-namespace: x}"):             "the namespace x belongs to the tenant a already",
+		in("a: {tokens: ['" + Hash("t") + "']}\n  b: {tokens: ['" + Hash("t") + "']}"): "belongs to the tenant a already",
+	} {
+		if _, err := parse("f", text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
