@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"syscall"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/child"
 )
 
 const (
@@ -76,8 +78,8 @@ func (c *cluster) add(ctx context.Context, n int) error {
 			return err
 		}
 		cmd := exec.Command(c.path, c.args(c, i)...)
-		cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		err = cmd.Start()
+		cmd.Stdout, cmd.Stderr = log, log
+		err = child.Start(cmd)
 		_ = log.Close()
 		if err != nil {
 			return err

@@ -21,7 +21,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"syscall"
 	"time"
 
@@ -40,7 +39,6 @@ type bench struct {
 }
 
 func main() {
-	runtime.LockOSThread() // the agents are killed when the thread that started them ends
 	b := bench{table: table{values: make(map[[2]string][]float64)}}
 	flag.IntVar(&b.agents, "agents", 20, "agents in each cluster, at least 15")
 	flag.IntVar(&b.rounds, "rounds", 3, "how often to measure, each time with new clusters")

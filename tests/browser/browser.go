@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/child"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
@@ -62,7 +63,6 @@ func Open(t testing.TB, address string) *Page {
 	}
 	nobody := "unix:path=" + dir + "/bus" // Chromium looks for the host's D-Bus otherwise
 	cmd.Env = append(os.Environ(), "HOME="+dir, "DBUS_SYSTEM_BUS_ADDRESS="+nobody, "DBUS_SESSION_BUS_ADDRESS="+nobody)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log // Wait then returns when all of its processes have ended
 	commands, send, err := os.Pipe()
@@ -70,7 +70,7 @@ func Open(t testing.TB, address string) *Page {
 	receive, events, err := os.Pipe()
 	must(t, err)
 	cmd.ExtraFiles = []*os.File{commands, events}
-	err = cmd.Start()
+	err = child.Start(cmd)
 	_, _ = commands.Close(), events.Close()
 	must(t, err)
 	p := &Page{t: t, send: send, answers: map[int]chan answer{}}

@@ -2,9 +2,10 @@ package devagent
 
 import (
 	"os/exec"
-	"runtime"
 	"sync"
 	"syscall"
+
+	"github.com/raftlock/raftlock/internal/child"
 )
 
 // A Process is a command with its children: a process group.
@@ -16,26 +17,14 @@ type Process struct {
 
 // Spawn starts cmd in a process group of its own. On Linux, cmd dies with this program, however that ends.
 func Spawn(cmd *exec.Cmd) (*Process, error) {
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = &syscall.SysProcAttr{}
-	}
-	cmd.SysProcAttr.Setpgid = true
-	dieWithParent(cmd.SysProcAttr)
-	started, ended := make(chan error, 1), make(chan struct{})
-	go func() {
-		defer close(ended)
-		// The kernel sends Pdeathsig when the thread that started cmd ends.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		err := cmd.Start()
-		started <- err
-		if err == nil {
-			_ = cmd.Wait()
-		}
-	}()
-	if err := <-started; err != nil {
+	if err := child.Start(cmd); err != nil {
 		return nil, err
 	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = cmd.Wait()
+	}()
 	return &Process{pid: cmd.Process.Pid, ended: ended}, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/child"
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -99,12 +100,11 @@ func (r *reader) command(text string) *exec.Cmd {
 // ends runs cmd and returns its output. If cmd takes too long, its whole process group
 // is killed.
 func ends(cmd *exec.Cmd) (out []byte, err error) {
-	// A test that is killed must leave no loop behind that waits for its agents.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.WaitDelay = 5 * time.Second // a daemon may keep the pipes open
 	var text bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &text, &text
-	if err := cmd.Start(); err != nil {
+	// A test that is killed must leave no loop behind that waits for its agents.
+	if err := child.Start(cmd); err != nil {
 		return nil, err
 	}
 	late := time.AfterFunc(bound, func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })

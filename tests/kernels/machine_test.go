@@ -10,12 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/child"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -40,8 +40,6 @@ type machine struct {
 }
 
 func newMachine(t *testing.T, k kernel, place string) *machine {
-	runtime.LockOSThread() // the processes die with the thread that started them
-	t.Cleanup(runtime.UnlockOSThread)
 	dir, err := os.MkdirTemp("", "rl") // short: a socket's path has a limit
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +121,7 @@ func (m *machine) start(place string, env []string, argv ...string) *process {
 	m.Helper()
 	cmd := exec.CommandContext(m.ctx, os.Args[0], append([]string{"launch", m.kernel.String(), place}, argv...)...)
 	cmd.Env = append(append(os.Environ(), env...), "RAFTLOCK_SOCKET="+m.socket, "RAFTLOCK_ADMIN_SOCKET="+filepath.Join(m.dir, "admin.sock"))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	if place != host {
 		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS // Go then makes all mounts private
 	}
@@ -141,7 +139,7 @@ func (m *machine) start(place string, env []string, argv ...string) *process {
 	m.must(err)
 	output, err := cmd.StdoutPipe()
 	m.must(err)
-	m.must(cmd.Start())
+	m.must(child.Start(cmd))
 	m.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), cmd.Wait()
 		if said, _ := os.ReadFile(log.Name()); m.Failed() && len(said) > 0 {

@@ -97,7 +97,6 @@ type cluster struct {
 	began     time.Time
 	processes []*process
 	state     *clusterState
-	starter   *starter
 	exits     chan *process // one slot per agent, which is restarted only after its exit was received
 	waits     sync.WaitGroup
 	relay     *relay.Relay // nil: the agents reach each other directly
@@ -168,8 +167,6 @@ func (c *cluster) run(ctx context.Context, hurry <-chan struct{}) error {
 	members := c.plan.members()
 	c.exits = make(chan *process, len(members))
 	found := make(chan statusAnswer, len(members))
-	c.starter = newStarter()
-	defer c.starter.close()
 	defer c.waits.Wait()
 	if err := c.startRelay(members); err != nil {
 		return err
@@ -220,7 +217,7 @@ func (c *cluster) startRelay(members []member) (err error) {
 
 // launch starts or restarts agent i.
 func (c *cluster) launch(i int, a Agent) error {
-	p, err := c.starter.launch(a, c.dir, c.exits, &c.waits)
+	p, err := launch(a, c.dir, c.exits, &c.waits)
 	if err != nil {
 		return err
 	}

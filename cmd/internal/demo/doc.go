@@ -25,8 +25,7 @@
 //
 // # Goroutines
 //
-// Run makes the decisions and prints. It has one goroutine that starts the processes; its
-// thread is the parent that the kernel watches (PDEATHSIG). Each agent has two more: one
+// Run makes the decisions and prints. Each agent has two goroutines: one
 // waits for its process, and one asks it for its status. With a web page, one more goroutine
 // polls the lock's holder. Run waits for all of them.
 package demo

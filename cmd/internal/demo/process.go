@@ -5,12 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/child"
 )
 
 const (
@@ -21,37 +22,10 @@ const (
 	logTailBytes = 4 << 10
 )
 
-// starter starts all processes from one thread. The kernel sends PDEATHSIG to a child
-// when the thread that started it ends, so this thread lives until close.
-type starter struct {
-	work chan func()
-	done sync.WaitGroup
-}
-
-func newStarter() *starter {
-	s := &starter{work: make(chan func())}
-	s.done.Go(func() {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		for f := range s.work {
-			f()
-		}
-	})
-	return s
-}
-
-// start runs cmd in a new process group. The kernel kills cmd if this process dies.
-func (s *starter) start(cmd *exec.Cmd) error {
+// start starts an agent or a worker, which dies with the demo.
+func start(cmd *exec.Cmd) error {
 	cmd.Env = withoutRaftLockVariables(os.Environ()) // they could point to an agent outside the demo
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	started := make(chan error)
-	s.work <- func() { started <- cmd.Start() }
-	return <-started
-}
-
-func (s *starter) close() {
-	close(s.work)
-	s.done.Wait()
+	return child.Start(cmd)
 }
 
 // process is an agent's process. gone is closed when the process has exited.
@@ -68,7 +42,7 @@ type process struct {
 
 // launch starts an agent in a process group of its own. So Ctrl-C at the terminal reaches
 // only the demo, which then stops the agents in the right order.
-func (s *starter) launch(a Agent, dir string, exits chan<- *process, waits *sync.WaitGroup) (*process, error) {
+func launch(a Agent, dir string, exits chan<- *process, waits *sync.WaitGroup) (*process, error) {
 	p := &process{Agent: a, log: filepath.Join(dir, a.Name+".log"), gone: make(chan struct{})}
 	log, err := os.OpenFile(p.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -78,7 +52,7 @@ func (s *starter) launch(a Agent, dir string, exits chan<- *process, waits *sync
 	p.cmd = exec.Command(a.Command[0], a.Command[1:]...)
 	p.cmd.Dir = dir
 	p.cmd.Stdout, p.cmd.Stderr = log, log
-	if err := s.start(p.cmd); err != nil {
+	if err := start(p.cmd); err != nil {
 		return nil, fmt.Errorf("start %s: %w", a.Name, err)
 	}
 	p.PID = p.cmd.Process.Pid

@@ -26,7 +26,6 @@ var errEnding = errors.New("the demo is ending")
 type stage struct {
 	dir     string
 	worker  []string
-	starter *starter
 	ctx     context.Context // ends with the demo
 	board   *show.Board
 	story   *show.Story
@@ -56,7 +55,7 @@ func (c *cluster) openPage(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; choose another address with --page", err)
 	}
-	s := &stage{dir: c.dir, worker: c.cfg.Worker, starter: c.starter, ctx: ctx, asked: make(chan request)}
+	s := &stage{dir: c.dir, worker: c.cfg.Worker, ctx: ctx, asked: make(chan request)}
 	for _, p := range c.processes {
 		s.sockets = append(s.sockets, p.Socket)
 	}
@@ -123,7 +122,7 @@ func (s *stage) begin() {
 	var err error
 	s.pool, err = workers.Start(workers.Config{
 		Dir: s.dir, Workers: s.crew, Go: s.worker,
-		Start: s.starter.start, Board: s.board,
+		Start: start, Board: s.board,
 	})
 	if err != nil {
 		s.tell("the workers cannot start: " + err.Error())
