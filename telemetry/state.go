@@ -14,7 +14,7 @@ type State struct {
 	// their acquires are queued. Sessions is how many sessions are attached to this
 	// agent.
 	Active, Waiters, Sessions int
-	// Role is Voter, Standby, Forwarder or Fresh.
+	// Role is Voter, Standby, Forwarder, Tenant or Fresh.
 	Role string
 	// Raft is nil if this agent is not a member of Raft.
 	Raft *Raft

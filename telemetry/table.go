@@ -39,6 +39,7 @@ const (
 	Voter     = "voter"
 	Standby   = "standby"
 	Forwarder = "forwarder"
+	Tenant    = "tenant"
 	Fresh     = "fresh"
 )
 
@@ -56,7 +57,7 @@ var (
 	answers  = []string{measure.Granted, measure.Queued, measure.Held, measure.Cancelled, measure.Refused, measure.Ended, measure.Failed}
 	hows     = []string{measure.Released, measure.Lost, measure.Revoked, measure.SessionEnded}
 	waits    = []string{measure.Granted, measure.Cancelled, measure.Ended, measure.Failed}
-	roles    = []string{Voter, Standby, Forwarder, Fresh}
+	roles    = []string{Voter, Standby, Forwarder, Tenant, Fresh}
 )
 
 // The metric names that design section 10 specifies. Each agent counts only what its own

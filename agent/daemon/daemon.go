@@ -29,7 +29,6 @@ import (
 	"github.com/raftlock/raftlock/trust"
 	"github.com/raftlock/raftlock/uds"
 	"github.com/raftlock/raftlock/uds/httpapi"
-	"github.com/raftlock/raftlock/uds/limit"
 )
 
 // transferTimeout limits how long a stopping leader tries to hand leadership over.
@@ -49,7 +48,8 @@ type Daemon struct {
 	// client connects to the peer ports of other agents.
 	client  *link.Client
 	pool    *gossip.Pool
-	agent   *agent.Agent
+	agent   *agent.Agent // nil in a tenant's sidecar, like the five fields above
+	local   localAgent
 	api     *service.API
 	app     *uds.Server
 	admin   *uds.Server
@@ -77,7 +77,11 @@ func Open(opt Options) (_ *Daemon, err error) {
 			d.closeOpened()
 		}
 	}()
-	for _, take := range []func() error{d.openTrust, d.openData, d.openPeer, d.openAgent, d.openMember, d.openSockets, d.openMetrics, d.openHTTP} {
+	steps := []func() error{d.openTrust, d.openData, d.openPeer, d.openAgent, d.openMember}
+	if opt.Role == RoleTenant {
+		steps = []func() error{d.openData, d.openTenant}
+	}
+	for _, take := range append(steps, d.openSockets, d.openMetrics, d.openHTTP) {
 		if err := take(); err != nil {
 			return nil, d.advise(err)
 		}
@@ -165,7 +169,8 @@ func (d *Daemon) openAgent() error {
 	if d.pool, err = d.newPool(address, incarnation); err != nil {
 		return err
 	}
-	if d.kernel, err = newKernel(); err != nil {
+	host, err := d.openHost()
+	if err != nil {
 		return err
 	}
 	d.mux = link.NewMux(d.peer, id, d.trust.Accept)
@@ -180,22 +185,12 @@ func (d *Daemon) openAgent() error {
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
 		Host: d.host(), UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
 		Gone: d.kernel.gone, Log: d.log,
+		Admit: host.limiter.Admit, Limits: host.limiter.Limits(), Policy: host.policy, Audit: host.services.Audit, Caller: host.services.Caller,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
 	if cfg.Zone = d.opt.Zone; d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
-	}
-	if d.opt.Audit != nil {
-		cfg.Audit, cfg.Caller = d.opt.Audit.Record, caller
-	}
-	limiter := limit.New(d.opt.limits())
-	cfg.Admit, cfg.Limits = limiter.Admit, limiter.Limits()
-	if d.opt.PolicyFile != "" {
-		if d.rules, err = openRules(d.opt, d.kernel.clock); err != nil {
-			return err
-		}
-		d.kernel.Places, cfg.Policy = true, sessionRules{d.rules}
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial = d.opt.Expect, d.opt.Initial
 	cfg.Bootstrap.Forwarder, cfg.Bootstrap.ForeignTargets = d.opt.Role == RoleForwarder, d.pool.ForeignTargets
@@ -210,20 +205,8 @@ func (d *Daemon) openAgent() error {
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("create the agent: %w", err)
 	}
-	services := service.Config{
-		Clock: cfg.Clock, Wall: cfg.Wall, Rand: cfg.Rand, Metrics: cfg.Metrics,
-		Peer: d.kernel.peer, Identity: identity, Limiter: limiter, Memory: requestMemory{}, Audit: cfg.Audit, Caller: cfg.Caller,
-		Recovery:   d.agent.Recovery(),
-		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Seen: d.seen, Security: d.security, Version: d.opt.Version, Log: d.log,
-		KernelLimits: d.kernel.Limits(),
-	}
-	if d.rules != nil {
-		services.Policy, d.rules.told = requestRules{d.rules}, d.agent.Sessions().PolicyChanged
-	}
-	d.api = service.New(d.agent, services)
-	if d.rules != nil {
-		d.rules.forgetGone = d.api.ForgetGone
-	}
+	host.services.Recovery, host.services.Seen, host.services.Security = d.agent.Recovery(), d.seen, d.security
+	d.serve(d.agent, service.New(d.agent, host.services))
 	return nil
 }
 
@@ -272,7 +255,7 @@ func (d *Daemon) openSockets() (err error) {
 		Path: unlessActivated(d.opt.Socket, d.opt.AppListener), Listener: d.opt.AppListener,
 		Mode: 0o660, Group: d.opt.SocketGroup, Kernel: d.kernel.Kernel, Log: d.log,
 		GRPC:     d.opt.Telemetry.GRPC(),
-		Register: func(g grpc.ServiceRegistrar) { api.RegisterRaftLockServer(g, d.api.Audited()) },
+		Register: func(g grpc.ServiceRegistrar) { api.RegisterRaftLockServer(g, d.api.Server()) },
 		HTTP:     d.jsonAPI(false),
 		Lines:    d.api.Lines,
 		// Holders need these to keep their locks, and to give them back.
@@ -285,7 +268,7 @@ func (d *Daemon) openSockets() (err error) {
 		Path: unlessActivated(d.opt.AdminSocket, d.opt.AdminListener), Listener: d.opt.AdminListener,
 		Mode: 0o600, Kernel: d.kernel.Kernel, Log: d.log,
 		GRPC:     d.opt.Telemetry.GRPC(),
-		Register: func(g grpc.ServiceRegistrar) { api.RegisterAdminServer(g, service.NewAdmin(d.api)) },
+		Register: d.api.RegisterAdmin,
 	}); err != nil {
 		return fmt.Errorf("administrator's socket (--admin-socket): %w", err)
 	}
@@ -355,16 +338,22 @@ func (d *Daemon) Run(ctx context.Context) error {
 		}()
 		return p
 	}
-	pool := begin("gossip", d.pool.Run)
-	network := []*part{
-		begin("keys", d.watchKeys),
-		begin("peer port", d.mux.Run),
-		begin("peer service", func(ctx context.Context) error {
-			return link.Serve(ctx, d.mux.Links(), d.agent)
-		}),
+	var pool, network, monitors []*part
+	started := []any{"name", d.opt.Name, "version", d.opt.Version, "socket", d.app.Addr()}
+	if d.agent != nil {
+		pool = []*part{begin("gossip", d.pool.Run)}
+		network = []*part{
+			begin("keys", d.watchKeys),
+			begin("peer port", d.mux.Run),
+			begin("peer service", func(ctx context.Context) error {
+				return link.Serve(ctx, d.mux.Links(), d.agent)
+			}),
+		}
+		monitors = []*part{begin("data directory", d.watchData)}
+		started = append(started, "peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
 	}
 	core := []*part{
-		begin("agent", d.agent.Run),
+		begin("agent", d.local.Run),
 		begin("quick start", d.hurry),
 		begin("application socket", d.app.Run),
 		begin("administrator's socket", d.admin.Run),
@@ -380,28 +369,31 @@ func (d *Daemon) Run(ctx context.Context) error {
 		core = append(core, begin("metrics", d.metrics.run))
 		d.log.Info("serving metrics", key.Address, d.metrics.listener.Addr().String())
 	}
-	monitors := []*part{begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus), begin("data directory", d.watchData)}
-	d.log.Info("started", "name", d.opt.Name, "version", d.opt.Version, "socket", d.app.Addr(),
-		"peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
+	monitors = append(monitors, begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus))
+	d.log.Info("started", started...)
 	d.notify("READY=1")
 
 	<-ctx.Done()
 	d.log.Info("stopping")
 	d.notify("STOPPING=1")
 	end(monitors)
-	d.handOver()
+	if d.agent != nil {
+		d.handOver()
+	}
 	// Leaving the gossip pool takes half a second, so do it while the sockets are still open. That
 	// keeps the applications' downtime short.
-	end([]*part{pool})
+	end(pool)
 	d.awaitHolders()
 	end(core)
 	d.api.Wait()
-	d.client.Close()
+	if d.client != nil {
+		d.client.Close()
+	}
 	for i := len(network) - 1; i >= 0; i-- {
 		end(network[i : i+1])
 	}
 	var errs []error
-	for _, p := range slices.Concat([]*part{pool}, network, core, monitors) {
+	for _, p := range slices.Concat(pool, network, core, monitors) {
 		errs = append(errs, p.err)
 	}
 	d.closeStores()
@@ -434,7 +426,7 @@ func (d *Daemon) handOver() {
 func (d *Daemon) awaitHolders() {
 	ctx, cancel := context.WithTimeout(context.Background(), d.opt.AwaitHolders) // Run's context is already cancelled
 	defer cancel()
-	d.agent.Sessions().AwaitHolders(ctx)
+	d.local.Sessions().AwaitHolders(ctx)
 }
 
 // raftStream is one of Raft's protocols on the peer port.

@@ -18,6 +18,8 @@
 // stopping, and its status. It feeds the watchdog only after agent.Agent.Progress has
 // answered (docs/decisions/0013).
 //
+// With [RoleTenant], it runs a tenant.Sidecar instead, and opens no key, gossip pool or peer port.
+//
 // [RunTest] runs a daemon that an application's tests control.
 //
 // Goroutines: Run starts one for each part (gossip, keys, the two halves of the peer port, the

@@ -53,7 +53,7 @@ func (d *Daemon) jsonAPI(tcp bool) http.Handler {
 
 func (d *Daemon) httpConfig(tcp bool) httpapi.Config {
 	return httpapi.Config{
-		API: d.api.Audited(), OwnStatus: d.agent.OwnStatus, Started: d.agent.Started, Metrics: d.opt.Telemetry.Handler(), Now: time.Now, TCP: tcp, Writes: d.opt.HTTPWrites,
+		API: d.api.Server(), OwnStatus: d.local.OwnStatus, Started: d.local.Started, Metrics: d.opt.Telemetry.Handler(), Now: time.Now, TCP: tcp, Writes: d.opt.HTTPWrites,
 		Latency: d.latency,
 	}
 }
@@ -142,8 +142,8 @@ func (d *Daemon) reportHealth(ctx context.Context) error {
 	last := api.Reason_REASON_UNSPECIFIED
 	reached := d.opt.Reached
 	for {
-		changed := d.agent.Sessions().ReachChanged()
-		if now := d.agent.Reach(); now != last {
+		changed := d.local.Sessions().ReachChanged()
+		if now := d.local.Reach(); now != last {
 			status := healthpb.HealthCheckResponse_NOT_SERVING
 			if now == api.Reason_REASON_OK {
 				status = healthpb.HealthCheckResponse_SERVING

@@ -29,6 +29,8 @@ const (
 	RoleAuto = "auto"
 	// RoleForwarder: never a voter.
 	RoleForwarder = "forwarder"
+	// RoleTenant: a sidecar that the cluster does not trust. It has no key, gossip or peer port.
+	RoleTenant = "tenant"
 )
 
 // heartbeatsMissed is the ratio of Raft's heartbeat timeout to HeartbeatInterval. A Raft
@@ -65,8 +67,15 @@ type Options struct {
 	Expect int
 	// Initial names the agents that bootstrap a new cluster. If it is empty, any agents may.
 	Initial []string
-	// Role is RoleAuto or RoleForwarder.
+	// Role is RoleAuto, RoleForwarder or RoleTenant.
 	Role string
+	// These are for RoleTenant, whose Join lists the servers' ports for tenants. TokenFile is read
+	// for each login. ServerPins are the certificates that a server may have. Prefix is put before
+	// lock names if PrefixGiven is set; otherwise the tenant's first prefix is.
+	TokenFile   string
+	ServerPins  []string
+	Prefix      string
+	PrefixGiven bool
 	// Zone says where the host is: a data center, a room or a rack. Voters are spread over
 	// the zones. Empty: unknown.
 	Zone string
@@ -181,6 +190,11 @@ func (o Options) Validate() error {
 	bad(o.DataDir == "", "--data-dir is empty: give a directory that only this agent uses")
 	o.validateSockets(bad)
 	o.validateGroup(bad)
+	if o.validateTenant(bad); o.Role == RoleTenant {
+		o.validateLimits(bad)
+		o.Join = nil // only the name is left to check
+		return errors.Join(errors.Join(errs...), o.validatePolicy(), o.validateGossip())
+	}
 	o.validateNetwork(bad)
 	o.validateFounding(bad)
 	o.validateReplacing(bad)
@@ -212,7 +226,10 @@ func (o Options) validateGossip() error {
 // have no effect and, if the agent has no cluster yet, settings that keep it from joining one.
 func (o Options) Remarks() (remarks []string) {
 	remarks = o.policyRemarks()
-	if o.Dev || membership.Belongs(&dataDir{path: o.DataDir}) {
+	if o.Role != RoleTenant && (o.TokenFile != "" || o.Prefix != "") {
+		remarks = append(remarks, "--token-file and --prefix are ignored without --role tenant")
+	}
+	if o.Dev || o.Role == RoleTenant || membership.Belongs(&dataDir{path: o.DataDir}) {
 		return remarks
 	}
 	if why := membership.Misnamed(o.Name, o.Initial); why != "" {
@@ -288,7 +305,7 @@ func (o Options) validateMetricsAddr(bad complain) {
 }
 
 func (o Options) validateFounding(bad complain) {
-	bad(o.Role != RoleAuto && o.Role != RoleForwarder, "--role %q: give auto or forwarder", o.Role)
+	bad(o.Role != RoleAuto && o.Role != RoleForwarder, "--role %q: give auto, forwarder or tenant", o.Role)
 	bad(o.Expect != 1 && o.Expect != 3 && o.Expect != 5, "--expect %d: the initial number of voters must be 1, 3 or 5, and the same on every agent", o.Expect)
 	bad(o.Dev && o.Expect != 1, "--dev runs a single agent: remove either --expect %d or --dev", o.Expect)
 	bad(o.Dev && o.Role == RoleForwarder, "--dev runs a single voter: remove either --role forwarder or --dev")

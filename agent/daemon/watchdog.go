@@ -1,10 +1,12 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
+	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/internal/chore"
 )
 
@@ -23,7 +25,7 @@ func (d *Daemon) feedWatchdog(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	return feed(ctx, d.opt.Watchdog/watchdogFeeds, d.agent.Progress, func() { d.notify("WATCHDOG=1") }, func(err error) {
+	return feed(ctx, d.opt.Watchdog/watchdogFeeds, d.local.Progress, func() { d.notify("WATCHDOG=1") }, func(err error) {
 		d.log.Error("the agent hangs: not notifying systemd's watchdog", "error", err)
 	})
 }
@@ -73,7 +75,7 @@ func (d *Daemon) updateStatus(ctx context.Context) error {
 
 // statusLine describes the agent in one line, such as "follower of b, 3 sessions".
 func (d *Daemon) statusLine() string {
-	sessions, _, _ := d.agent.Sessions().Count()
+	sessions, _, _ := d.local.Sessions().Count()
 	served := fmt.Sprintf("%d sessions", sessions)
 	if sessions == 1 {
 		served = "1 session"
@@ -83,6 +85,9 @@ func (d *Daemon) statusLine() string {
 
 // role describes this agent's part in the cluster, such as "follower of b".
 func (d *Daemon) role() string {
+	if d.agent == nil {
+		return "tenant's sidecar " + d.local.Name() + ": " + cmp.Or(d.local.Doing(), reasons.Name(d.local.Reach()))
+	}
 	if d.agent.ClusterID() == "" {
 		why := d.agent.Bootstrap().Status().Doing
 		if why == "" {

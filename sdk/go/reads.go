@@ -263,7 +263,8 @@ type Status struct {
 	Doing     string `json:"doing"`
 	// Conditions lists what is wrong, the most urgent first. It is empty if all is well.
 	Conditions health.Verdict `json:"conditions"`
-	// Reach is "OK", "NO_LEADER" or "NO_QUORUM".
+	// Reach is "OK", "NO_LEADER" or "NO_QUORUM". If the cluster refuses a tenant's sidecar, it is
+	// "DENIED" or "LIMIT".
 	Reach      string `json:"reach"`
 	LeaderID   string `json:"leader_id"`
 	LeaderName string `json:"leader_name"`
@@ -313,6 +314,24 @@ type Status struct {
 	// ones are refused, because the voters' disks are too small. It is nil if no limit is known.
 	StateBytes    uint64  `json:"state_bytes"`
 	StateMaxBytes *uint64 `json:"state_max_bytes,omitempty"`
+	// Tenant is nil unless the agent is a tenant's sidecar that the cluster has accepted.
+	Tenant *OwnTenant `json:"tenant,omitempty"`
+}
+
+// OwnTenant describes the tenant to which a sidecar belongs.
+type OwnTenant struct {
+	Name string `json:"name"`
+	// Prefix is what the sidecar puts before lock names. Prefixes are those that the tenant may use.
+	Prefix   string   `json:"prefix"`
+	Prefixes []string `json:"prefixes"`
+	// TokenExpires is zero if the token does not expire.
+	TokenExpires time.Time `json:"token_expires,omitzero"`
+	// The tenant's use of its quotas. All are 0 if the leader does not answer.
+	Sidecars             uint32 `json:"sidecars"`
+	SidecarsMax          uint32 `json:"sidecars_max"`
+	MemoryBytes          uint64 `json:"memory_bytes"`
+	MemoryBytesMax       uint64 `json:"memory_bytes_max"`
+	RequestsPerSecondMax uint32 `json:"requests_per_second_max"`
 }
 
 // Totals counts the locks of the whole cluster.
@@ -339,7 +358,7 @@ type Node struct {
 	Name     string `json:"name"`
 	ServerID string `json:"server_id"`
 	Address  string `json:"address"`
-	// Role is "voter", "standby", "forwarder", "fresh" (not in a cluster yet), or
+	// Role is "voter", "standby", "forwarder", "tenant", "fresh" (not in a cluster yet), or
 	// "unknown" while there is no leader.
 	Role   string `json:"role"`
 	Leader bool   `json:"leader"`
@@ -552,6 +571,15 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 	}
 	if nanos := r.GetCertificateExpiresUnixNanos(); nanos != 0 {
 		s.CertificateExpires = time.Unix(0, nanos).UTC()
+	}
+	if t := r.GetOwnTenant(); t != nil {
+		s.Tenant = &OwnTenant{
+			Name: t.Name, Prefix: t.Prefix, Prefixes: t.Prefixes, Sidecars: t.Sidecars, SidecarsMax: t.SidecarsMax,
+			MemoryBytes: t.MemoryBytes, MemoryBytesMax: t.MemoryBytesMax, RequestsPerSecondMax: t.RequestsPerSecondMax,
+		}
+		if t.TokenExpiresUnixSeconds != 0 {
+			s.Tenant.TokenExpires = time.Unix(t.TokenExpiresUnixSeconds, 0).UTC()
+		}
 	}
 	if t := r.GetTotals(); t != nil {
 		s.Totals = &Totals{Locks: t.GetLocks(), Waits: t.GetWaits(), Plain: t.GetPlain(), Kept: t.GetKept()}

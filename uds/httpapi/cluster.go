@@ -74,7 +74,7 @@ type nodeInfo struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
 	Address string `json:"address"`
-	// State is leader, voter, standby, forwarder, fresh (belongs to no cluster yet), or
+	// State is leader, voter, standby, forwarder, tenant, fresh (belongs to no cluster yet), or
 	// unknown while there is no leader.
 	State string `json:"state"`
 	Alive bool   `json:"alive"`
@@ -105,6 +105,8 @@ func roleName(r api.Node_Role) string {
 		return "forwarder"
 	case api.Node_ROLE_FRESH:
 		return "fresh"
+	case api.Node_ROLE_TENANT:
+		return "tenant"
 	}
 	return "unknown"
 }

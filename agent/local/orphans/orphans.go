@@ -92,13 +92,13 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 // list asks the leader for the sessions that are attached to earlier runs of this agent. It returns
-// false if ctx ended or if this agent has too many requests in flight.
+// false if ctx ended, or if the read was refused because of load.
 func (cfg *Config) list(ctx context.Context) ([]*linkpb.SessionInfo, bool) {
 	q := &linkpb.ListSessions{Agent: cfg.Agent, NotIncarnation: cfg.Incarnation}
 	var all []*linkpb.SessionInfo
 	for {
 		r, err := cfg.Leader.Query(ctx, &linkpb.Query{Query: &linkpb.Query_Sessions{Sessions: q}})
-		if err != nil {
+		if err != nil || r.Refusal != 0 {
 			return nil, false
 		}
 		all = append(all, r.Sessions...)

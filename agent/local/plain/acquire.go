@@ -110,6 +110,9 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	for {
 		ask := c.nextRequest(inQueue, w)
 		r, err := c.Propose(spans.WaitContext(current()), w.command(ask))
+		if err == nil && r.Code == command.Code_CODE_RATE_LIMITED && (w.queues || w.granted) {
+			err = ErrQueueFull // the wait keeps its place
+		}
 		if err == nil {
 			c.noteLease(w, ask, r)
 		}

@@ -114,7 +114,8 @@ func invalid(c *command.Command) *command.Result {
 	return nil
 }
 
-// Query sends a read to the leader, and waits for the answer.
+// Query sends a read to the leader, and waits for the answer. That may be a refusal, if this agent is
+// a tenant's.
 func (c *Client) Query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
 	if _, err := proto.Marshal(q); err != nil {
 		return nil, errors.Join(ErrInvalid, err) // the query cannot be encoded for the leader
@@ -262,6 +263,10 @@ func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 		}
 		x.err = ErrQueueFull
 	case linkpb.Proposed_OUTCOME_APPLIED:
+		if f.Result.GetCode() == command.Code_CODE_RATE_LIMITED && (x.sent > 1 || x.cmd.GetPlainCancel() != nil || x.limit() > callsMax) {
+			x.retry = true // as above; and a rate limit must not cost a holder its lock
+			return
+		}
 		if x.cmd.GetPlainRelease() != nil && f.Result.GetCode() == command.Code_CODE_SUPERSEDED {
 			// The hold is newer than the last log index that this agent knew, so the leader
 			// rejected the release. If this was the first send and the caller still waits, the
@@ -283,8 +288,8 @@ func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 
 // queried handles the answer to a query.
 func (c *Client) queried(x *call, f *linkpb.QueryAnswer) {
-	if !f.Ok {
-		x.retry = true // the leader could not confirm that it still leads
+	if !f.Ok && (f.Refusal == 0 || f.Refusal == command.Code_CODE_RATE_LIMITED && (x.query.Upkeep || x.query.GetWatch() != nil)) {
+		x.retry = true // the leader could not confirm that it still leads, or a holder or watcher can wait
 		return
 	}
 	x.answer = f

@@ -5,9 +5,11 @@
 // again. Meanwhile it reports why no leader is reached: because there
 // is none, or because too few voters answer.
 //
+// A [Tenant] does the same for a tenant's sidecar, through the servers' port for tenants.
+//
 // Hints about the leader are not trusted. A server accepts links only while it leads, and confirms
 // its leadership with a majority before it answers a heartbeat.
 //
 // Goroutines: Run uses one, plus four for each link and one for a ping. A poll for the leader starts one for each
-// agent that it asks, and waits for them.
+// agent that it asks, and waits for them. A Tenant has three for its link, and one for each unanswered login.
 package route

@@ -39,7 +39,7 @@ func NewAdmin(s *API) *Admin { return &Admin{s: s} }
 
 // ForceRelease takes a lock away from its holder.
 func (d *Admin) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*api.ForceReleaseResponse, error) {
-	return d.s.forceRelease(ctx, q, byAdministrator)
+	return d.s.forceRelease(ctx, q, d.s.administrator())
 }
 
 // ForgetFounder abandons an unfinished bootstrap whose coordinating agent (the founder) is gone for

@@ -80,6 +80,11 @@ func (s *API) refusal(err error, e effect) error {
 	for _, m := range meanings {
 		if errors.Is(err, m.err) {
 			unknown := bool(e) && errors.Is(err, plain.ErrUnknown)
+			if s.tenant != nil && m.reason == api.Reason_REASON_NO_LEADER {
+				if why, detail := s.a.Sessions().Refusal(); why != api.Reason_REASON_OK {
+					return refusal(reasons.Table[why].Code, why, unknown, detail)
+				}
+			}
 			return refusal(m.code, m.reason, unknown, s.text(m, e, unknown))
 		}
 	}

@@ -49,7 +49,7 @@ type match struct {
 func (d *Admin) ForceReleaseHolds(ctx context.Context, q *api.ForceReleaseHoldsRequest) (*api.ForceReleaseHoldsResponse, error) {
 	all := make([]match, len(q.Holds))
 	for i, h := range q.Holds {
-		r := &command.Reclaim{Lock: h.Lock, Token: h.Token, Holder: h.Sharer, How: command.Reclaim_HOW_REVOKE, By: byAdministrator, Reason: q.Why}
+		r := &command.Reclaim{Lock: h.Lock, Token: h.Token, Holder: h.Sharer, How: command.Reclaim_HOW_REVOKE, By: d.s.administrator(), Reason: q.Why}
 		if q.Now {
 			r.How = command.Reclaim_HOW_NOW
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/agent/local/translate"
 	"github.com/raftlock/raftlock/agent/local/watch"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -45,19 +46,36 @@ var errNoPeer = errors.New("the agent cannot identify the calling process")
 
 // Agent is what the services need from *agent.Agent.
 type Agent interface {
-	// Name, ServerID and ClusterID identify the agent. ClusterID is empty while the agent
+	Local
+	Peered
+}
+
+// Local is the part of an agent that a tenant's sidecar has too.
+type Local interface {
+	// Name and ClusterID identify the agent. ClusterID is empty while the agent
 	// still looks for its cluster.
 	Name() string
-	ServerID() string
 	ClusterID() string
 	// Doing describes what the agent is waiting for, or its current problem. It is empty if all is
 	// well.
 	Doing() string
-	// Reach reports whether a leader is reachable. LeaderLink identifies that leader.
+	// Reach reports whether a leader is reachable.
 	Reach() api.Reason
-	LeaderLink() (serverID, address string, term uint64, linked bool)
 	// OwnStatus returns the part of the status that the agent knows without asking another.
 	OwnStatus() *api.StatusResponse
+	// Sessions has the sessions of this host's processes. Plain sends requests without a
+	// session to the leader.
+	Sessions() *session.Host
+	Plain() *plain.Client
+	// Watching returns the hub that streams lock changes.
+	Watching() *watch.Hub
+}
+
+// Peered is the part of an agent that needs the peer port.
+type Peered interface {
+	ServerID() string
+	// LeaderLink identifies the leader that the agent is connected to.
+	LeaderLink() (serverID, address string, term uint64, linked bool)
 	// Members returns the Raft configuration, and what the leader at this address is going to
 	// change. If that leader does not answer, it returns what this agent itself knows.
 	Members(ctx context.Context, leader string) *linkpb.MembersAnswer
@@ -72,12 +90,6 @@ type Agent interface {
 	ReadStale(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error)
 	// SendSnapshot sends a snapshot of the state that contains the log at least up to index.
 	SendSnapshot(ctx context.Context, index uint64, send func(*linkpb.SnapshotPart) error) error
-	// Sessions has the sessions of this host's processes. Plain sends requests without a
-	// session to the leader.
-	Sessions() *session.Host
-	Plain() *plain.Client
-	// Watching returns the hub that streams lock changes.
-	Watching() *watch.Hub
 	// ForgetFounder abandons an unfinished bootstrap whose coordinating agent is gone for good.
 	ForgetFounder(clusterID string) error
 }
@@ -129,6 +141,7 @@ type Config struct {
 type API struct {
 	api.UnimplementedRaftLockServer
 	a       Agent
+	tenant  Tenant // nil unless a is a tenant's sidecar
 	cfg     Config
 	log     *slog.Logger
 	serving sync.WaitGroup
@@ -153,7 +166,7 @@ func (s *API) Session(st grpc.BidiStreamingServer[api.SessionRequest, api.Sessio
 	}
 	stream := &appStream{BidiStreamingServer: st, api: s, closed: make(chan struct{})}
 	served := make(chan error, 1)
-	s.serving.Go(func() { served <- s.a.Sessions().Serve(st.Context(), stream, peer) })
+	s.serving.Go(func() { served <- s.host().Serve(st.Context(), stream, peer) })
 	select {
 	case err := <-served:
 		if errors.Is(err, session.ErrFirst) || errors.Is(err, session.ErrClosed) {
@@ -168,7 +181,7 @@ func (s *API) Session(st grpc.BidiStreamingServer[api.SessionRequest, api.Sessio
 // Lines serves the connection of a process that speaks JSON lines.
 func (s *API) Lines(ctx context.Context, c net.Conn) {
 	if peer, ok := s.cfg.Peer(ctx); ok {
-		lines.Serve(ctx, c, lines.Config{Host: s.a.Sessions(), Peer: peer, Clock: s.cfg.Clock, CountMemory: func(n int) { s.countMemory(ctx, n) }})
+		lines.Serve(ctx, c, lines.Config{Host: s.host(), Peer: peer, Clock: s.cfg.Clock, CountMemory: func(n int) { s.countMemory(ctx, n) }})
 	}
 }
 
@@ -317,7 +330,7 @@ func (s *API) query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, 
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	if q.Stale && s.a.ClusterID() != "" {
+	if q.Stale && s.tenant == nil && s.a.ClusterID() != "" {
 		r, err := s.a.ReadStale(ctx, q)
 		switch {
 		case err == nil:
@@ -332,8 +345,14 @@ func (s *API) query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, 
 	if err != nil {
 		return nil, s.refusal(err, reads)
 	}
+	if r.Refusal != 0 {
+		return nil, refusedRead(r)
+	}
 	return r, nil
 }
+
+// refusedRead returns the error for a read that the leader has refused a tenant.
+func refusedRead(r *linkpb.QueryAnswer) error { return refused(translate.Reason(r.Refusal), r.Detail) }
 
 func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return boundedBy(ctx, readTimeout)

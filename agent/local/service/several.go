@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -42,12 +43,11 @@ func (s *API) GetSeveral(ctx context.Context, q *api.GetSeveralRequest) (*api.Ge
 	var queries []*linkpb.Query
 	for i, lock := range q.Locks {
 		err := s.admitRead(ctx, lock)
-		if complaint := command.ValidName(lock); err == nil && complaint != "" {
+		if complaint := cmp.Or(command.ValidName(lock), s.prefix().Check(lock)); err == nil && complaint != "" {
 			err = refused(api.Reason_REASON_INVALID, complaint)
 		}
 		if err != nil {
-			text, _ := proto.Marshal(status.Convert(err).Proto())
-			results[i] = &api.GetResult{Status: text}
+			results[i] = failedGet(err)
 			continue
 		}
 		queries = append(queries, &linkpb.Query{Stale: q.Stale, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock}}})
@@ -57,12 +57,22 @@ func (s *API) GetSeveral(ctx context.Context, q *api.GetSeveralRequest) (*api.Ge
 		return nil, s.refusal(err, reads)
 	}
 	for i, lock := range q.Locks {
-		if results[i] == nil {
+		switch {
+		case results[i] != nil:
+			continue
+		case answers[0].Refusal != 0:
+			results[i] = failedGet(refusedRead(answers[0]))
+		default:
 			results[i] = &api.GetResult{Response: s.getResponse(ctx, lock, answers[0])}
-			answers = answers[1:]
 		}
+		answers = answers[1:]
 	}
 	return &api.GetSeveralResponse{Results: results}, nil
+}
+
+func failedGet(err error) *api.GetResult {
+	text, _ := proto.Marshal(status.Convert(err).Proto())
+	return &api.GetResult{Status: text}
 }
 
 // queryAll makes several reads, from this agent's replica or through the leader.

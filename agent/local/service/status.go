@@ -34,6 +34,12 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	out.Version, out.Doing, out.KernelLimits = s.cfg.Version, s.a.Doing(), s.cfg.KernelLimits
 	sessions, holds, waits := s.a.Sessions().Count()
 	out.Sessions, out.Holds, out.Waits = uint64(sessions), uint64(holds), uint64(waits)
+	if s.tenant != nil {
+		asking, cancel := context.WithTimeout(ctx, quorumTimeout)
+		defer cancel()
+		s.tenant.Describe(asking, out)
+		return out, nil
+	}
 
 	c, err := s.clusterNow(ctx)
 	if err != nil {

@@ -28,6 +28,10 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 		return // being cancelled: the cancel's answer also answers this acquire
 	}
 	if s.entries[q.Seq] == nil { // a retry is exempt from the drain and the rate limit
+		if no := s.host.whyNot(q.Lock); no != nil {
+			s.refuseAcquire(q, t, no.why, no.detail)
+			return
+		}
 		if s.host.draining {
 			s.refuseAcquire(q, t, DrainReason, drainText)
 			return

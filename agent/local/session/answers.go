@@ -34,6 +34,9 @@ func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 		return // outcome unknown: the reconcile on the next link finds out
 	}
 	r := f.Result
+	if s.retriesRefused(p, r) {
+		return
+	}
 	if p.what != proposeAttach && s.endedByAnswer(p, r.Code) {
 		return
 	}

@@ -35,6 +35,9 @@ func (h *Host) attach(r *api.SessionRequest, str *stream, peer Peer) (*streamOwn
 
 func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
 	if len(q.Session) == len(ID{}) && h.sessions[ID(q.Session)] == nil {
+		if h.refused != nil {
+			return nil, str.refuse(q.Seq, h.refused.why, h.refused.detail)
+		}
 		if h.draining {
 			return nil, str.refuse(q.Seq, DrainReason, drainText)
 		}
@@ -157,7 +160,7 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 		out.Reason = api.Reason_REASON_SUPERSEDED
 	}
 	if out.Reason != api.Reason_REASON_OK {
-		none := r.Code == command.Code_CODE_NO_SESSION || r.Code == command.Code_CODE_LIMIT && a.GetOpen() != nil
+		none := r.Code == command.Code_CODE_NO_SESSION || translate.Unlogged(r) || r.Code == command.Code_CODE_LIMIT && a.GetOpen() != nil
 		if !none {
 			s.host.up.unknownHere[s.id] = struct{}{} // keep heartbeats from renewing the refused session
 		}

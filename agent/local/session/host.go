@@ -79,6 +79,9 @@ type Config struct {
 	// may be nil, and must not block or call the Host.
 	Report   func(*linkpb.Beat)
 	Answered func(*linkpb.BeatAnswer)
+	// CheckName returns a complaint about a lock's name, or "". It may be nil, and must not block or
+	// call the Host.
+	CheckName func(lock string) string
 }
 
 // Host manages the sessions that are attached to one agent.
@@ -102,6 +105,7 @@ type Host struct {
 	drainedAt  time.Duration // when the drain began or was cancelled
 	mayStop    bool          // see MayStop
 	cutOff     bool          // see SetCutOff
+	refused    *refusal      // see SetRefusal
 	reach      api.Reason
 	// reachChanged is closed and replaced when reach changes.
 	reachChanged chan struct{}

@@ -32,6 +32,14 @@ var ofCodes = map[command.Code]api.Reason{
 	command.Code_CODE_NOT_FOUND:      api.Reason_REASON_NOT_FOUND,
 	command.Code_CODE_WRONG_CLUSTER:  api.Reason_REASON_INVALID,
 	command.Code_CODE_UNKNOWN_KIND:   api.Reason_REASON_UNSUPPORTED,
+	command.Code_CODE_DENIED:         api.Reason_REASON_DENIED,
+	command.Code_CODE_RATE_LIMITED:   api.Reason_REASON_RATE_LIMITED,
+}
+
+// Unlogged reports whether the leader has refused a tenant's command without logging it. That says
+// nothing about an earlier attempt.
+func Unlogged(r *command.Result) bool {
+	return r.Code == command.Code_CODE_DENIED || r.Code == command.Code_CODE_RATE_LIMITED || r.Limit == command.Limit_LIMIT_TENANT_MEMORY
 }
 
 // Reason returns the reason that an application gets for a code.

@@ -93,6 +93,8 @@ const (
 	Node_ROLE_FORWARDER   Node_Role = 3
 	// It belongs to no cluster yet.
 	Node_ROLE_FRESH Node_Role = 4
+	// A sidecar that the cluster does not trust.
+	Node_ROLE_TENANT Node_Role = 5
 )
 
 // Enum value maps for Node_Role.
@@ -103,6 +105,7 @@ var (
 		2: "ROLE_STANDBY",
 		3: "ROLE_FORWARDER",
 		4: "ROLE_FRESH",
+		5: "ROLE_TENANT",
 	}
 	Node_Role_value = map[string]int32{
 		"ROLE_UNSPECIFIED": 0,
@@ -110,6 +113,7 @@ var (
 		"ROLE_STANDBY":     2,
 		"ROLE_FORWARDER":   3,
 		"ROLE_FRESH":       4,
+		"ROLE_TENANT":      5,
 	}
 )
 
@@ -137,7 +141,7 @@ func (x Node_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_Role.Descriptor instead.
 func (Node_Role) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15, 0}
 }
 
 type Change_What int32
@@ -208,7 +212,7 @@ func (x Change_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Change_What.Descriptor instead.
 func (Change_What) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type GetRequest struct {
@@ -1132,7 +1136,7 @@ type StatusResponse struct {
 	// for, or what an operator has to do.
 	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Doing     string `protobuf:"bytes,5,opt,name=doing,proto3" json:"doing,omitempty"`
-	// OK, NO_LEADER or NO_QUORUM, as Reach.
+	// As in Reach.
 	Reach      Reason `protobuf:"varint,6,opt,name=reach,proto3,enum=raftlock.v1.Reason" json:"reach,omitempty"`
 	LeaderId   string `protobuf:"bytes,7,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	LeaderName string `protobuf:"bytes,8,opt,name=leader_name,json=leaderName,proto3" json:"leader_name,omitempty"`
@@ -1179,6 +1183,8 @@ type StatusResponse struct {
 	// ones because the voters' disks are too small. Unset: no limit is known.
 	StateBytes    uint64  `protobuf:"varint,41,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
 	StateMaxBytes *uint64 `protobuf:"varint,42,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
+	// Only from a tenant's sidecar, once the cluster has accepted it.
+	OwnTenant     *OwnTenant `protobuf:"bytes,61,opt,name=own_tenant,json=ownTenant,proto3" json:"own_tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1416,6 +1422,125 @@ func (x *StatusResponse) GetStateMaxBytes() uint64 {
 	return 0
 }
 
+func (x *StatusResponse) GetOwnTenant() *OwnTenant {
+	if x != nil {
+		return x.OwnTenant
+	}
+	return nil
+}
+
+// OwnTenant describes the tenant to which a sidecar belongs.
+type OwnTenant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// What the sidecar puts before lock names, and the prefixes that the tenant may use.
+	Prefix   string   `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Prefixes []string `protobuf:"bytes,3,rep,name=prefixes,proto3" json:"prefixes,omitempty"`
+	// 0: the token does not expire.
+	TokenExpiresUnixSeconds int64 `protobuf:"varint,4,opt,name=token_expires_unix_seconds,json=tokenExpiresUnixSeconds,proto3" json:"token_expires_unix_seconds,omitempty"`
+	// The tenant's use of its quotas. All are 0 if the leader does not answer.
+	Sidecars             uint32 `protobuf:"varint,5,opt,name=sidecars,proto3" json:"sidecars,omitempty"`
+	SidecarsMax          uint32 `protobuf:"varint,6,opt,name=sidecars_max,json=sidecarsMax,proto3" json:"sidecars_max,omitempty"`
+	MemoryBytes          uint64 `protobuf:"varint,7,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryBytesMax       uint64 `protobuf:"varint,8,opt,name=memory_bytes_max,json=memoryBytesMax,proto3" json:"memory_bytes_max,omitempty"`
+	RequestsPerSecondMax uint32 `protobuf:"varint,9,opt,name=requests_per_second_max,json=requestsPerSecondMax,proto3" json:"requests_per_second_max,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *OwnTenant) Reset() {
+	*x = OwnTenant{}
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnTenant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnTenant) ProtoMessage() {}
+
+func (x *OwnTenant) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnTenant.ProtoReflect.Descriptor instead.
+func (*OwnTenant) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *OwnTenant) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *OwnTenant) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *OwnTenant) GetPrefixes() []string {
+	if x != nil {
+		return x.Prefixes
+	}
+	return nil
+}
+
+func (x *OwnTenant) GetTokenExpiresUnixSeconds() int64 {
+	if x != nil {
+		return x.TokenExpiresUnixSeconds
+	}
+	return 0
+}
+
+func (x *OwnTenant) GetSidecars() uint32 {
+	if x != nil {
+		return x.Sidecars
+	}
+	return 0
+}
+
+func (x *OwnTenant) GetSidecarsMax() uint32 {
+	if x != nil {
+		return x.SidecarsMax
+	}
+	return 0
+}
+
+func (x *OwnTenant) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *OwnTenant) GetMemoryBytesMax() uint64 {
+	if x != nil {
+		return x.MemoryBytesMax
+	}
+	return 0
+}
+
+func (x *OwnTenant) GetRequestsPerSecondMax() uint32 {
+	if x != nil {
+		return x.RequestsPerSecondMax
+	}
+	return 0
+}
+
 // Totals counts the locks of the whole cluster.
 type Totals struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1432,7 +1557,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1569,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1582,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Totals) GetLocks() uint64 {
@@ -1501,7 +1626,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1638,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1651,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Key) GetId() string {
@@ -1572,7 +1697,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1709,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1722,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Node) GetName() string {
@@ -1704,7 +1829,7 @@ type CheckTokenRequest struct {
 
 func (x *CheckTokenRequest) Reset() {
 	*x = CheckTokenRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1841,7 @@ func (x *CheckTokenRequest) String() string {
 func (*CheckTokenRequest) ProtoMessage() {}
 
 func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1854,7 @@ func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckTokenRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CheckTokenRequest) GetLock() string {
@@ -1756,7 +1881,7 @@ type CheckTokenResponse struct {
 
 func (x *CheckTokenResponse) Reset() {
 	*x = CheckTokenResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1893,7 @@ func (x *CheckTokenResponse) String() string {
 func (*CheckTokenResponse) ProtoMessage() {}
 
 func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1906,7 @@ func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckTokenResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CheckTokenResponse) GetGood() bool {
@@ -1805,7 +1930,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1942,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1955,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchRequest) GetPrefix() string {
@@ -1865,7 +1990,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +2002,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +2015,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -1923,7 +2048,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +2060,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2073,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchResponse) GetChanges() []*Change {
@@ -1988,7 +2113,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2125,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2138,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Change) GetWhat() Change_What {
@@ -2145,7 +2270,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xef\a\n" +
+	"\rStatusRequest\"\xa6\b\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2181,8 +2306,20 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x06totals\x18( \x01(\v2\x13.raftlock.v1.TotalsR\x06totals\x12\x1f\n" +
 	"\vstate_bytes\x18) \x01(\x04R\n" +
 	"stateBytes\x12+\n" +
-	"\x0fstate_max_bytes\x18* \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01B\x12\n" +
-	"\x10_state_max_bytes\"^\n" +
+	"\x0fstate_max_bytes\x18* \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\x125\n" +
+	"\n" +
+	"own_tenant\x18= \x01(\v2\x16.raftlock.v1.OwnTenantR\townTenantB\x12\n" +
+	"\x10_state_max_bytes\"\xd3\x02\n" +
+	"\tOwnTenant\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x1a\n" +
+	"\bprefixes\x18\x03 \x03(\tR\bprefixes\x12;\n" +
+	"\x1atoken_expires_unix_seconds\x18\x04 \x01(\x03R\x17tokenExpiresUnixSeconds\x12\x1a\n" +
+	"\bsidecars\x18\x05 \x01(\rR\bsidecars\x12!\n" +
+	"\fsidecars_max\x18\x06 \x01(\rR\vsidecarsMax\x12!\n" +
+	"\fmemory_bytes\x18\a \x01(\x04R\vmemoryBytes\x12(\n" +
+	"\x10memory_bytes_max\x18\b \x01(\x04R\x0ememoryBytesMax\x125\n" +
+	"\x17requests_per_second_max\x18\t \x01(\rR\x14requestsPerSecondMax\"^\n" +
 	"\x06Totals\x12\x14\n" +
 	"\x05locks\x18\x01 \x01(\x04R\x05locks\x12\x14\n" +
 	"\x05waits\x18\x02 \x01(\x04R\x05waits\x12\x14\n" +
@@ -2190,7 +2327,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04kept\x18\x04 \x01(\x04R\x04kept\"/\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\tR\amissing\"\x89\x04\n" +
+	"\amissing\x18\x02 \x03(\tR\amissing\"\x9a\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tserver_id\x18\x02 \x01(\tR\bserverId\x12\x18\n" +
@@ -2205,7 +2342,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	" \x01(\x04R\rcpuDelayNanos\x12\x12\n" +
 	"\x04slow\x18\v \x01(\bR\x04slow\x12+\n" +
 	"\x0fstate_max_bytes\x18\f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\x12#\n" +
-	"\rprefer_leader\x18\r \x01(\bR\fpreferLeader\"b\n" +
+	"\rprefer_leader\x18\r \x01(\bR\fpreferLeader\"s\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -2213,7 +2350,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\fROLE_STANDBY\x10\x02\x12\x12\n" +
 	"\x0eROLE_FORWARDER\x10\x03\x12\x0e\n" +
 	"\n" +
-	"ROLE_FRESH\x10\x04B\x12\n" +
+	"ROLE_FRESH\x10\x04\x12\x0f\n" +
+	"\vROLE_TENANT\x10\x05B\x12\n" +
 	"\x10_state_max_bytes\"=\n" +
 	"\x11CheckTokenRequest\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
@@ -2270,7 +2408,7 @@ func file_api_raftlock_v1_read_proto_rawDescGZIP() []byte {
 }
 
 var file_api_raftlock_v1_read_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_api_raftlock_v1_read_proto_goTypes = []any{
 	(Process)(0),               // 0: raftlock.v1.Process
 	(Node_Role)(0),             // 1: raftlock.v1.Node.Role
@@ -2287,51 +2425,53 @@ var file_api_raftlock_v1_read_proto_goTypes = []any{
 	(*ListResponse)(nil),       // 12: raftlock.v1.ListResponse
 	(*StatusRequest)(nil),      // 13: raftlock.v1.StatusRequest
 	(*StatusResponse)(nil),     // 14: raftlock.v1.StatusResponse
-	(*Totals)(nil),             // 15: raftlock.v1.Totals
-	(*Key)(nil),                // 16: raftlock.v1.Key
-	(*Node)(nil),               // 17: raftlock.v1.Node
-	(*CheckTokenRequest)(nil),  // 18: raftlock.v1.CheckTokenRequest
-	(*CheckTokenResponse)(nil), // 19: raftlock.v1.CheckTokenResponse
-	(*WatchRequest)(nil),       // 20: raftlock.v1.WatchRequest
-	(*Position)(nil),           // 21: raftlock.v1.Position
-	(*WatchResponse)(nil),      // 22: raftlock.v1.WatchResponse
-	(*Change)(nil),             // 23: raftlock.v1.Change
-	nil,                        // 24: raftlock.v1.LockInfo.MetadataEntry
-	nil,                        // 25: raftlock.v1.ListRequest.MetadataEntry
-	(Mode)(0),                  // 26: raftlock.v1.Mode
-	(Reason)(0),                // 27: raftlock.v1.Reason
+	(*OwnTenant)(nil),          // 15: raftlock.v1.OwnTenant
+	(*Totals)(nil),             // 16: raftlock.v1.Totals
+	(*Key)(nil),                // 17: raftlock.v1.Key
+	(*Node)(nil),               // 18: raftlock.v1.Node
+	(*CheckTokenRequest)(nil),  // 19: raftlock.v1.CheckTokenRequest
+	(*CheckTokenResponse)(nil), // 20: raftlock.v1.CheckTokenResponse
+	(*WatchRequest)(nil),       // 21: raftlock.v1.WatchRequest
+	(*Position)(nil),           // 22: raftlock.v1.Position
+	(*WatchResponse)(nil),      // 23: raftlock.v1.WatchResponse
+	(*Change)(nil),             // 24: raftlock.v1.Change
+	nil,                        // 25: raftlock.v1.LockInfo.MetadataEntry
+	nil,                        // 26: raftlock.v1.ListRequest.MetadataEntry
+	(Mode)(0),                  // 27: raftlock.v1.Mode
+	(Reason)(0),                // 28: raftlock.v1.Reason
 }
 var file_api_raftlock_v1_read_proto_depIdxs = []int32{
 	8,  // 0: raftlock.v1.GetResponse.lock:type_name -> raftlock.v1.LockInfo
 	7,  // 1: raftlock.v1.GetSeveralResponse.results:type_name -> raftlock.v1.GetResult
 	4,  // 2: raftlock.v1.GetResult.response:type_name -> raftlock.v1.GetResponse
 	10, // 3: raftlock.v1.LockInfo.holder:type_name -> raftlock.v1.Holder
-	24, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
-	26, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
+	25, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
+	27, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
 	10, // 6: raftlock.v1.LockInfo.held_by:type_name -> raftlock.v1.Holder
 	9,  // 7: raftlock.v1.LockInfo.queue:type_name -> raftlock.v1.Waiter
-	26, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
+	27, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
 	0,  // 9: raftlock.v1.Holder.process:type_name -> raftlock.v1.Process
-	25, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
+	26, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
 	8,  // 11: raftlock.v1.ListResponse.locks:type_name -> raftlock.v1.LockInfo
-	27, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
-	17, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
-	16, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
-	15, // 15: raftlock.v1.StatusResponse.totals:type_name -> raftlock.v1.Totals
-	1,  // 16: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
-	21, // 17: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
-	23, // 18: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
-	21, // 19: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
-	2,  // 20: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
-	10, // 21: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
-	26, // 22: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
-	27, // 23: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
-	21, // 24: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	28, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
+	18, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
+	17, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
+	16, // 15: raftlock.v1.StatusResponse.totals:type_name -> raftlock.v1.Totals
+	15, // 16: raftlock.v1.StatusResponse.own_tenant:type_name -> raftlock.v1.OwnTenant
+	1,  // 17: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
+	22, // 18: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
+	24, // 19: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
+	22, // 20: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
+	2,  // 21: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
+	10, // 22: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
+	27, // 23: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
+	28, // 24: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
+	22, // 25: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_read_proto_init() }
@@ -2343,14 +2483,14 @@ func file_api_raftlock_v1_read_proto_init() {
 	file_api_raftlock_v1_read_proto_msgTypes[5].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[7].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[11].OneofWrappers = []any{}
-	file_api_raftlock_v1_read_proto_msgTypes[14].OneofWrappers = []any{}
+	file_api_raftlock_v1_read_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_read_proto_rawDesc), len(file_api_raftlock_v1_read_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1950,7 +1950,7 @@ func (x *Converted) GetNumber() uint64 {
 // Reach tells whether the agent reaches a leader: OK, NO_LEADER (a majority of the voters answers,
 // none leads yet) or NO_QUORUM (no majority answers). It is sent on every change, and at the start
 // of a stream if it is not OK. It is informational: a client that times out can put it into its
-// error.
+// error. A tenant's sidecar that the cluster refuses says DENIED or LIMIT.
 type Reach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`

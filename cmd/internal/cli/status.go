@@ -182,6 +182,9 @@ func report(w io.Writer, s raftlock.Status, v summary, asJSON bool) error {
 		}
 		return exit(v.code, nil)
 	}
+	if v.role == "tenant" {
+		return cmp.Or(reportTenant(w, s, v), exit(v.code, nil))
+	}
 	drained := ""
 	if s.Draining {
 		drained = ", being drained: it accepts no new locks"

@@ -133,6 +133,8 @@ func (w Waiting) obstacle(ctx context.Context) string {
 		return err.Error()
 	case err != nil:
 		return ""
+	case s.Reach == "DENIED" || s.Reach == "LIMIT":
+		return s.Doing
 	case s.ClusterID == "":
 		return fmt.Sprintf("the agent is not ready yet: %s; see raftlock status", s.Doing)
 	case s.Draining:

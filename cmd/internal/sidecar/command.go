@@ -61,7 +61,7 @@ func newCommandWith(env map[string]string, standard string) *cobra.Command {
 			return "", errors.New("--test has no settings to check or show: remove it")
 		}
 		path, remarks, err := load(cmd.Flags(), env, f.origins, standard)
-		f.warnings = remarks
+		f.warnings, f.opt.PrefixGiven = remarks, cmd.Flags().Changed("prefix")
 		if err != nil {
 			return "", err
 		}
@@ -122,7 +122,7 @@ Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 // completions registers shell completions for flag values. The default would be file names.
 func completions(cmd *cobra.Command) {
 	words := map[string][]string{
-		"role":        {daemon.RoleAuto, daemon.RoleForwarder},
+		"role":        {daemon.RoleAuto, daemon.RoleForwarder, daemon.RoleTenant},
 		"expect":      {"1", "3", "5"},
 		"log-level":   {"debug", "info", "warn", "error"},
 		"log-format":  {formatText, formatJSON},
@@ -160,10 +160,13 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.Advertise, "advertise", o.Advertise, "IP address that other agents dial (default: --bind)")
 	s.IntVar(&o.GossipPort, "gossip-port", o.GossipPort, "UDP and TCP port for gossip; the same on every host")
 	s.IntVar(&o.PeerPort, "peer-port", o.PeerPort, "TCP port for Raft and forwarded requests")
-	s.Var(&words{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port); retried forever")
+	s.Var(&words{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port, or 7953 for a tenant); retried forever")
 	s.IntVar(&o.Expect, "expect", o.Expect, "initial number of voters: 1, 3 or 5; the same on every agent")
 	s.Var(&words{to: &o.Initial}, "initial", "names of the initial voters; the same on every agent (default: any)")
-	s.StringVar(&o.Role, "role", o.Role, "auto (may become a voter) or forwarder (never votes)")
+	s.StringVar(&o.Role, "role", o.Role, "auto (may become a voter), forwarder (never votes) or tenant (not trusted: no key, no gossip)")
+	s.StringVar(&o.TokenFile, "token-file", o.TokenFile, "for --role tenant: file with the tenant's token, read at each connect")
+	s.Var(&words{to: &o.ServerPins}, "server-pin", "for --role tenant: the servers' certificates, each as sha256:HEX")
+	s.StringVar(&o.Prefix, "prefix", o.Prefix, "for --role tenant: text put before lock names; \"\" for none (default: the tenant's first prefix)")
 	s.StringVar(&o.Zone, "zone", o.Zone, "failure domain, such as a rack; voters are spread over zones")
 	s.BoolVar(&o.PreferLeader, "prefer-leader", o.PreferLeader, "as a voter, take over from a leader without this flag, after a healthy minute")
 	s.Var(&o.ReplaceAfter, "replace-after", "downtime after which a voter is replaced; the same on every agent. If unset, 10s while a starting agent waits")

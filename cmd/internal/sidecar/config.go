@@ -88,7 +88,7 @@ func (f *flags) printWarnings(to io.Writer) {
 func settingsAsYAML(s *pflag.FlagSet, path string, from origins) *yaml.Node {
 	doc := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "file read: " + cmp.Or(path, "none")}
 	s.VisitAll(func(f *pflag.Flag) {
-		if slices.Contains(notInFile, f.Name) {
+		if slices.Contains(notInFile, f.Name) || f.Name == emptyIsAValue && !f.Changed {
 			return
 		}
 		value := valueOf(f)

@@ -36,7 +36,7 @@ func TestShowIsAFile(t *testing.T) {
 	s := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	f.register(s)
 	s.VisitAll(func(flag *pflag.Flag) {
-		for _, elsewhere := range notInFile {
+		for _, elsewhere := range append(notInFile, emptyIsAValue) { // see TestAnEmptyPrefixIsAValue
 			if flag.Name == elsewhere {
 				return
 			}
@@ -45,6 +45,25 @@ func TestShowIsAFile(t *testing.T) {
 			t.Errorf("%s is no key", flag.Name)
 		}
 	})
+}
+
+// Without a prefix, a tenant's sidecar adds the tenant's. With an empty one, it adds none.
+func TestAnEmptyPrefixIsAValue(t *testing.T) {
+	for _, c := range []struct {
+		env  map[string]string
+		args []string
+		want string
+	}{
+		{map[string]string{"RAFTLOCK_TOKEN": "17"}, nil, ""}, // under raftlock run
+		{nil, []string{"--prefix", ""}, `prefix: "" # --prefix`},
+		{map[string]string{"RAFTLOCK_PREFIX": ""}, nil, `prefix: "" # RAFTLOCK_PREFIX`},
+		{nil, []string{"--config", written(t, `prefix: ""`)}, `prefix: "" # `},
+	} {
+		code, out, errs := try(c.env, "", append([]string{"config", "show"}, c.args...)...)
+		if code != 0 || errs != "" || strings.Contains(out, "\nprefix:") != (c.want != "") || !strings.Contains(out, c.want) {
+			t.Errorf("%+v: %d, %q, %q", c, code, out, errs)
+		}
+	}
 }
 
 func TestShowTellsOrigins(t *testing.T) {
@@ -145,7 +164,7 @@ func TestCompletion(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"--role", ""}, "auto\nforwarder\n:4\n"},
+		{[]string{"--role", ""}, "auto\nforwarder\ntenant\n:4\n"},
 		{[]string{"config", "check", "--expect", ""}, "1\n3\n5\n:4\n"},
 		{[]string{"--log-format", ""}, "text\njson\n:4\n"},
 		{[]string{"--election-timeout", ""}, ":4\n"},

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/pflag"
+
+	"github.com/raftlock/raftlock/agent/daemon"
 )
 
 // credentialsVariable names the directory in which a service manager puts the credentials of a
@@ -22,7 +24,7 @@ const keyCredential = "raftlock.key"
 // systemd leaves the credential out on hosts that have no key.
 func (f *flags) useCredential(s *pflag.FlagSet, env map[string]string) error {
 	flag, directory := s.Lookup("key-file"), env[credentialsVariable]
-	if directory == "" || flag.Changed {
+	if directory == "" || flag.Changed || f.opt.Role == daemon.RoleTenant {
 		return nil
 	}
 	path := filepath.Join(directory, keyCredential)

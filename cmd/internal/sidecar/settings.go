@@ -30,6 +30,9 @@ var (
 	notInFile        = []string{"help", "version", "config", "dev", "dev-dir", "test"}
 )
 
+// emptyIsAValue is the one setting for which an empty text differs from the default.
+const emptyIsAValue = "prefix"
+
 // origins maps each setting to its source, such as a flag, a variable or file:line.
 // Settings left at their default have no entry.
 type origins map[string]string
@@ -89,9 +92,9 @@ func setFromEnvironment(s *pflag.FlagSet, env map[string]string) (remarks []stri
 			return
 		}
 		name := variable(f.Name)
-		value := env[name]
+		value, set := env[name]
 		switch {
-		case tidy(value) == "":
+		case tidy(value) == "" && (!set || f.Name != emptyIsAValue):
 		case isServiceVariable(name, value):
 			remarks = append(remarks, fmt.Sprintf("%s=%s is ignored: Kubernetes sets it for a Service named %s. To end this, put enableServiceLinks: false into the pod's spec",
 				name, value, strings.TrimSuffix(strings.ReplaceAll(strings.ToLower(name), "_", "-"), "-port")))
@@ -120,7 +123,7 @@ func findMisspelt(s *pflag.FlagSet, env map[string]string) (remarks []string) {
 	for name, value := range env {
 		key, ours := strings.CutPrefix(name, envPrefix)
 		flag := strings.ReplaceAll(strings.ToLower(key), "_", "-")
-		if !ours || s.Lookup(flag) != nil || isServiceVariable(name, value) {
+		if !ours || s.Lookup(flag) != nil || flag == "token" /* raftlock run sets it */ || isServiceVariable(name, value) {
 			continue
 		}
 		if near := typed.Nearest(flag, names(s, notInEnvironment)); near != "" {

@@ -225,6 +225,7 @@ class Node(_message.Message):
     ROLE_FORWARDER: Node.Role
     ROLE_FRESH: Node.Role
     ROLE_STANDBY: Node.Role
+    ROLE_TENANT: Node.Role
     ROLE_UNSPECIFIED: Node.Role
     ROLE_VOTER: Node.Role
     SERVER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -247,6 +248,28 @@ class Node(_message.Message):
     zone: str
     def __init__(self, name: _Optional[str] = ..., server_id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[_Union[Node.Role, str]] = ..., leader: bool = ..., alive: bool = ..., zone: _Optional[str] = ..., version: _Optional[str] = ..., disk_delay_nanos: _Optional[int] = ..., cpu_delay_nanos: _Optional[int] = ..., slow: bool = ..., state_max_bytes: _Optional[int] = ..., prefer_leader: bool = ...) -> None: ...
 
+class OwnTenant(_message.Message):
+    __slots__ = ["memory_bytes", "memory_bytes_max", "name", "prefix", "prefixes", "requests_per_second_max", "sidecars", "sidecars_max", "token_expires_unix_seconds"]
+    MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PREFIXES_FIELD_NUMBER: _ClassVar[int]
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_PER_SECOND_MAX_FIELD_NUMBER: _ClassVar[int]
+    SIDECARS_FIELD_NUMBER: _ClassVar[int]
+    SIDECARS_MAX_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_EXPIRES_UNIX_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    memory_bytes: int
+    memory_bytes_max: int
+    name: str
+    prefix: str
+    prefixes: _containers.RepeatedScalarFieldContainer[str]
+    requests_per_second_max: int
+    sidecars: int
+    sidecars_max: int
+    token_expires_unix_seconds: int
+    def __init__(self, name: _Optional[str] = ..., prefix: _Optional[str] = ..., prefixes: _Optional[_Iterable[str]] = ..., token_expires_unix_seconds: _Optional[int] = ..., sidecars: _Optional[int] = ..., sidecars_max: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., memory_bytes_max: _Optional[int] = ..., requests_per_second_max: _Optional[int] = ...) -> None: ...
+
 class Position(_message.Message):
     __slots__ = ["index", "number"]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -260,7 +283,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "term", "totals", "version", "voters_wanted", "waits"]
+    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "term", "totals", "version", "voters_wanted", "waits"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_EXPIRES_UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -277,6 +300,7 @@ class StatusResponse(_message.Message):
     LEADER_NAME_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
     OUTLOOK_FIELD_NUMBER: _ClassVar[int]
+    OWN_TENANT_FIELD_NUMBER: _ClassVar[int]
     PLAINTEXT_FIELD_NUMBER: _ClassVar[int]
     QUORUM_SIZE_FIELD_NUMBER: _ClassVar[int]
     REACH_FIELD_NUMBER: _ClassVar[int]
@@ -306,6 +330,7 @@ class StatusResponse(_message.Message):
     leader_name: str
     nodes: _containers.RepeatedCompositeFieldContainer[Node]
     outlook: _containers.RepeatedScalarFieldContainer[str]
+    own_tenant: OwnTenant
     plaintext: bool
     quorum_size: int
     reach: _session_pb2.Reason
@@ -319,7 +344,7 @@ class StatusResponse(_message.Message):
     version: str
     voters_wanted: int
     waits: int
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ...) -> None: ...
 
 class Totals(_message.Message):
     __slots__ = ["kept", "locks", "plain", "waits"]

@@ -1,0 +1,65 @@
+package tenant
+
+import (
+	"context"
+
+	"github.com/raftlock/raftlock/agent/local/route"
+	"github.com/raftlock/raftlock/api/health"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry"
+)
+
+// Reach returns OK, NO_LEADER or NO_QUORUM, or the reason for which the cluster refuses this sidecar.
+func (s *Sidecar) Reach() api.Reason { return s.sessions.Reach() }
+
+// Doing says what keeps this sidecar from working, if Reach does not.
+func (s *Sidecar) Doing() string {
+	if trouble := s.router.Trouble(); trouble != "" || s.ClusterID() != "" {
+		return trouble
+	}
+	return "looking for the leader"
+}
+
+// OwnStatus returns the part of the status that needs no request.
+func (s *Sidecar) OwnStatus() *api.StatusResponse {
+	reach := s.Reach()
+	return &api.StatusResponse{Agent: s.Name(), ClusterId: s.ClusterID(), Reach: reach, HasQuorum: reach == api.Reason_REASON_OK}
+}
+
+// Started reports whether this sidecar has been ready since its start.
+func (s *Sidecar) Started() bool {
+	if !s.wasReady.Load() && health.Of(s.OwnStatus()).Ready() {
+		s.wasReady.Store(true)
+	}
+	return s.wasReady.Load()
+}
+
+// Describe implements service.Tenant.
+func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
+	leader, me := s.router.Leader(), s.identity.Load()
+	to.LeaderId, to.Term = leader.ServerID, leader.Term
+	to.Nodes = []*api.Node{{Name: me.Agent, Role: api.Node_ROLE_TENANT, Alive: true, Version: to.Version}}
+	var use *linkpb.TenantUse
+	if to.HasQuorum = to.HasQuorum && leader != (route.Leader{}); to.HasQuorum {
+		r, _ := s.plain.Query(ctx, &linkpb.Query{Query: &linkpb.Query_Tenant{Tenant: &linkpb.GetTenant{}}}) // the use may stay unknown
+		use = r.GetTenant()
+	}
+	if me.Tenant != "" {
+		to.OwnTenant = &api.OwnTenant{
+			Name: me.Tenant, Prefix: string(me.prefix), Prefixes: me.Prefixes, TokenExpiresUnixSeconds: me.Expires,
+			Sidecars: use.GetSidecars(), SidecarsMax: use.GetSidecarsMax(), MemoryBytes: use.GetMemoryBytes(), MemoryBytesMax: use.GetMemoryBytesMax(),
+			RequestsPerSecondMax: use.GetRequestsPerSecondMax(),
+		}
+	}
+}
+
+// observed returns the state for a scrape.
+func (s *Sidecar) observed() telemetry.State {
+	c := s.sessions.Census()
+	waits, holds := s.plain.Count()
+	return telemetry.State{
+		Active: c.Holds + holds, Waiters: c.Waits + waits, Sessions: c.Sessions, Role: telemetry.Tenant, ClusterID: s.ClusterID(),
+		Serving: health.Of(s.OwnStatus()).Grants(), Problems: map[string]bool{telemetry.ProblemOther: s.Doing() != ""},
+	}
+}
