@@ -51,6 +51,7 @@ type Agent struct {
 	progress   progress
 	census     census
 	startup    startup
+	logins     logins
 	startedAt  time.Duration
 	wasReady   atomic.Bool // see Started
 
@@ -68,7 +69,7 @@ type Agent struct {
 // New makes an Agent. It starts nothing.
 func New(cfg Config) (*Agent, error) {
 	a := &Agent{
-		cfg: cfg, startedAt: cfg.Clock(), progress: newProgress(), vitals: vitals.New(cfg.Host, cfg.Log),
+		cfg: cfg, startedAt: cfg.Clock(), progress: newProgress(), logins: newLogins(), vitals: vitals.New(cfg.Host, cfg.Log),
 		wakeTicker: make(chan struct{}, 1), askTicker: make(chan chan struct{}), ended: make(chan struct{}),
 	}
 	a.startup.over = cfg.Bootstrap.Forwarder // a forwarder never votes, so it is ready at once
@@ -104,7 +105,7 @@ func New(cfg Config) (*Agent, error) {
 	a.names = membership.NewNames(cfg.Gossip, cfg.Log)
 	a.raft = replica.New(replica.Config{
 		Name: cfg.Name, Clock: cfg.Clock, Tracer: tracer, Network: cfg.Network, Gossip: cfg.Gossip, Link: a.sessions,
-		Places: func() []string { return a.router.Voters() },
+		Places: func() []string { return a.router.Voters() }, Audit: a.tenantAudit(),
 		NameOf: a.nameOf, Alone: a.names.Alone, ReplaceAfter: cfg.ReplaceAfter, FirstVoters: a.bootstrap.FirstVoters, Joins: cfg.Joins,
 		ReplaceSooner: cfg.ReplaceSooner, PreferLeader: cfg.PreferLeader,
 		Open: cfg.Open, Space: a.vitals.MeasureSpace, Transport: cfg.Transport, Consensus: a.consensus(),
@@ -156,6 +157,7 @@ func (a *Agent) inUse() bool {
 func (a *Agent) report(b *linkpb.Beat) {
 	if node := a.Node(); node != nil {
 		b.Applied, b.Vitals = node.AppliedIndex(), a.vitals.Report()
+		b.Vitals.TenantPort = a.cfg.Tenants.report()
 	}
 	b.Marked, b.Stalled = a.bootstrap.Marked(), a.vitals.DiskHangs()
 	b.Starting = a.startup.waitsFor() != ""

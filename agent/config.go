@@ -97,6 +97,9 @@ type Config struct {
 	// Limits describes what Admit allows, for the text of errors.
 	Limits string
 
+	// Tenants is nil if this agent serves no tenants.
+	Tenants *TenantPort
+
 	// Host measures the disk and the CPU.
 	Host vitals.Host
 	// UDPProblem returns a message if gossip's packets are blocked, or "". NameOfStopped returns the
@@ -111,8 +114,8 @@ type Config struct {
 	// Metrics records the measurements. If it is nil, nothing is measured.
 	Metrics *telemetry.Instruments
 
-	// Audit receives the lock events of this host's applications. It may be nil, and must never
-	// block. Caller identifies the process behind a request without a session.
+	// Audit receives the lock events of this host's applications, and on the leader those of tenants.
+	// It may be nil, and must never block. Caller identifies the process behind a request without a session.
 	Audit  func(audit.Event)
 	Caller func(context.Context) audit.Caller
 }

@@ -65,7 +65,7 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	case *linkpb.Question_Recovery:
 		out.Answer = &linkpb.Answer_Recovery{Recovery: a.recovery.Answer(q.Recovery)}
 	case *linkpb.Question_Members:
-		out.Answer = &linkpb.Answer_Members{Members: a.raft.Members()}
+		out.Answer = &linkpb.Answer_Members{Members: a.ownMembers(q.Members)}
 	case *linkpb.Question_Order:
 		out.Answer = &linkpb.Answer_Order{Order: a.raft.Order(ctx, q.Order)}
 	case *linkpb.Question_Read:
@@ -89,7 +89,7 @@ func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswe
 			return members
 		}
 	}
-	return a.raft.Members()
+	return a.ownMembers(nil)
 }
 
 // Order forwards an administrator's request to the leader. If the leader refuses it, the answer

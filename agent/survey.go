@@ -40,6 +40,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		}
 		causes = append(causes, ailments(m, members.StateBytes)...)
 	}
+	causes = append(causes, tenantPortProblems(members.Servers, a.router.Leader().ServerID)...)
 	if problem := a.gossipProblem(); problem != "" {
 		causes = append(causes, problem)
 	}

@@ -25,7 +25,7 @@ type leading struct {
 func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leader {
 	log := s.cfg.Consensus.Log
 	started := leader.Start(leader.Config{
-		Leadership: l, Clock: s.cfg.Clock, Changes: s.changes, Log: log, Tracer: s.cfg.Tracer,
+		Leadership: l, Clock: s.cfg.Clock, Changes: s.changes, Log: log, Tracer: s.cfg.Tracer, Audit: s.cfg.Audit,
 	}, state)
 	ctx, cancel := context.WithCancel(context.Background()) // Deposed cancels it
 	work := &leading{Leader: started, leadership: l, transfers: newTransfers(l, log), stopManager: cancel, server: s}

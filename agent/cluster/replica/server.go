@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/local/watch"
 	"github.com/raftlock/raftlock/consensus"
@@ -20,7 +21,7 @@ import (
 // ErrRunning is returned by Start if the server is already running, or its last Stop timed out.
 var ErrRunning = errors.New("the Raft server still runs")
 
-// Config is what New needs. All fields are required, except Tracer.
+// Config is what New needs. All fields are required, except Tracer and Audit.
 type Config struct {
 	// Name is this agent's name.
 	Name string
@@ -28,6 +29,8 @@ type Config struct {
 	Clock func() time.Duration
 	// Tracer makes the spans of commits. If it is nil, none are made.
 	Tracer trace.Tracer
+	// Audit is as in leader.Config.
+	Audit func(leader.TenantEvent)
 
 	Network Network
 	Gossip  membership.Locator

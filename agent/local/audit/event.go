@@ -28,6 +28,10 @@ const (
 	// Forced: an administrator took the lock away from its holder.
 	Forced = "forced"
 
+	// OfTenant begins the events that a server records about tenants. It is followed by "connect",
+	// "refuse", "grant" or "release".
+	OfTenant = "tenant-"
+
 	// Dropped: events are missing here. Events says how many.
 	Dropped = "dropped"
 )
@@ -71,6 +75,9 @@ type Event struct {
 	// Owner is the name that the holder gave itself in a request without a session.
 	Owner string `json:"owner,omitempty"`
 	Caller
+	// Tenant and Sidecar are set only in the events that begin with OfTenant.
+	Tenant  string `json:"tenant,omitempty"`
+	Sidecar string `json:"sidecar,omitempty"`
 	// Reason is a machine-readable code, and Detail a human-readable message.
 	Reason  string `json:"reason,omitempty"`
 	Detail  string `json:"detail,omitempty"`
@@ -93,7 +100,7 @@ const textMax = 1024
 // shorten truncates string fields to textMax. It copies the prefix, so that the original string can
 // be garbage collected.
 func (e *Event) shorten() {
-	for _, text := range []*string{&e.Lock, &e.Owner, &e.User, &e.Command, &e.Reason, &e.Detail, &e.TraceID} {
+	for _, text := range []*string{&e.Lock, &e.Owner, &e.User, &e.Command, &e.Sidecar, &e.Reason, &e.Detail, &e.TraceID} {
 		if len(*text) > textMax {
 			*text = strings.ToValidUTF8(strings.Clone((*text)[:textMax]), "") + "..."
 		}
@@ -103,7 +110,7 @@ func (e *Event) shorten() {
 // size estimates the line's memory use, in bytes.
 func (x *Line) size() int {
 	const rest = 256
-	return rest + len(x.Lock) + len(x.Owner) + len(x.Detail)
+	return rest + len(x.Lock) + len(x.Owner) + len(x.Sidecar) + len(x.Detail)
 }
 
 // encode returns the lines as JSON. Non-printable characters are escaped, because some of them

@@ -1,0 +1,112 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/raftlock/raftlock/agent/cluster/leader"
+	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/agent/local/plain"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// ownMembers answers a Members question.
+func (a *Agent) ownMembers(q *linkpb.Members) *linkpb.MembersAnswer {
+	out := a.raft.Members()
+	if a.cfg.Tenants == nil {
+		return out
+	}
+	out.TenantsAddress, out.Tenants = a.cfg.Tenants.Address, a.tenantUses()
+	if leading := a.raft.Leader(); leading != nil {
+		for _, l := range leading.TenantLinks(q.GetTenant()) {
+			link := &linkpb.TenantLink{Agent: l.Agent, Credential: l.Login.Credential}
+			if !l.Login.Expires.IsZero() {
+				link.Expires = l.Login.Expires.Unix()
+			}
+			out.TenantLinks = append(out.TenantLinks, link)
+		}
+	}
+	return out
+}
+
+// tenantUses returns what each tenant uses, or nil if this agent does not lead.
+func (a *Agent) tenantUses() (uses []*linkpb.TenantUse) {
+	if leading := a.raft.Leader(); leading != nil && a.cfg.Tenants != nil {
+		for _, t := range a.cfg.Tenants.Registry.Tenants() {
+			uses = append(uses, leading.TenantUse(t))
+		}
+	}
+	return uses
+}
+
+// TenantLinks asks the leader for its tenants, and for the links of one of them.
+func (a *Agent) TenantLinks(ctx context.Context, tenant string) (*linkpb.MembersAnswer, error) {
+	at := a.router.Leader().Address
+	if at == "" {
+		return nil, errors.Join(plain.ErrNotSent, plain.Unreached(a.Reach()))
+	}
+	r, err := a.cfg.Network.Ask(ctx, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Members{Members: &linkpb.Members{Tenant: tenant}}})
+	if err != nil || r.GetMembers().GetVersion() == 0 { // only a leader tells the version
+		return nil, errors.Join(plain.ErrNotSent, plain.ErrNoLeader, err)
+	}
+	return r.GetMembers(), nil
+}
+
+// report describes the port for the leader. p may be nil.
+func (p *TenantPort) report() *linkpb.TenantPort {
+	if p == nil {
+		return nil
+	}
+	out := &linkpb.TenantPort{Digest: p.Registry.Digest(), Problem: p.Registry.Problem()}
+	if p.Pin != nil {
+		out.Pin = p.Pin()
+	}
+	return out
+}
+
+// tenantPortProblems says what is wrong with the members' tenants' ports. A member that differs from the
+// leader could lock tenants out once it is elected. The members must have names.
+func tenantPortProblems(members []*linkpb.RaftServer, leaderID string) (problems []string) {
+	i := slices.IndexFunc(members, func(m *linkpb.RaftServer) bool { return m.ServerId == leaderID })
+	if i < 0 || members[i].Vitals == nil {
+		return nil
+	}
+	leaders := members[i].Vitals.TenantPort
+	var portless []string
+	anyPort := false
+	for _, m := range members {
+		p := m.Vitals.GetTenantPort()
+		if p == nil {
+			if m.Vitals != nil || m.Software != "" && !m.Unlinked { // an older agent sends no Vitals
+				portless = append(portless, m.Name)
+			}
+			continue
+		}
+		anyPort = true
+		if p.Problem != "" {
+			problems = append(problems, m.Name+": "+p.Problem)
+		}
+		if leaders != nil && p.Digest != leaders.Digest {
+			problems = append(problems, fmt.Sprintf("the tenants file of %s differs from the leader's: copy the same file to all hosts", m.Name))
+		}
+		if leaders != nil && p.Pin != leaders.Pin {
+			problems = append(problems, fmt.Sprintf("the --tenants-cert of %s differs from the leader's: sidecars need its pin too, %s", m.Name, p.Pin))
+		}
+	}
+	if anyPort && len(portless) > 0 {
+		problems = append(problems, "no --tenants-file on "+someOf(portless)+": tenants get no locks while such an agent leads")
+	}
+	return problems
+}
+
+// tenantAudit returns the function that records what tenants do, or nil if there is no audit log.
+func (a *Agent) tenantAudit() func(leader.TenantEvent) {
+	if a.cfg.Audit == nil {
+		return nil
+	}
+	return func(e leader.TenantEvent) {
+		a.cfg.Audit(audit.Event{What: audit.OfTenant + e.What, Tenant: e.Tenant, Sidecar: e.Agent, Lock: e.Lock, Token: e.Token, Detail: e.Detail})
+	}
+}
