@@ -95,7 +95,7 @@ groups:
         annotations:
           summary: The disk or the CPU of the voter {{ $labels.voter }} is slow
           description: A slow leader hands over by itself if a majority of the voters is faster. Locks are slow as soon as a majority needs this host.
-          action: Run "raftlock status" on any host. It says whether it is the disk or the CPU. Repair the host, or run "raftlock admin drain" on it.
+          action: Run "raftlock status" on any host. It says whether it is the disk or the CPU. Repair that host. If that takes long and there is a standby, restart its agent with "role" set to forwarder.
           runbook: docs/alerts.md#raftlockvoterslow
 
       - alert: RaftLockDiskNearlyFull
