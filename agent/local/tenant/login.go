@@ -3,7 +3,6 @@ package tenant
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/agent/local/service"
@@ -29,18 +28,10 @@ func (s *Sidecar) login(ctx context.Context, address string, number uint64) (lin
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", route.ErrCredentials, err)
 	}
-	dial := func(cluster string) (link.UpConn, *linkpb.Welcome, error) {
-		return s.cfg.Dial(ctx, address, &linkpb.Login{Token: token, Secret: s.secret[:], Hello: &linkpb.Hello{
-			VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: cluster,
-			Agent: s.cfg.Name, Incarnation: s.Incarnation(), Link: number,
-		}})
-	}
-	cluster := s.ClusterID()
-	conn, w, err := dial(cluster)
-	if w.GetRefusal() == linkpb.Welcome_REFUSAL_WRONG_CLUSTER && slices.Contains(w.Tenant.GetAncestors(), cluster) {
-		return dial(w.Tenant.ClusterId)
-	}
-	return conn, w, err
+	return s.cfg.Dial(ctx, address, &linkpb.Login{Token: token, Secret: s.secret[:], Hello: &linkpb.Hello{
+		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: s.ClusterID(),
+		Agent: s.cfg.Name, Incarnation: s.Incarnation(), Link: number,
+	}})
 }
 
 // accept adopts what the leader says about this sidecar, before the link is used.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/typed"
+	units "github.com/raftlock/raftlock/internal/typed"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -31,7 +31,7 @@ func ownTenantLines(t *raftlock.OwnTenant) string {
 	text := fmt.Sprintf("tenant:   %s, may use %s\nprefix:   %q\n", plain(t.Name), strings.Join(prefixes, ", "), t.Prefix)
 	if t.SidecarsMax > 0 {
 		text += fmt.Sprintf("quotas:   %d of %d sidecars, %s of %s memory, at most %d requests a second\n",
-			t.Sidecars, t.SidecarsMax, typed.Size(t.MemoryBytes), typed.Size(t.MemoryBytesMax), t.RequestsPerSecondMax)
+			t.Sidecars, t.SidecarsMax, units.Size(t.MemoryBytes), units.Size(t.MemoryBytesMax), t.RequestsPerSecondMax)
 	}
 	if !t.TokenExpires.IsZero() {
 		text += "token:    expires at " + t.TokenExpires.Format(time.DateTime+" MST") + "\n"
