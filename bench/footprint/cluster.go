@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 	"time"
 
@@ -28,23 +29,22 @@ type system struct {
 	// joined matches the log line of an agent that has joined. trouble matches lines that a healthy
 	// cluster does not log after its start.
 	joined, trouble *regexp.Regexp
+	nice            int // added for the agents that do not vote
 }
 
 func raftLock(name, path string) system {
 	return system{name, path, func(c *cluster, i int) []string {
-		own := filepath.Join(c.dir, agentName(i))
-		return []string{
+		return append([]string{
 			"--name", agentName(i), "--expect", fmt.Sprint(voters), "--initial", "n0,n1,n2,n3,n4", "--key-file", c.keyFile,
 			"--bind", c.address(i), "--join", c.address(0), "--join", c.address(1),
-			"--data-dir", own, "--socket", own + ".sock", "--admin-socket", own + "-admin.sock",
-		}
-	}, regexp.MustCompile(`msg=linked|msg="connected to leader"`), regexp.MustCompile(`msg=leading|msg="serving as leader"|msg="agent failed"`)}
+		}, c.localArgs(i)...)
+	}, regexp.MustCompile(`msg=linked|msg="connected to leader"`), regexp.MustCompile(`msg=leading|msg="serving as leader"|msg="agent failed"`), 0}
 }
 
 func bareSerf(path string) system {
 	return system{"bare Serf", path, func(c *cluster, i int) []string {
 		return []string{agentName(i), c.address(i), c.keyFile, c.address(0)}
-	}, regexp.MustCompile(`joined`), regexp.MustCompile(`member failed`)}
+	}, regexp.MustCompile(`joined`), regexp.MustCompile(`member failed`), 0}
 }
 
 func agentName(i int) string { return fmt.Sprint("n", i) }
@@ -67,24 +67,22 @@ func (c *cluster) address(i int) string {
 	return fmt.Sprintf("127.%d.%d.%d", block>>8, block&255, 1+i%250)
 }
 
+func (c *cluster) dataDir(i int) string { return filepath.Join(c.dir, agentName(i)) }
+func (c *cluster) socket(i int) string  { return c.dataDir(i) + ".sock" }
+
+func (c *cluster) localArgs(i int) []string {
+	return []string{"--data-dir", c.dataDir(i), "--socket", c.socket(i), "--admin-socket", c.dataDir(i) + "-admin.sock"}
+}
+
 func (c *cluster) logFile(i int) string { return filepath.Join(c.dir, agentName(i)+".log") }
 
 // add starts n agents at once, and waits until all have joined.
 func (c *cluster) add(ctx context.Context, n int) error {
 	first := len(c.agents)
 	for i := first; i < first+n; i++ {
-		log, err := os.Create(c.logFile(i))
-		if err != nil {
+		if err := c.start(i); err != nil {
 			return err
 		}
-		cmd := exec.Command(c.path, c.args(c, i)...)
-		cmd.Stdout, cmd.Stderr = log, log
-		err = child.Start(cmd)
-		_ = log.Close()
-		if err != nil {
-			return err
-		}
-		c.agents = append(c.agents, cmd)
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -97,6 +95,25 @@ func (c *cluster) add(ctx context.Context, n int) error {
 			}
 		}
 	}
+	return nil
+}
+
+// start starts the next agent, or one that was killed.
+func (c *cluster) start(i int) error {
+	log, err := os.OpenFile(c.logFile(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }()
+	cmd := exec.Command(c.path, c.args(c, i)...)
+	if i >= voters && c.nice != 0 {
+		cmd = exec.Command("nice", append([]string{"-n", fmt.Sprint(c.nice)}, cmd.Args...)...)
+	}
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := child.Start(cmd); err != nil {
+		return err
+	}
+	c.agents = slices.Replace(c.agents, i, min(i+1, len(c.agents)), cmd)
 	return nil
 }
 

@@ -3,11 +3,16 @@
 //
 //	go run ./bench/footprint [-agents 20] [-rounds 3] [-before OLDER_SIDECAR]
 //	go run ./bench/footprint -grow -agents 250
+//	go run ./bench/footprint -kills 1 -agents 1005 -ttl 30s -only tenants
+//	go run ./bench/footprint -floods . -duration 3s
 //
 // Without -grow, one cluster of each system idles, all at the same time. With -grow, agents join ten at a time, one system
 // after the other, until there are enough, or a leader is elected, or gossip takes a living agent for failed.
 //
-// A figure is that of the median agent, which is a forwarder. The table has its median over the rounds, with the lowest and
+// With -kills, each agent that does not vote has a holder, and the leader is killed. With -floods, one tenant takes locks
+// while another floods the leader in each way that matches.
+//
+// A figure is that of the median agent, which is a forwarder or a tenant's sidecar. The table has its median over the rounds, with the lowest and
 // the highest value. A wake-up is a voluntary context switch of any thread. Private memory is resident anonymous memory: the
 // program's file is not counted, because the kernel can drop its pages.
 package main
@@ -21,6 +26,8 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"syscall"
 	"time"
 
@@ -32,23 +39,39 @@ type bench struct {
 	growing          bool
 	settle, duration time.Duration
 	programs, before string
+	system           string
+	kills, nice      int
+	ttl              time.Duration
+	floods           *regexp.Regexp
 
-	dir, keyFile string
-	systems      []system
-	table        table
+	dir, keyFile, pin string
+	systems           []system
+	table             table
 }
 
 func main() {
+	if len(os.Args) == 5 && os.Args[1] == floodCommand {
+		fmt.Fprintln(os.Stderr, "flood:", beFlood(context.Background(), os.Args[2], os.Args[3], os.Args[4]))
+		os.Exit(1)
+	}
 	b := bench{table: table{values: make(map[[2]string][]float64)}}
-	flag.IntVar(&b.agents, "agents", 20, "agents in each cluster, at least 15")
+	flag.IntVar(&b.agents, "agents", 20, "agents in each cluster, at least 15; with -kills, 6")
 	flag.IntVar(&b.rounds, "rounds", 3, "how often to measure, each time with new clusters")
 	flag.BoolVar(&b.growing, "grow", false, "let the agents join ten at a time")
 	flag.DurationVar(&b.settle, "settle", 35*time.Second, "time between the last join and the measurement")
 	flag.DurationVar(&b.duration, "duration", 15*time.Second, "length of the measurement")
 	flag.StringVar(&b.programs, "programs", "", "directory with the programs sidecar and serf (default: build them)")
 	flag.StringVar(&b.before, "before", "", "another raftlock-sidecar to measure as well")
+	flag.StringVar(&b.system, "only", "", "measure only this system: RaftLock or tenants")
+	flag.IntVar(&b.kills, "kills", 0, "kill the leader so many times")
+	flag.DurationVar(&b.ttl, "ttl", 5*time.Second, "the holders' TTL, with -kills or -floods")
+	flag.IntVar(&b.nice, "nice", 0, "lower the priority of the agents that do not vote, as if the voters had hosts of their own")
+	flag.Func("floods", "flood the leader in the ways that match this `regexp`", func(s string) (err error) {
+		b.floods, err = regexp.Compile(s)
+		return err
+	})
 	flag.Parse()
-	if b.agents <= 2*members || b.rounds < 1 || b.duration <= 0 || flag.NArg() > 0 {
+	if b.agents <= 2*members && b.kills == 0 || b.agents <= voters || b.rounds < 1 || b.duration <= 0 || flag.NArg() > 0 {
 		flag.Usage()
 		os.Exit(2)
 	}
@@ -78,11 +101,17 @@ func (b *bench) run(ctx context.Context) (err error) {
 }
 
 func (b *bench) round(ctx context.Context) error {
-	if !b.growing {
+	measure := b.grow
+	switch {
+	case b.floods != nil:
+		measure = b.flood
+	case b.kills > 0:
+		measure = b.failover
+	case !b.growing:
 		return b.idle(ctx)
 	}
 	for _, s := range b.systems {
-		if err := b.grow(ctx, s); err != nil {
+		if err := measure(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -99,9 +128,25 @@ func (b *bench) prepare(ctx context.Context) error {
 			return fmt.Errorf("build the programs: %w: %s", err, said)
 		}
 	}
-	b.systems = []system{bareSerf(filepath.Join(b.programs, "serf")), raftLock("RaftLock", filepath.Join(b.programs, "sidecar"))}
+	sidecar := filepath.Join(b.programs, "sidecar")
+	b.systems = []system{bareSerf(filepath.Join(b.programs, "serf")), raftLock("RaftLock", sidecar), b.withTenants(sidecar)}
 	if b.before != "" {
 		b.systems = append(b.systems, raftLock("before", b.before))
+	}
+	if b.floods != nil {
+		b.system = "tenants"
+	}
+	b.systems = slices.DeleteFunc(b.systems, func(s system) bool {
+		return b.system != "" && s.name != b.system || b.kills > 0 && s.name == "bare Serf"
+	})
+	if len(b.systems) == 0 {
+		return fmt.Errorf("-only: there is no system %q; use RaftLock or tenants", b.system)
+	}
+	for i := range b.systems {
+		b.systems[i].nice = b.nice
+	}
+	if err := b.prepareTenants(); err != nil {
+		return err
 	}
 	key, err := trust.NewLine(rand.Reader)
 	if err != nil {
