@@ -2455,7 +2455,9 @@ type BeatAnswer struct {
 	Mark uint32 `protobuf:"varint,4,opt,name=mark,proto3" json:"mark,omitempty"`
 	// Answers Beat.starting: a human-readable text that says what the agent still waits for. Empty if
 	// the agent is ready. Older leaders always leave it empty.
-	Awaits        string `protobuf:"bytes,5,opt,name=awaits,proto3" json:"awaits,omitempty"`
+	Awaits string `protobuf:"bytes,5,opt,name=awaits,proto3" json:"awaits,omitempty"`
+	// Only for tenants: as in TenantWelcome.
+	Links         uint32 `protobuf:"varint,6,opt,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2523,6 +2525,13 @@ func (x *BeatAnswer) GetAwaits() string {
 		return x.Awaits
 	}
 	return ""
+}
+
+func (x *BeatAnswer) GetLinks() uint32 {
+	if x != nil {
+		return x.Links
+	}
+	return 0
 }
 
 type Proposed struct {
@@ -5683,7 +5692,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\bproposed\x18\x02 \x01(\v2\x1a.raftlock.link.v1.ProposedH\x00R\bproposed\x122\n" +
 	"\x06notice\x18\x03 \x01(\v2\x18.raftlock.link.v1.NoticeH\x00R\x06notice\x125\n" +
 	"\x05query\x18\x04 \x01(\v2\x1d.raftlock.link.v1.QueryAnswerH\x00R\x05queryB\a\n" +
-	"\x05frame\"\xa8\x01\n" +
+	"\x05frame\"\xbe\x01\n" +
 	"\n" +
 	"BeatAnswer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
@@ -5692,7 +5701,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"membership\x18\x03 \x01(\x0e2\x1c.raftlock.link.v1.MembershipR\n" +
 	"membership\x12\x12\n" +
 	"\x04mark\x18\x04 \x01(\rR\x04mark\x12\x16\n" +
-	"\x06awaits\x18\x05 \x01(\tR\x06awaits\"\x92\x03\n" +
+	"\x06awaits\x18\x05 \x01(\tR\x06awaits\x12\x14\n" +
+	"\x05links\x18\x06 \x01(\rR\x05links\"\x92\x03\n" +
 	"\bProposed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12<\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\".raftlock.link.v1.Proposed.OutcomeR\aoutcome\x123\n" +

@@ -100,6 +100,9 @@ func (d *downlink) beatAnswer(number uint64) *linkpb.BeatAnswer {
 	a := &linkpb.BeatAnswer{Number: number, Applied: l.replica.AppliedIndex()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if d.guard != nil {
+		return &linkpb.BeatAnswer{Number: number, Links: uint32(len(l.links))}
+	}
 	if d.heard.GetStarting() {
 		a.Awaits = d.awaits
 	}

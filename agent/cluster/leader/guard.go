@@ -139,11 +139,8 @@ func (g *guard) checkQuery(q *linkpb.Query) *command.Result {
 	return denied("tenant %s may not make this kind of read", g.tenant.Name)
 }
 
-// hide removes from an outgoing frame what the tenant may not see.
+// hide removes the names of foreign locks from an outgoing frame.
 func (g *guard) hide(f *link.Down) {
-	if b, ok := f.Frame.(*linkpb.Down_Beat); ok {
-		b.Beat = &linkpb.BeatAnswer{Number: b.Beat.Number}
-	}
 	for _, lock := range f.GetQuery().GetLocks() {
 		for _, h := range lock.HeldBy {
 			if !g.tenant.Has(h.WaitsFor) {

@@ -191,7 +191,7 @@ func TestTenantIsNoMember(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
 		shop := v.login(tenants.Login{Tenant: tenant("shop")}, &linkpb.Hello{Agent: "a", Incarnation: 1, Link: 1, Server: &linkpb.HelloServer{Id: "s"}})
 		v.leader.Announce(map[string]bool{"s": true}, 4)
-		if a := shop.beat(&linkpb.Beat{Leaving: true, Stalled: true, Starting: true}); a.Applied != 0 || a.Awaits != "" || a.Membership != 0 {
+		if a := shop.beat(&linkpb.Beat{Leaving: true, Stalled: true, Starting: true}); a.Applied != 0 || a.Awaits != "" || a.Membership != 0 || a.Links != 1 {
 			t.Errorf("the heartbeat's answer: %v", a)
 		}
 		server := &linkpb.RaftServer{ServerId: "s"}

@@ -129,6 +129,9 @@ func TestQuotaOfSidecars(t *testing.T) {
 		if accepted > 20 {
 			t.Errorf("a reconnect loop got %d links at once", accepted)
 		}
+		if w := again(2); w.Refusal != linkpb.Welcome_REFUSAL_OLD_LINK {
+			t.Errorf("a sidecar that keeps its link: %v", w)
+		}
 		b.Close()
 		time.Sleep(time.Second)
 		if w := v.connect(few, "c").welcome; w.Refusal != 0 || len(v.leader.TenantLinks("shop")) != 2 {

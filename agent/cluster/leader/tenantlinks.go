@@ -68,10 +68,13 @@ func (l *Leader) enrol(d *downlink, pod string, w *linkpb.TenantWelcome) linkpb.
 	a := l.accountOf(d.guard.login.Tenant)
 	d.guard.account = a
 	w.Links = uint32(len(l.links))
-	_, replaces := a.links[l.links[d.hello.Incarnation]]
+	old := l.links[d.hello.Incarnation]
+	_, replaces := a.links[old]
 	switch quota := a.tenant.Quotas.Sidecars; {
 	case l.closed:
 		return linkpb.Welcome_REFUSAL_NOT_LEADER
+	case old != nil && old.hello.Link >= d.hello.Link: // the sidecar only asks who leads
+		return linkpb.Welcome_REFUSAL_OLD_LINK
 	case len(a.links) >= quota && !replaces:
 		w.Detail = fmt.Sprintf("tenant %s has used up its quota \"sidecars\": %d are connected; stop some, or ask for a higher quota", a.tenant.Name, quota)
 		return linkpb.Welcome_REFUSAL_QUOTA
@@ -79,10 +82,7 @@ func (l *Leader) enrol(d *downlink, pod string, w *linkpb.TenantWelcome) linkpb.
 		w.Detail = fmt.Sprintf("the sidecars of tenant %s connect more often than its quota \"sidecars\" of %d allows", a.tenant.Name, quota)
 		return linkpb.Welcome_REFUSAL_QUOTA
 	}
-	old := l.links[d.hello.Incarnation]
-	if !l.registerLocked(d) {
-		return linkpb.Welcome_REFUSAL_OLD_LINK
-	}
+	l.registerLocked(d) // the first two cases are why it could fail
 	delete(a.links, old)
 	a.links[d] = struct{}{}
 	a.mu.Lock()
