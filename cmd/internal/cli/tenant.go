@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+)
+
+func newTenant() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "tenant",
+		Short: "Create tenants' tokens, and the servers' certificate",
+		Long: `A tenant is a team whose sidecars have no cluster key, and get only its own locks. These
+commands need no agent, and never replace a file.`,
+		Example: `  raftlock tenant cert tenants.crt tenants.key
+  raftlock tenant token shop.token`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "token FILE",
+		Short: "Create a token, and print its hash",
+		Long: `Writes a new token to FILE, which is the --token-file of the tenant's sidecars. Prints the
+hash to list in the servers' tenants file. If FILE exists, only prints its hash.`,
+		Example: "  raftlock tenant token shop.token",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			token, err := readOrCreate(cmd, args[0], func() error { return createFile(args[0], []byte("rlt_"+rand.Text()+"\n"), 0o640) })
+			if token = bytes.TrimSpace(token); err == nil && len(token) == 0 {
+				err = fmt.Errorf("%s is empty: delete it, or give another name", args[0])
+			}
+			return printHash(cmd, token, err)
+		},
+	}, &cobra.Command{
+		Use:   "cert CERT-FILE [KEY-FILE]",
+		Short: "Create the certificate of the tenants' port, and print its pin",
+		Long: `Writes a self-signed certificate and its private key, which are --tenants-cert and
+--tenants-key on all servers. Prints the sidecars' --server-pin. If CERT-FILE exists, only
+prints its pin.`,
+		Example: "  raftlock tenant cert tenants.crt tenants.key",
+		Args:    cobra.RangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text, err := readOrCreate(cmd, args[0], func() error {
+				if len(args) < 2 {
+					return fmt.Errorf("%s does not exist: to create it, name a file for its key too", args[0])
+				}
+				return createCertificate(args[0], args[1])
+			})
+			for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+				if block.Type == "CERTIFICATE" {
+					return printHash(cmd, block.Bytes, nil)
+				}
+			}
+			if err == nil {
+				err = fmt.Errorf("%s has no certificate in PEM", args[0])
+			}
+			return exit(exitcode.Usage, err)
+		},
+	})
+	return cmd
+}
+
+// readOrCreate returns a file's content. If the file does not exist, it calls create first.
+func readOrCreate(cmd *cobra.Command, path string, create func() error) ([]byte, error) {
+	if _, err := os.Stat(path); err == nil {
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: %s exists, and stays as it is\n", path)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		if err := create(); err != nil {
+			return nil, err
+		}
+	}
+	return os.ReadFile(path)
+}
+
+// printHash prints the hash of a token, or the pin of a certificate, unless there is an error.
+func printHash(cmd *cobra.Command, of []byte, err error) error {
+	if err != nil {
+		return exit(exitcode.Usage, err)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "sha256:%x\n", sha256.Sum256(of))
+	return err
+}
+
+func createCertificate(certFile, keyFile string) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	// Sidecars ignore the name and the dates.
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "raftlock-tenants"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(100, 0, 0)}
+	certificate, certErr := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	private, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return err
+	}
+	if err := createFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o640); err != nil {
+		return err
+	}
+	if err = createFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o644); err != nil {
+		_ = os.Remove(keyFile)
+	}
+	return err
+}
+
+// createFile writes a file that must not exist yet. After an error, it leaves none behind.
+func createFile(path string, content []byte, mode fs.FileMode) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err = errors.Join(err, f.Close()); err != nil {
+		_ = os.Remove(path)
+	}
+	return err
+}
