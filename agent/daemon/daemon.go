@@ -56,6 +56,7 @@ type Daemon struct {
 	http    *httpServer // nil: none
 	metrics *httpServer // nil: none
 	rules   *rules      // nil: there is no policy
+	tenants *tenantPort // nil: none
 
 	cuttable *faults.Network // the network of a test agent; otherwise nil
 
@@ -77,7 +78,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 			d.closeOpened()
 		}
 	}()
-	steps := []func() error{d.openTrust, d.openData, d.openPeer, d.openAgent, d.openMember}
+	steps := []func() error{d.openTrust, d.openData, d.openPeer, d.openTenantPort, d.openAgent, d.openMember}
 	if opt.Role == RoleTenant {
 		steps = []func() error{d.openData, d.openTenant}
 	}
@@ -184,7 +185,7 @@ func (d *Daemon) openAgent() error {
 		Open: d.openStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
 		Host: d.host(), UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
-		Gone: d.kernel.gone, Log: d.log,
+		Gone: d.kernel.gone, Tenants: d.tenants.forAgent(), Log: d.log,
 		Admit: host.limiter.Admit, Limits: host.limiter.Limits(), Policy: host.policy, Audit: host.services.Audit, Caller: host.services.Caller,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
@@ -360,6 +361,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 	}
 	if d.rules != nil {
 		core = append(core, begin("policy", d.rules.run))
+	}
+	if d.tenants != nil {
+		core = append(core, begin("tenants' port", d.serveTenants))
 	}
 	if d.http != nil {
 		core = append(core, begin("HTTP", d.http.run))

@@ -102,6 +102,8 @@ type Options struct {
 	// shared key.
 	TLSCert, TLSKey, TLSCA, TLSPeerName string
 	TLSAcceptKey                        bool
+	// TenantPort is for servers that accept tenants' sidecars.
+	TenantPort TenantPortOptions
 	// PolicyFile says who may take, read and force-release which locks. Without one, everybody
 	// who can open the application socket may take and read every lock.
 	PolicyFile string
@@ -196,6 +198,7 @@ func (o Options) Validate() error {
 		return errors.Join(errors.Join(errs...), o.validatePolicy(), o.validateGossip())
 	}
 	o.validateNetwork(bad)
+	o.validateTenantPort(bad)
 	o.validateFounding(bad)
 	o.validateReplacing(bad)
 	o.validateTimings(bad)

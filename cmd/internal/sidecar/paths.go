@@ -24,7 +24,7 @@ func (f *flags) resolvePaths(s *pflag.FlagSet, file string) error {
 }
 
 // files lists the settings that name a file, except for sockets.
-var files = []string{"audit-log", "key-file", "policy-file", "tls-cert", "tls-key", "tls-ca", "token-file"}
+var files = []string{"audit-log", "key-file", "policy-file", "tls-cert", "tls-key", "tls-ca", "token-file", "tenants-file", "tenants-cert", "tenants-key"}
 
 // resolveFile makes a file setting's path absolute. If the setting is in the
 // settings file, the path is relative to the directory of that file.

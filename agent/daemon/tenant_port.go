@@ -1,0 +1,150 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftlock/raftlock/agent"
+	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/trust"
+)
+
+// podCredentials is where Kubernetes mounts a pod's own token.
+const podCredentials = "/var/run/secrets/kubernetes.io/serviceaccount"
+
+// TenantPortOptions configure the port for tenants' sidecars.
+type TenantPortOptions struct {
+	// File lists the tenants. Without one, the agent has no such port.
+	File string
+	// Listen is a host:port. The default is port 7953 of Options.Bind.
+	Listen string
+	// Cert and Key are the PEM files of the certificate that sidecars pin.
+	Cert, Key string
+	// Audience, if not empty, is the audience of the Kubernetes ServiceAccount tokens that are accepted.
+	Audience string
+}
+
+// validateTenantPort checks the options, and that the files can be loaded.
+func (o Options) validateTenantPort(bad complain) {
+	t := o.TenantPort
+	if t.File == "" {
+		bad(t != TenantPortOptions{}, "--tenants-file is missing: the other --tenants flags need it")
+		return
+	}
+	bad(o.KeyFile == "" || o.trust().Plaintext,
+		"--tenants-file needs --key-file, and no --insecure-plaintext: otherwise a tenant could join as an agent, and take any lock")
+	_, port, _ := net.SplitHostPort(t.Listen)
+	_, err := strconv.ParseUint(port, 10, 16)
+	bad(t.Listen != "" && err != nil, "--tenants-listen %q: give host:port with a port up to 65535, such as 10.0.0.1:7953", t.Listen)
+	bad(t.Audience != "" && os.Getenv("KUBERNETES_SERVICE_HOST") == "",
+		"--tenants-audience works only in a Kubernetes pod, and KUBERNETES_SERVICE_HOST is not set: remove the flag, and list tokens in the tenants file")
+	quiet := slog.New(slog.DiscardHandler) // openTenantPort logs the same lines later
+	if _, err := tenants.Open(tenants.Config{Path: t.File, Log: quiet}); err != nil {
+		for line := range strings.Lines(err.Error()) {
+			bad(true, "--tenants-file: %s", strings.TrimSpace(line))
+		}
+	}
+	if t.Cert == "" || t.Key == "" {
+		bad(true, "--tenants-file needs --tenants-cert and --tenants-key: make them with raftlock tenant cert")
+		return
+	}
+	_, err = trust.OpenServerCertificate(t.Cert, t.Key, quiet)
+	bad(err != nil, "%v", err)
+}
+
+// tenantPort is the open port for tenants' sidecars.
+type tenantPort struct {
+	agent.TenantPort
+	listener net.Listener
+	updaters []func(context.Context) error // each runs until its context ends
+}
+
+// forAgent returns the agent's part. p may be nil.
+func (p *tenantPort) forAgent() *agent.TenantPort {
+	if p == nil {
+		return nil
+	}
+	return &p.TenantPort
+}
+
+func (d *Daemon) openTenantPort() error {
+	t := d.opt.TenantPort
+	if t.File == "" {
+		return nil
+	}
+	certificate, err := trust.OpenServerCertificate(t.Cert, t.Key, d.log)
+	if err != nil {
+		return err
+	}
+	p := &tenantPort{TenantPort: agent.TenantPort{Pin: certificate.Pin}}
+	cfg := tenants.Config{Path: t.File, Memory: usableMemory(), Wall: time.Now, Log: d.log}
+	if t.Audience != "" {
+		server := tenants.APIServer{Address: net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")), Dir: podCredentials}
+		cfg.Accounts = tenants.NewAccounts(tenants.AccountsConfig{Audience: t.Audience, Get: server.Get, Store: d.data, Log: d.log})
+		p.updaters = append(p.updaters, cfg.Accounts.Run)
+	}
+	if p.Registry, err = tenants.Open(cfg); err != nil {
+		return fmt.Errorf("--tenants-file: %w", err)
+	}
+	p.updaters = append(p.updaters, p.Registry.Run, certificate.Run)
+	if t.Listen == "" {
+		t.Listen = net.JoinHostPort(d.opt.Bind, joinPortOfTenants)
+	}
+	// Links have their own pings, so they need no TCP keepalive.
+	l, err := (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", t.Listen)
+	if err != nil {
+		return fmt.Errorf("listen for tenants at %s (change --tenants-listen, or stop the program that uses it): %w", t.Listen, err)
+	}
+	d.undo = append(d.undo, func() { _ = l.Close() })
+	at := l.Addr().(*net.TCPAddr)
+	if p.Address = at.String(); at.IP.IsUnspecified() || at.IP.Equal(net.ParseIP(d.opt.Bind)) {
+		p.Address = d.opt.advertised(at.Port)
+	}
+	p.listener, d.tenants = certificate.Listener(l), p
+	return nil
+}
+
+// serveTenants serves the tenants' port, and follows its files, until ctx ends.
+func (d *Daemon) serveTenants(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var updating sync.WaitGroup
+	defer updating.Wait()
+	defer cancel()
+	for _, run := range d.tenants.updaters {
+		updating.Go(func() { _ = run(ctx) }) // they return only nil
+	}
+	d.log.Info("serving tenants", key.Address, d.tenants.Address)
+	return link.ServeTenants(ctx, d.tenants.listener, d.agent)
+}
+
+// usableMemory returns the smaller of the host's memory and the container's limit, or 0 if neither is known.
+func usableMemory() int64 {
+	var limits []int64
+	for _, source := range []struct {
+		path, format string
+		unit         int64
+	}{
+		{"/proc/meminfo", "MemTotal: %d", 1 << 10}, {"/sys/fs/cgroup/memory.max", "%d", 1}, {"/sys/fs/cgroup/memory/memory.limit_in_bytes", "%d", 1},
+	} {
+		var n int64
+		text, err := os.ReadFile(source.path)
+		if _, unparsed := fmt.Sscanf(string(text), source.format, &n); errors.Join(err, unparsed) == nil {
+			limits = append(limits, n*source.unit)
+		}
+	}
+	if len(limits) == 0 {
+		return 0
+	}
+	return slices.Min(limits)
+}
