@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -17,21 +18,33 @@ type agentOptions struct {
 	sidecar string
 	// prefix is the beginning of the agents' names. It differs from cluster to cluster.
 	prefix string
-	// firstHost is the last byte of the first agent's address.
-	firstHost int
+	// host returns where the agent with this number runs.
+	host func(i int) agentHost
 	// flags are given to every agent.
 	flags []string
 }
 
+// agentHost has what differs between the agents of a cluster.
+type agentHost struct {
+	address   string
+	namespace *os.File // see startOptions
+	flags     []string
+}
+
+// hostsFrom puts agents on consecutive addresses. first is the last byte of the first one.
+func (l loopback) hostsFrom(first int) func(int) agentHost {
+	return func(i int) agentHost { return agentHost{address: l.host(first + i)} }
+}
+
 // startAgents starts five voters, and a forwarder, which is the last in the list.
-func startAgents(ctx context.Context, c *children, net loopback, o agentOptions) (*cluster, error) {
+func startAgents(ctx context.Context, c *children, o agentOptions) (*cluster, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	a := &cluster{name: o.name, place: atForwarder}
 	for i := range votersCount + 1 {
-		s, err := startAgent(c, net, o, i)
+		s, err := startAgent(c, o, i)
 		if err != nil {
 			return nil, err
 		}
@@ -40,24 +53,26 @@ func startAgents(ctx context.Context, c *children, net loopback, o agentOptions)
 	return a, a.connect(ctx, c, startOptions{path: self, env: []string{applicationsVariable + "=1"}})
 }
 
-func startAgent(c *children, net loopback, o agentOptions, i int) (*server, error) {
+func startAgent(c *children, o agentOptions, i int) (*server, error) {
 	name, role := fmt.Sprintf("%svoter%d", o.prefix, i), "auto"
 	if i == votersCount {
 		name, role = o.prefix+"forwarder", "forwarder"
 	}
-	socket := filepath.Join(c.dir, name+".sock")
-	p, err := c.start(name, startOptions{path: o.sidecar, args: append([]string{
+	socket, host := filepath.Join(c.dir, name+".sock"), o.host(i)
+	p, err := c.start(name, startOptions{path: o.sidecar, namespace: host.namespace, args: slices.Concat([]string{
 		"--name", name, "--role", role, "--expect", fmt.Sprint(votersCount), "--initial", initial(o.prefix),
 		"--data-dir", filepath.Join(c.dir, name),
-		"--socket", socket, "--admin-socket", filepath.Join(c.dir, name+"-admin.sock"),
-		"--bind", net.host(o.firstHost + i), "--join", net.host(o.firstHost), "--join", net.host(o.firstHost + 1),
+		"--socket", socket, "--admin-socket", adminSocket(socket),
+		"--bind", host.address, "--join", o.host(0).address, "--join", o.host(1).address,
 		"--log-level", "warn",
-	}, o.flags...)})
+	}, o.flags, host.flags)})
 	if err != nil {
 		return nil, err
 	}
 	return &server{child: p, id: name, address: socket}, nil
 }
+
+func adminSocket(socket string) string { return strings.TrimSuffix(socket, ".sock") + "-admin.sock" }
 
 // initial returns the value of --initial: the names of all voters. With it, the first
 // agents do not wait to see whether others come, and none of the five is left out.

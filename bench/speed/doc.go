@@ -16,6 +16,7 @@
 //     have no such call, and wait.
 //   - hand-offs: contenders share one lock. The latency is from the holder's release until the next one has the lock.
 //   - reads, stale-reads: each client reads who holds a lock, linearizably or from any server.
+//   - run: "raftlock run x -- true", from its start to its exit, at an agent that does not lead.
 //   - leader: the leader is killed, or stopped by SIGTERM and started again, while five clients at the other servers
 //     acquire and release locks. The failover time of a client is its longest time without a lock.
 //   - holder: a process that holds a lock is killed, while a process at another agent waits for the lock.
@@ -25,6 +26,10 @@
 //
 // With -rtt, every packet between two servers, or between a client and a server of etcd or Redis, is delayed. The limit
 // that is printed is two round trips and one sync: to the leader and back, and from the leader to a majority and back.
+//
+// With -main-region, a last table shows --prefer-leader. Three voters and the client's forwarder are in one network
+// namespace, and two voters in another; only packets between the two are delayed. The leadership is moved to the far
+// region by command. When it is back, each voter is restarted in turn. This is done once, whatever -rounds says.
 //
 // With -keys, agents with a key file are compared with agents in plaintext. All clients use the forwarder, so that every
 // request crosses the network.

@@ -20,10 +20,10 @@ func startWithKeys(ctx context.Context, c *children, net loopback, sidecar strin
 	if err := os.WriteFile(file, []byte(line+"\n"), 0o600); err != nil {
 		return nil, fmt.Errorf("write a key file: %w", err)
 	}
-	with, err := startAgents(ctx, c, net, agentOptions{name: "with a key", sidecar: sidecar, prefix: "keys-", firstHost: 51, flags: []string{"--key-file", file}})
+	with, err := startAgents(ctx, c, agentOptions{name: "with a key", sidecar: sidecar, prefix: "keys-", host: net.hostsFrom(51), flags: []string{"--key-file", file}})
 	if err != nil {
 		return nil, err
 	}
-	without, err := startAgents(ctx, c, net, agentOptions{name: "plaintext", sidecar: sidecar, prefix: "plaintext-", firstHost: 1})
+	without, err := startAgents(ctx, c, agentOptions{name: "plaintext", sidecar: sidecar, prefix: "plaintext-", host: net.hostsFrom(1)})
 	return []*cluster{with, without}, err
 }

@@ -34,7 +34,9 @@ type options struct {
 	places     []place
 	beside     []string
 	keys       bool
+	mainRegion bool
 	sidecar    string
+	cli        string
 	before     string
 	programs   string
 	dir        string
@@ -98,6 +100,8 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	places := f.String("at", string(everywhere), "agents that the clients use: "+join(allPlaces)+" (voter: one that does not lead)")
 	beside := f.String("beside", besideEtcd, "what to compare with: "+join(besides)+"; or none (redlock needs the program "+redisServer+")")
 	f.BoolVar(&opt.keys, "keys", false, "compare agents that have a key file with agents in plaintext, at forwarders, and with nothing else")
+	f.BoolVar(&opt.mainRegion, "main-region", false, "then measure 3 + 2 voters in two regions that are -rtt apart, with --prefer-leader (over a minute)")
+	f.StringVar(&opt.cli, "cli", "", "raftlock executable (default: built from this tree)")
 	f.StringVar(&opt.sidecar, "sidecar", "", "agent executable (default: built from this tree)")
 	f.StringVar(&opt.before, "before", "", "another agent executable to compare with, such as an earlier version")
 	f.StringVar(&opt.programs, "programs", "", "directory that keeps etcd and bench/others, so that they are built faster (default: a temporary one)")
@@ -160,6 +164,8 @@ func (o *options) validate(rest []string) error {
 		return fmt.Errorf("-duration must be positive, got %v", o.duration)
 	case o.rtt < 0 || o.rtt > rttMax:
 		return fmt.Errorf("-rtt must be between 0 and %v, got %v", rttMax, o.rtt)
+	case o.mainRegion && o.rtt == 0:
+		return errors.New("-main-region needs -rtt, the round-trip time between the regions, like 30ms")
 	case o.share < 1:
 		return fmt.Errorf("-share must be at least 1, got %d", o.share)
 	case o.rounds < 1:
@@ -211,10 +217,14 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 	}
 	// New agents still agree on the cluster's version, which decides how they write their log.
 	wait(ctx, 2*opt.duration)
-	results, err := measureAll(ctx, opt, clusters, out)
+	results, err := measureAll(ctx, plan(opt, programs.cli), opt.rounds, clusters, out)
 	_, _ = fmt.Fprintln(out)
 	results.print(out, clusters) // what there is, if a measurement failed
-	return err
+	if err != nil || !opt.mainRegion {
+		return err
+	}
+	children.stop() // they would compete for the CPUs
+	return measureMainRegion(ctx, dir, programs, opt, out)
 }
 
 // These are the names of what RaftLock can be compared with.
@@ -250,18 +260,18 @@ func startBeside(ctx context.Context, c *children, net loopback, p programs, opt
 		}
 		others = append(others, x)
 	}
-	out, err := startAgentsAt(ctx, c, net, agentOptions{name: "RaftLock", sidecar: p.sidecar, firstHost: 1}, opt.places)
+	out, err := startAgentsAt(ctx, c, agentOptions{name: "RaftLock", sidecar: p.sidecar, host: net.hostsFrom(1)}, opt.places)
 	if err == nil && opt.before != "" {
 		var before []*cluster
-		before, err = startAgentsAt(ctx, c, net, agentOptions{name: "before", sidecar: opt.before, prefix: "before-", firstHost: 200}, opt.places)
+		before, err = startAgentsAt(ctx, c, agentOptions{name: "before", sidecar: opt.before, prefix: "before-", host: net.hostsFrom(200)}, opt.places)
 		out = append(out, before...)
 	}
 	return append(out, others...), err
 }
 
 // startAgentsAt starts one cluster of agents, and returns it once for each place.
-func startAgentsAt(ctx context.Context, c *children, net loopback, o agentOptions, places []place) (out []*cluster, err error) {
-	agents, err := startAgents(ctx, c, net, o)
+func startAgentsAt(ctx context.Context, c *children, o agentOptions, places []place) (out []*cluster, err error) {
+	agents, err := startAgents(ctx, c, o)
 	if err != nil {
 		return nil, err
 	}

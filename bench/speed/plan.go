@@ -28,11 +28,12 @@ const (
 	partHandOffs    part = "hand-offs"
 	partReads       part = "reads"
 	partStaleReads  part = "stale-reads"
+	partRun         part = "run"
 	partLeader      part = "leader"
 	partHolder      part = "holder"
 )
 
-var parts = []part{partAcquire, partStartUnlock, partHandOffs, partReads, partStaleReads, partLeader, partHolder}
+var parts = []part{partAcquire, partStartUnlock, partHandOffs, partReads, partStaleReads, partRun, partLeader, partHolder}
 
 // measurement is made once in each round, with every cluster.
 type measurement struct {
@@ -44,7 +45,7 @@ type measurement struct {
 	figures []figure
 }
 
-func plan(opt options) (out []measurement) {
+func plan(opt options, cli string) (out []measurement) {
 	steady := func(p part, w load.Workload, counts []int, noun string, share int) {
 		for _, n := range counts {
 			out = append(out, measurement{part: p, title: count(n, noun), figures: steadyFigures(w), measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
@@ -58,6 +59,9 @@ func plan(opt options) (out []measurement) {
 	steady(partReads, load.Reads, opt.clients, "client", opt.share)
 	steady(partStaleReads, load.StaleReads, opt.clients, "client", opt.share)
 	out = append(out,
+		measurement{part: partRun, title: "one at a time", figures: runFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+			return c.runCommands(ctx, cli, opt.duration)
+		}},
 		measurement{part: partLeader, title: "leader killed", figures: failoverFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.stopLeader(ctx, syscall.SIGKILL, opt.duration)
 		}},
@@ -86,12 +90,12 @@ type result struct {
 type resultList []*result
 
 // measureAll makes every measurement once in each round, with one cluster directly after the other.
-func measureAll(ctx context.Context, opt options, clusters []*cluster, out io.Writer) (resultList, error) {
+func measureAll(ctx context.Context, plan []measurement, rounds int, clusters []*cluster, out io.Writer) (resultList, error) {
 	var all resultList
-	for _, m := range plan(opt) {
+	for _, m := range plan {
 		all = append(all, &result{measurement: m, samples: make([][]load.Sample, len(clusters))})
 	}
-	for round := range opt.rounds {
+	for round := range rounds {
 		for _, r := range all {
 			if err := r.measureEach(ctx, clusters, round, out); err != nil {
 				return all, fmt.Errorf("round %d, %s: %w", round+1, r.name(0), err)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -16,7 +17,7 @@ const (
 
 // programs has the paths of the programs that are measured.
 type programs struct {
-	sidecar string
+	sidecar, cli string
 	// others is the program of bench/others, and etcd the server.
 	others, etcd string
 }
@@ -26,6 +27,12 @@ func build(ctx context.Context, opt options, dir string) (p programs, err error)
 	if p.sidecar = opt.sidecar; p.sidecar == "" {
 		if p.sidecar, err = buildSidecar(ctx, dir); err != nil {
 			return p, fmt.Errorf("%w (or give -sidecar)", err)
+		}
+	}
+	if p.cli = opt.cli; p.cli == "" && (opt.mainRegion || slices.Contains(opt.parts, partRun)) {
+		p.cli = filepath.Join(dir, "raftlock")
+		if err := goBuild(ctx, "", p.cli, module+"/cmd/raftlock"); err != nil {
+			return p, fmt.Errorf("%w (or give -cli)", err)
 		}
 	}
 	if opt.programs != "" {

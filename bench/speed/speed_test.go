@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -77,7 +78,7 @@ func everyLineIsPrinted(t *testing.T, args []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range plan(opt) {
+	for _, m := range plan(opt, "") {
 		r := result{measurement: m}
 		for i := range m.figures {
 			other := `(\d+(\.\d+)? +\| (\d+(\.\d+)?(e-\d+)?|-)|- +\| -) +`
@@ -104,7 +105,7 @@ func TestItLeavesNothingBehind(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			cmd := command(t, dir, "-sidecar", os.Args[0], "-beside", "none")
+			cmd := command(t, dir, "-sidecar", os.Args[0], "-beside", "none", "-measure", "acquire")
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -179,6 +180,7 @@ func TestFlagsAreRefused(t *testing.T) {
 		"no duration":    "-duration 0s",
 		"negative rtt":   "-rtt -1ms",
 		"huge rtt":       "-rtt 2s",
+		"one region":     "-main-region",
 		"nobody shares":  "-share 0",
 		"no round":       "-rounds 0",
 		"something else": "more",
@@ -239,6 +241,42 @@ func TestPacketsAreDelayed(t *testing.T) {
 	got, err := roundTrip()
 	if err = errors.Join(err, stop()); err != nil || got < want {
 		t.Errorf("a round trip takes %v, want at least %v; %v", got, want, err)
+	}
+}
+
+func TestPacketsBetweenRegionsAreDelayed(t *testing.T) {
+	needs.Programs(t, "ip")
+	if !needs.Root(t, "the benchmark's regions are not set up") {
+		return
+	}
+	if _, err := os.Stat("/dev/net/tun"); err != nil {
+		needs.LeaveOut(t, "/dev/net/tun")
+	}
+	runtime.LockOSThread() // never unlocked, so that nothing else runs in the namespaces
+	var regions []region
+	var sockets []net.PacketConn
+	for number := range 2 {
+		r, err := newRegion(number)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.close()
+		c, err := net.ListenPacket("udp4", r.host(1)+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		regions, sockets = append(regions, r), append(sockets, c)
+	}
+	const want = 10 * time.Millisecond
+	defer startRelay(regions[0].tun, regions[1].tun, want)()
+	begin := time.Now()
+	_, err := sockets[0].WriteTo([]byte{1}, sockets[1].LocalAddr())
+	if err = errors.Join(err, sockets[1].SetDeadline(begin.Add(startTimeout))); err == nil {
+		_, _, err = sockets[1].ReadFrom(make([]byte, 1))
+	}
+	if took := time.Since(begin); err != nil || took < want {
+		t.Errorf("a packet takes %v, want at least %v; %v", took, want, err)
 	}
 }
 
