@@ -64,6 +64,17 @@ func (s *Session) enqueue(o outgoing) {
 	signal(s.wakeSender)
 }
 
+// unsentReleases returns the releases in the queue, detached from their requests. Close sends them
+// ahead of the session's end, so that the agent counts and traces them as releases.
+func (s *Session) unsentReleases() (releases []outgoing) {
+	for _, o := range s.queue {
+		if o.request != nil && o.message.GetRelease() != nil {
+			releases = append(releases, outgoing{message: o.message})
+		}
+	}
+	return releases
+}
+
 // answered ends a request that was answered, and acknowledges the answer.
 func (s *Session) answered(r *request, err error) {
 	s.acks.add(r.seq)

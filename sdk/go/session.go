@@ -313,10 +313,12 @@ func (s *Session) Close(ctx context.Context) error {
 				s.startGiveBack(undo(l)) // else the unused lock stays taken for its minimum time
 			}
 		}
+		releases := s.unsentReleases()
 		s.closing = true
 		s.loseAll(refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed"))
 		if s.phase == phaseReady {
 			s.sendAll()
+			s.queue = append(releases, s.queue...)
 		}
 	}
 	s.mu.Unlock()

@@ -2,6 +2,7 @@ package raftlock
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,4 +34,29 @@ func TestUnlockAfterStartUnlockTellsOfALoss(t *testing.T) {
 			t.Errorf("unlock: %v", err)
 		}
 	})
+}
+
+// The agent counts and traces a release only if it gets one.
+func TestCloseSendsAStartedReleaseFirst(t *testing.T) {
+	for range 20 { // Close races with the sender
+		bubble(t, func(t *testing.T, f *fake, s *Session) {
+			mustLock(t, s, "a").StartUnlock()
+			if err := s.Close(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			var sent []string
+			f.with(func() {
+				for _, r := range f.log {
+					if r.GetRelease() != nil {
+						sent = append(sent, "release")
+					} else if r.GetEnd() != nil {
+						sent = append(sent, "end")
+					}
+				}
+			})
+			if !slices.Equal(sent, []string{"release", "end"}) {
+				t.Fatalf("sent %v", sent)
+			}
+		})
+	}
 }
