@@ -160,6 +160,7 @@ func TestMetricsOfACluster(t *testing.T) {
 	c.play(story{"a kill", func() { second.kill() }, r.voters[0], map[string]float64{
 		`lock_release_total{how="session_ended"}`: 1, active: -1, "raftlock_sessions": -1,
 	}})
+	c.play(story{"raftlock run", func() { at.types(t, "run", "r", "--", "true").exits(0) }, at, map[string]float64{granted: 1, released: 1, active: 0}})
 	plainThroughTwo(c, at, r.voters[0])
 	raftNumbers(c, c.roles()) // a busy machine may have caused an election
 }

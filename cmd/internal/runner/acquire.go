@@ -3,7 +3,6 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -200,15 +199,13 @@ func (r *run) releaseLock(ctx context.Context, session *raftlock.Session, lock *
 	defer cancel()
 	if r.cfg.Terms.AtLeast > 0 && !r.executed {
 		// The command never ran, so do not keep the lock for its minimum time. Discard does not
-		// wait for the cluster's response; Unlock below does.
+		// wait for the cluster's response; Close below does.
 		lock.Discard()
 	}
-	err := lock.Unlock(ctx)
-	if ctx.Err() == nil {
-		err = cmp.Or(err, session.Close(ctx))
-	}
+	lock.StartUnlock() // Close alone would free the lock too, but metrics and traces would show no release
+	err := session.Close(ctx)
 	if err == nil || errors.Is(err, raftlock.ErrLost) || errors.Is(err, raftlock.ErrSessionEnded) {
 		return nil
 	}
-	return fmt.Errorf("%w; the lock will be free when its TTL has passed", err)
+	return fmt.Errorf("release %q: %w; the lock will be free when its TTL has passed", r.cfg.Lock, err)
 }
