@@ -24,6 +24,11 @@ var errTooSlow = fmt.Errorf("%w: timed out waiting for Raft to commit the entry"
 // After ErrNotLeading, or an error that was also passed to Fatal, the commands were not applied.
 // After ErrUnknown (which includes errTooSlow), they may have been.
 func (n *Node) apply(l *Leadership, commands []*command.Command) (fsm.Outcome, error) {
+	return n.applyTimed(l, commands, newEntryTimes())
+}
+
+// applyTimed is apply, and records the entry's progress in times.
+func (n *Node) applyTimed(l *Leadership, commands []*command.Command, times *entryTimes) (fsm.Outcome, error) {
 	entry := &command.Entry{
 		Format:    command.FormatEntry,
 		Term:      l.term,
@@ -34,7 +39,7 @@ func (n *Node) apply(l *Leadership, commands []*command.Command) (fsm.Outcome, e
 	if err != nil {
 		return fsm.Outcome{}, fmt.Errorf("%w: entry cannot be encoded: %w", ErrNotLeading, err)
 	}
-	n.traced.Load().watch(data)
+	defer n.timed.watch(data, times)()
 	answer, err := n.raft.DuringTransfers(
 		func() (any, error) { return n.applyOnce(l, data) },
 		func(pause time.Duration) bool { return n.leads(l.term) && n.pause(pause) })
@@ -106,6 +111,8 @@ func (n *Node) applyOnce(l *Leadership, data []byte) (any, error) {
 			if !n.leads(l.term) {
 				l.cancel()
 			}
+		case <-l.failed: // an earlier round, so a leader that hangs must give up now
+			return nil, raft.ErrLeadershipLost
 		case <-closing:
 			closing, left = nil, 1
 			ticker.Reset(n.cfg.HeartbeatTimeout)

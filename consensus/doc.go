@@ -49,9 +49,9 @@
 // being asked, and those that run a blocking call which needs a timeout. All remaining goroutines
 // belong to the library.
 //
-// Only one round is in flight at a time. Proposals that arrive meanwhile share the next round,
-// which starts at once unless all of them are acquires that would have to wait anyway
-// (patience.go).
+// Among near voters, one round is in flight at a time, and among far ones up to four (flight.go).
+// Proposals that arrive meanwhile share the next round, which starts as soon as it may, unless all
+// of them are acquires that would have to wait anyway (patience.go).
 //
 // Lock order: machine.mu, then Leadership.mu. The package holds neither of them while it
 // delivers an answer, asks a voter or waits for raft.

@@ -57,6 +57,9 @@ func (r *recorder) Admit(c *command.Command, s *fsm.State, touched bool) *comman
 	return admit(c, s, touched)
 }
 
+// Overlaps lets plain acquires overlap, and nothing else.
+func (r *recorder) Overlaps(c *command.Command) bool { return c.GetPlainAcquire() != nil }
+
 func (r *recorder) Event(fsm.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -89,42 +90,50 @@ func (n *Node) establish() *command.Command {
 }
 
 // rounds commits batches of proposals until the leadership ends, and returns why it ended.
-func (l *Leadership) rounds() error {
-	n := l.node
-	for {
-		select {
-		case <-n.closing:
-			return ErrClosed
-		default:
-		}
-		n.answerProbe()
-		if !n.leads(l.term) {
-			return ErrNotLeading
-		}
-		if !l.waitForUrgent() {
-			continue
-		}
-		if took, err := l.commitBatch(); err != nil {
-			return err
-		} else if took {
-			continue
-		}
-		select {
-		case <-l.wake:
-		case <-n.changed:
-		case <-n.probes:
-		case <-n.closing:
-		}
+func (l *Leadership) rounds() (err error) {
+	for err == nil {
+		err = l.step()
 	}
+	for len(l.flights) > 0 {
+		err = cmp.Or(l.finish(), err)
+	}
+	return err
 }
 
-// commitBatch commits the next batch. It returns false if there is none.
-func (l *Leadership) commitBatch() (took bool, err error) {
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
-	batch := l.take()
-	if len(batch) == 0 {
-		return false, nil
+// step begins or ends one round, or waits for a reason to. An error ends the leadership.
+func (l *Leadership) step() error {
+	n := l.node
+	if isClosed(n.closing) {
+		return ErrClosed
 	}
-	return true, l.round(batch)
+	n.answerProbe()
+	if !n.leads(l.term) {
+		return ErrNotLeading
+	}
+	if len(l.flights) > 0 {
+		return l.fly()
+	}
+	if !l.waitForUrgent() || l.beginAlone() {
+		return nil
+	}
+	select {
+	case <-l.wake:
+	case <-n.changed:
+	case <-n.probes:
+	case <-n.closing:
+	}
+	return nil
+}
+
+// beginAlone begins a round with the next batch, while no other is in flight. It returns false if the
+// queue is empty.
+func (l *Leadership) beginAlone() bool {
+	l.turn <- struct{}{}
+	batch := l.take()
+	if admitted := l.admit(batch); len(admitted) > 0 {
+		l.begin(admitted)
+	} else {
+		<-l.turn
+	}
+	return len(batch) > 0
 }

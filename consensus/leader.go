@@ -18,6 +18,11 @@ type Leader interface {
 	// all earlier batches. touched is true if an earlier command in this batch concerns the same
 	// session. The answer is sent without confirming leadership, so it may be stale.
 	Admit(c *command.Command, s *fsm.State, touched bool) *command.Result
+	// Overlaps reports whether a command may enter the log while earlier batches are in flight. Admit
+	// must treat those like the beginning of the command's own batch: s may lack them, their events
+	// were not reported, and touched covers them. If Admit answers then, the answer is dropped, and
+	// the whole batch is admitted again later. So Admit must be safe to repeat for such a command.
+	Overlaps(c *command.Command) bool
 	// Event reports one effect of an applied command. Events arrive in log order.
 	Event(e fsm.Event)
 	// Deposed is called once, when the leadership has ended, also when the node closes.

@@ -20,9 +20,13 @@ const vitalFactor = 10
 // applied. All methods are safe for concurrent use. After the leadership has ended, Propose and
 // Confirm return ErrNotLeading.
 type Leadership struct {
-	node   *Node
-	term   uint64
-	leader Leader // used by the proposer only
+	node *Node
+	term uint64
+
+	// Only the proposer uses these.
+	leader     Leader
+	flights    []*round      // the rounds in flight, oldest first
+	commitTime time.Duration // how long the last round took
 
 	// ctx is cancelled when the leadership ends, which cancels its requests to other voters.
 	ctx    context.Context
@@ -35,8 +39,10 @@ type Leadership struct {
 	// Configuration.
 	configured atomic.Uint64
 
-	wake chan struct{} // signals that a proposal was queued
-	turn chan struct{} // capacity 1; held during a round, and during a transfer
+	wake      chan struct{} // signals that a proposal was queued
+	failed    chan struct{} // closed when a round has failed
+	turn      chan struct{} // capacity 1; held while a round is in flight, and during a transfer
+	transfers atomic.Int32  // how many transfers wait for the turn, or have it
 
 	mu    sync.Mutex // guards the fields below
 	ended bool
@@ -65,7 +71,7 @@ func (l *load) add(q queued, sign int) {
 }
 
 func newLeadership(n *Node, term uint64) *Leadership {
-	l := &Leadership{node: n, term: term, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	l := &Leadership{node: n, term: term, wake: make(chan struct{}, 1), failed: make(chan struct{}), turn: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background()) // lead calls cancel, through end
 	return l
 }
@@ -157,15 +163,24 @@ func (l *Leadership) class(vital bool) (*load, int) {
 // length.
 func commandBytes(c *command.Command) int { return proto.Size(c) + 6 }
 
+// fitting returns how many proposals from the head of a queue fit into one log entry.
+func fitting(queue []queued) (n int) {
+	for bytes := 0; n < len(queue) && n < entryCommandsMax && bytes+queue[n].bytes <= entryBytesMax; n++ {
+		bytes += queue[n].bytes
+	}
+	return n
+}
+
 // take dequeues the next batch: as many proposals as fit into one log entry.
 func (l *Leadership) take() []queued {
+	queue, _ := l.peek()
+	return l.takeFirst(fitting(queue))
+}
+
+// takeFirst dequeues n proposals.
+func (l *Leadership) takeFirst(n int) []queued {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	n, bytes := 0, 0
-	for n < len(l.queue) && n < entryCommandsMax && bytes+l.queue[n].bytes <= entryBytesMax {
-		bytes += l.queue[n].bytes
-		n++
-	}
 	batch := l.queue[:n:n]
 	l.queue = l.queue[n:]
 	if len(l.queue) == 0 {

@@ -3,7 +3,6 @@ package consensus
 import (
 	"io"
 	"sync"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -14,7 +13,7 @@ import (
 type machine struct {
 	observe func(s *fsm.State, l *raft.Log, o fsm.Outcome)
 	changes Changes
-	traced  *atomic.Pointer[roundTrace]
+	timed   *timedEntries
 
 	mu    sync.Mutex // guards the rest; held while an entry is applied
 	state *fsm.State
@@ -32,8 +31,8 @@ type Changes interface {
 	Restored(index uint64)
 }
 
-func newMachine(cfg Config, traced *atomic.Pointer[roundTrace]) *machine {
-	m := &machine{observe: cfg.Observe, changes: cfg.Changes, traced: traced, state: fsm.New()}
+func newMachine(cfg Config, timed *timedEntries) *machine {
+	m := &machine{observe: cfg.Observe, changes: cfg.Changes, timed: timed, state: fsm.New()}
 	if m.changes != nil {
 		m.changes.Restored(0)
 	}
@@ -43,7 +42,7 @@ func newMachine(cfg Config, traced *atomic.Pointer[roundTrace]) *machine {
 // Apply applies an entry and returns the fsm.Outcome, which raft passes to the proposer
 // through its future.
 func (m *machine) Apply(l *raft.Log) any {
-	defer m.traced.Load().applies(l)()
+	defer m.timed.applies(l)()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := m.state.Apply(l.Index, l.Term, l.Data)

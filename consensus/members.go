@@ -141,10 +141,12 @@ func (c *Configuration) change(ctx context.Context, what string, id ServerID, do
 	return nil
 }
 
-// Transfer hands the leadership to a voter, as Node.Transfer does. It first lets the entry in flight
-// commit, and holds back the next one: on a slow disk, that entry alone would use up the time that
+// Transfer hands the leadership to a voter, as Node.Transfer does. It first lets the entries in flight
+// commit, and holds back the next: on a slow disk, one entry alone would use up the time that
 // raft allows for a transfer.
 func (l *Leadership) Transfer(ctx context.Context, to Server) error {
+	l.transfers.Add(1)
+	defer l.transfers.Add(-1)
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()

@@ -48,7 +48,7 @@ type Node struct {
 	givenUp   atomic.Uint64              // the last term that this node gave up as the leader
 	yields    atomic.Bool                // this node has just given up leading, so it does not become a candidate
 	current   atomic.Pointer[Leadership] // nil unless this node leads and has applied its Establish
-	traced    atomic.Pointer[roundTrace] // the times of the current round; nil if nobody records them
+	timed     timedEntries
 
 	notify    chan bool     // raft's notifications; drain reads them
 	changed   chan struct{} // signals that something about leadership changed
@@ -77,6 +77,7 @@ func Open(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg:       cfg,
 		log:       cfg.Log.With(key.Component, "consensus"),
+		timed:     timedEntries{all: make(map[*byte]*entryTimes)},
 		notify:    make(chan bool, 1),
 		changed:   make(chan struct{}, 1),
 		probes:    make(chan struct{}),
@@ -84,7 +85,7 @@ func Open(cfg Config) (*Node, error) {
 		raftEnded: make(chan struct{}),
 		leadEnded: make(chan struct{}),
 	}
-	n.machine = newMachine(cfg, &n.traced)
+	n.machine = newMachine(cfg, &n.timed)
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
@@ -125,7 +126,7 @@ func (n *Node) start() (err error) {
 	}
 	n.raft, err = hraft.Start(cfg, n.machine, hraft.Hooks{
 		Log: n.log, Notify: n.notify, Fatal: n.fatal, Go: n.spawn, Closing: n.closing,
-		RefuseCut: n.refuseCut, Stored: n.storedEntries,
+		RefuseCut: n.refuseCut, Stored: n.timed.stored, Far: n.leadsFar,
 	})
 	return err
 }
@@ -163,7 +164,7 @@ func (n *Node) close() error {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		// Wait for lead before shutting raft down, so that the entry in flight has a moment to
+		// Wait for lead before shutting raft down, so that the entries in flight have a moment to
 		// commit.
 		<-n.leadEnded
 		_ = n.raft.Shutdown().Error()

@@ -45,8 +45,8 @@ func (l *Leadership) peek() (queue []queued, full bool) {
 	return l.queue, l.fillsEntry()
 }
 
-// allPatient reports whether every command would only join a lock's wait queue. It runs between
-// commits, so the state is current.
+// allPatient reports whether every command would only join a lock's wait queue. The state lacks the
+// rounds in flight, which can only cost time.
 func (l *Leadership) allPatient(queue []queued) (all bool) {
 	l.node.machine.inspect(func(s *fsm.State) {
 		all = !slices.ContainsFunc(queue, func(q queued) bool { return !s.JoinsQueue(q.Command) })

@@ -36,8 +36,9 @@ type Proposal struct {
 	// proposer goroutine calls it, in log order, right after it has called Leader.Event
 	// for each event of that command. Done must not block.
 	Done func(*command.Result, error)
-	// Check, if it is not nil, is called before Leader.Admit and under the same conditions. If it returns
-	// a result, that is the answer, and the command neither enters the log nor touches its session.
+	// Check, if it is not nil, is called once, under the same conditions as Leader.Admit and before an
+	// answer of Admit counts. If it returns a result, that is the answer, and the command does not enter
+	// the log. The state may lack entries in flight, but none about the command's session.
 	Check func(*fsm.State) *command.Result
 	// Vital marks releases, cancels, session ends and reconciles. They have a separate queue limit,
 	// ten times as high, so that other load cannot get them refused.
@@ -48,4 +49,11 @@ type Proposal struct {
 	// Span, if it is not nil, gets a child span for each step of the proposal: queue,
 	// append, replicate, apply. The caller owns Span and ends it in Done.
 	Span trace.Span
+}
+
+func (p *Proposal) check(s *fsm.State) *command.Result {
+	if p.Check == nil {
+		return nil
+	}
+	return p.Check(s)
 }

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,37 +12,53 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// roundTrace records when one log entry was stored and applied, for tracing. The times are taken on
-// raft's goroutines, which recognize the entry by the address of its first byte: raft does not copy
-// the data. A nil *roundTrace records nothing.
-type roundTrace struct {
-	begun time.Time
+// entryTimes records when one of this node's own log entries was stored and applied.
+type entryTimes struct {
+	begun   time.Time
+	written chan struct{} // closed when the entry is on this node's disk
 
 	mu                             sync.Mutex // guards the rest: raft may still write after a timeout
-	entry                          *byte
 	storing, stored, applying, end time.Time
+}
+
+func newEntryTimes() *entryTimes {
+	return &entryTimes{begun: time.Now(), written: make(chan struct{})}
+}
+
+// timedEntries has the entries in flight. The times are taken on raft's goroutines, which recognize an
+// entry by the address of its first byte: raft does not copy the data.
+type timedEntries struct {
+	mu  sync.Mutex // guards all
+	all map[*byte]*entryTimes
+}
+
+// watch records the times of an entry until stop is called.
+func (t *timedEntries) watch(entry []byte, times *entryTimes) (stop func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.all[&entry[0]] = times
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.all, &entry[0])
+	}
+}
+
+// of returns the times of an entry, or nil if it is not in flight.
+func (t *timedEntries) of(l *raft.Log) *entryTimes {
+	if len(l.Data) == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.all[&l.Data[0]]
 }
 
 // isTraced reports whether a trace of the proposal is recorded.
 func (p *Proposal) isTraced() bool { return p.Span != nil && p.Span.IsRecording() }
 
-// beginTrace begins to record the times of a round if at least one proposal of its batch
-// is traced.
-func (n *Node) beginTrace(batch []queued) *roundTrace {
-	if !slices.ContainsFunc(batch, func(q queued) bool { return q.isTraced() }) {
-		return nil
-	}
-	s := &roundTrace{begun: time.Now()}
-	n.traced.Store(s)
-	return s
-}
-
-// endTrace makes the spans of a round that has ended, with or without success.
-func (n *Node) endTrace(s *roundTrace, batch []queued, term, index uint64) {
-	if s == nil {
-		return
-	}
-	n.traced.Store(nil)
+// trace makes the spans of a round that has ended, with or without success.
+func (s *entryTimes) trace(batch []queued, term, index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, q := range batch {
@@ -55,7 +70,7 @@ func (n *Node) endTrace(s *roundTrace, batch []queued, term, index uint64) {
 
 // makeSpans makes the spans of one command. If a step has no end, the round failed in that step,
 // and its span says "did not finish".
-func (s *roundTrace) makeSpans(q queued, term, index uint64, commands int) {
+func (s *entryTimes) makeSpans(q queued, term, index uint64, commands int) {
 	q.Span.SetAttributes(tracing.Term.Int64(int64(term)), tracing.Commands.Int(commands))
 	if index != 0 {
 		q.Span.SetAttributes(tracing.Index.Int64(int64(index)))
@@ -84,30 +99,15 @@ func (s *roundTrace) makeSpans(q queued, term, index uint64, commands int) {
 	}
 }
 
-// watch remembers the address of the round's entry.
-func (s *roundTrace) watch(entry []byte) {
-	if s == nil {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.entry = &entry[0]
-}
-
-// isEntry reports whether l is the round's entry. The caller holds mu.
-func (s *roundTrace) isEntry(l *raft.Log) bool { return len(l.Data) > 0 && &l.Data[0] == s.entry }
-
-// applies records the start time of applying l, if l is the traced entry. Call the returned
-// function afterwards, to record the end time.
-func (s *roundTrace) applies(l *raft.Log) (applied func()) {
+// applies records when the state machine begins to apply an entry. Call the returned function
+// afterwards, to record the end.
+func (t *timedEntries) applies(l *raft.Log) (applied func()) {
+	s := t.of(l)
 	if s == nil {
 		return func() {}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.isEntry(l) {
-		return func() {}
-	}
 	s.applying = time.Now()
 	return func() {
 		s.mu.Lock()
@@ -116,16 +116,14 @@ func (s *roundTrace) applies(l *raft.Log) (applied func()) {
 	}
 }
 
-// storedEntries records when this node began to write the round's entry to its disk, and
-// when it had finished.
-func (n *Node) storedEntries(logs []*raft.Log, begin, end time.Time) {
-	s := n.traced.Load()
-	if s == nil {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if slices.ContainsFunc(logs, s.isEntry) {
-		s.storing, s.stored = begin, end
+// stored records when this node began to write entries to its disk, and when it had finished.
+func (t *timedEntries) stored(logs []*raft.Log, begin, end time.Time) {
+	for _, l := range logs {
+		if s := t.of(l); s != nil && !isClosed(s.written) {
+			s.mu.Lock()
+			s.storing, s.stored = begin, end
+			s.mu.Unlock()
+			close(s.written)
+		}
 	}
 }

@@ -62,3 +62,23 @@ func TestStoryFarReads(t *testing.T) {
 		}
 	})
 }
+
+// The same for an acquire, whose second round trip is its commit.
+func TestStoryFarAcquires(t *testing.T) {
+	story(t, func(c *Cluster) {
+		median := c.farMedian(func(m *Member, name string) func() func() {
+			a := c.open(m, name, 10*time.Second)
+			return func() func() {
+				h, err := a.Lock(context.Background(), name)
+				if err != nil {
+					t.Error(err)
+					return nil
+				}
+				return func() { _ = h.Unlock(context.Background()) }
+			}
+		})
+		if median > 2*farTrip+farTrip/3 {
+			c.Fatal("an acquire takes %v", median)
+		}
+	})
+}

@@ -178,7 +178,8 @@ func (c *compaction) end() {
 }
 
 // keepFrom returns the first entry that the log has to keep. The snapshot's last entry always
-// stays (fault_log_after_snapshot.go).
+// stays (fault_log_after_snapshot.go). So does the entry before the last interval: the appends of a
+// pipeline lie within that, and the first of them names it if it is sent again.
 func (c *compaction) keepFrom() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -186,7 +187,7 @@ func (c *compaction) keepFrom() uint64 {
 		return 0
 	}
 	i, _ := slices.BinarySearch(c.starts, c.starts[len(c.starts)-1]-c.interval())
-	return min(c.first+uint64(i), c.snapshotIndex, c.resendAfter)
+	return min(c.first+uint64(max(i-1, 0)), c.snapshotIndex, c.resendAfter)
 }
 
 // full returns nil if the log accepts entries, and otherwise a channel that is closed when it may

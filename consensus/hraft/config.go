@@ -68,12 +68,15 @@ func DefaultConfig() Config {
 	}
 }
 
+// entriesMax is how many entries one append can carry.
+const entriesMax = 64
+
 // Check lets the library validate the ServerID and the durations.
 func (c Config) Check() error { return raft.ValidateConfig(c.library(nil)) }
 
-// library returns hashicorp/raft's configuration. BatchApplyCh stays off: package consensus has
-// only one entry in flight, and an entry in the library's buffer could still be proposed after its
-// enqueue timeout.
+// library returns hashicorp/raft's configuration. BatchApplyCh stays off: package consensus
+// hands over one entry at a time, and an entry in the library's buffer could still be proposed after
+// its enqueue timeout.
 func (c Config) library(notify chan<- bool) *raft.Config {
 	r := raft.DefaultConfig()
 	r.LocalID = c.ServerID
@@ -84,6 +87,7 @@ func (c Config) library(notify chan<- bool) *raft.Config {
 	r.SnapshotInterval = c.SnapshotInterval
 	r.SnapshotThreshold = c.SnapshotThreshold
 	r.TrailingLogs = c.TrailingLogs
+	r.MaxAppendEntries = entriesMax
 	r.NotifyCh = notify
 	r.NoLegacyTelemetry = true
 	r.ShutdownOnRemove = false

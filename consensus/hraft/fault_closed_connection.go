@@ -13,7 +13,7 @@ import (
 // candidate can lose an election that way: after a leadership transfer, for example, nobody leads
 // for seconds.
 //
-// When: the library keeps up to three connections to each server, and does not notice when one is
+// When: the library keeps several connections to each server, and does not notice when one is
 // closed: by a restart of the other server, by the kernel after a long silence, or by this agent,
 // because the connection's key was deleted. So the next message on each of them fails. This can be
 // days later, because appends do not use these connections.
@@ -25,8 +25,9 @@ import (
 // Tests: TestMessagesToAServerThatRestarted, TestAppendToAServerThatRestarted,
 // TestMessagesAfterIdleConnectionsWereClosed.
 
-// connectionsMax is how many connections to each server are kept, of each kind.
-const connectionsMax = 3
+// connectionsMax is how many connections to each server are kept, of each kind: enough for a
+// full pipeline and a heartbeat.
+const connectionsMax = AppendsMax + 1
 
 // onOpenConnection sends a message, and sends it again if the connection was closed.
 func onOpenConnection(send func() error) error {

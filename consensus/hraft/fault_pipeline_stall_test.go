@@ -46,7 +46,7 @@ func (l *library) end() {
 // TestRefusedWritesParkNoFollower shows hashicorp/raft#612 on the library's own
 // transport. If a follower refuses an entry while others are on their way, the leader
 // never sends it anything again, although its heartbeats look healthy. If the "library
-// alone" half fails, the library has been fixed, and pipelines can be allowed.
+// alone" half fails, the library has been fixed, and its own pipeline could be used.
 func TestRefusedWritesParkNoFollower(t *testing.T) {
 	for _, test := range []struct {
 		name  string
@@ -60,6 +60,9 @@ func TestRefusedWritesParkNoFollower(t *testing.T) {
 		}, true},
 		{"ours", func(l *pipeListener) raft.Transport {
 			return repaired(NewTransport(libraryOnly(l), nil, testLog()))
+		}, false},
+		{"our pipeline", func(l *pipeListener) raft.Transport {
+			return repairedFar(NewTransport(libraryOnly(l), nil, testLog()))
 		}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {

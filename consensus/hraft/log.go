@@ -43,6 +43,9 @@ func (l *logger) Log(level hclog.Level, msg string, args ...any) {
 	if ordinary(msg, args) {
 		level = min(level, hclog.Info)
 	}
+	if aboutPipeline(msg) {
+		level = hclog.Debug
+	}
 	peer, about := peerOf(args)
 	repeats := about && repeating[msg]
 	if repeats {

@@ -33,6 +33,12 @@ func ordinary(msg string, args []any) bool {
 	return false
 }
 
+// aboutPipeline reports whether a line says that a pipeline begins or ends. Under load that can happen
+// many times a second. If a follower has a real fault, the next append logs it.
+func aboutPipeline(msg string) bool {
+	return msg == "pipelining replication" || msg == "aborting pipeline replication" || msg == "failed to pipeline appendEntries"
+}
+
 // errorOf returns the error in a line's attributes, or nil.
 func errorOf(args []any) error {
 	for _, a := range args {

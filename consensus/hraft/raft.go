@@ -32,6 +32,8 @@ type Hooks struct {
 	RefuseCut func(from uint64) error
 	// Stored is called after raft has written new entries to its log.
 	Stored func(entries []*raft.Log, begin, end time.Time)
+	// Far reports whether a leader should send appends without waiting for earlier answers.
+	Far func() bool
 }
 
 // Raft is a running server.

@@ -159,12 +159,20 @@ func testHooks() Hooks {
 		Go:        func(f func()) bool { go f(); return true },
 		RefuseCut: func(uint64) error { return nil },
 		Stored:    func([]*raft.Log, time.Time, time.Time) {},
+		Far:       func() bool { return false },
 	}
 }
 
 // repaired wraps only a transport, and not the stores.
 func repaired(t raft.Transport) raft.Transport {
 	return transport{t.(preVoting), newRaft(DefaultConfig(), testHooks())}
+}
+
+// repairedFar is repaired for voters that are far apart.
+func repairedFar(t raft.Transport) raft.Transport {
+	hooks := testHooks()
+	hooks.Far = func() bool { return true }
+	return transport{t.(preVoting), newRaft(DefaultConfig(), hooks)}
 }
 
 // list is a state machine that records the entries that were applied.

@@ -50,7 +50,7 @@ func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok 
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:          knownStream{namedStream{streams.Library}, conns},
 		MaxPool:         connectionsMax,
-		MaxRPCsInFlight: 1, // no pipelining, see fault_pipeline_stall.go
+		MaxRPCsInFlight: 1, // never the library's pipeline, see fault_pipeline_stall.go
 		Timeout:         messageTimeout,
 		Logger:          newLogger(log),
 	})

@@ -33,9 +33,9 @@ func (s logStore) store(l []*raft.Log) error {
 	begin := time.Now()
 	err := s.of.writes.write("store logs", func() error { return s.LogStore.StoreLogs(l) })
 	if err == nil {
-		s.of.hooks.Stored(l, begin, time.Now())
 		s.of.votes.storedEntries(l)
 		s.of.compaction.stored(l)
+		s.of.hooks.Stored(l, begin, time.Now()) // last, because the leader's next entry may follow at once
 	}
 	return err
 }
