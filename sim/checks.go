@@ -22,24 +22,25 @@ type Checks struct {
 	// mu guards the rest, and is held while a checker sees an observation. Checkers take
 	// the mutexes of hosts, applications and the SDK. So never lock mu while holding one
 	// of those: that can deadlock.
-	mu       sync.Mutex
-	checkers []checker
-	model    *modelCheck
-	log      *logCheck
-	confirms *confirmCheck
-	lease    *leaseCheck
-	beliefs  *beliefs
-	word     *wordCheck
-	least    *leastCheck
-	ttl      *ttlCheck
-	watches  *watchCheck
-	calm     calm
-	links    links
-	counts   map[string]int
-	requests map[request]bool // the requests that the log has had
-	index    uint64           // the highest index that any replica has applied
-	calls    uint64
-	looks    int
+	mu        sync.Mutex
+	checkers  []checker
+	model     *modelCheck
+	log       *logCheck
+	confirms  *confirmCheck
+	lease     *leaseCheck
+	beliefs   *beliefs
+	word      *wordCheck
+	least     *leastCheck
+	ttl       *ttlCheck
+	watches   *watchCheck
+	calm      calm
+	links     links
+	counts    map[string]int
+	requests  map[request]bool // the requests that the log has had
+	index     uint64           // the highest index that any replica has applied
+	appliedAt time.Time        // when it was first applied
+	calls     uint64
+	looks     int
 }
 
 // checker checks one promise.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,8 @@ type ClusterConfig struct {
 	Zones int
 	// PreferLeader names the hosts whose agents have --prefer-leader.
 	PreferLeader []string
+	// DelayLeast and DelayMost are the usual delay of a message in one direction; 0: that of a LAN.
+	DelayLeast, DelayMost time.Duration
 	// Old means that all agents begin with an older program. See Member.Upgrade.
 	Old bool
 	// CheckEvery is the number of log entries after which the whole state is checked. 0
@@ -86,6 +89,9 @@ type Member struct {
 func NewCluster(w *World, cfg ClusterConfig) *Cluster {
 	c := &Cluster{W: w, cfg: cfg, Pool: newPool()}
 	c.Checks = w.checks.of(c)
+	if cfg.DelayLeast > 0 {
+		c.usualDelay()
+	}
 	for i := range cfg.Voters {
 		c.Voters = append(c.Voters, c.addMember(fmt.Sprintf("v%d", i+1)))
 	}
@@ -117,6 +123,11 @@ func NewCluster(w *World, cfg ClusterConfig) *Cluster {
 		m.start()
 	}
 	return c
+}
+
+// usualDelay gives the network the delay that the cluster has without a fault.
+func (c *Cluster) usualDelay() {
+	c.W.Net.SetDelay(cmp.Or(c.cfg.DelayLeast, DelayLeast), cmp.Or(c.cfg.DelayMost, DelayMost))
 }
 
 func (c *Cluster) addMember(name string) *Member {

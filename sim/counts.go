@@ -27,6 +27,7 @@ func (k *Checks) countEntry(o *committed) {
 		k.calm.since = k.w.Now()
 		k.links = links{at: k.w.Now(), term: o.term, took: k.links.took, of: make(map[string]bool)}
 	}
+	k.countOverlap(o)
 	k.countRequests(o)
 	o.events(func(e fsm.Event) {
 		k.counts[eventNames[e.Kind]]++
@@ -55,6 +56,15 @@ func (k *Checks) countEntry(o *committed) {
 			k.w.Logf("%s is granted with token %d", x.lock, x.token)
 		}
 	}
+}
+
+// countOverlap counts the entries that a leader made before its previous one was applied.
+func (k *Checks) countOverlap(o *committed) {
+	k.counts["entries"]++
+	if o.entry != nil && !o.establishes() && o.entry.WallNanos < k.appliedAt.UnixNano() {
+		k.counts["overlapped"]++
+	}
+	k.appliedAt = time.Now()
 }
 
 // countRequests counts requests that came into the log a second time. It also counts

@@ -130,9 +130,8 @@ var faults = []fault{
 		})
 	}},
 	{"slow net", 1, false, func(x *strike) {
-		net := x.s.c.W.Net
-		net.SetDelay(20*time.Millisecond, 120*time.Millisecond)
-		x.lasting(func() { net.SetDelay(DelayLeast, DelayMost) })
+		x.s.c.W.Net.SetDelay(20*time.Millisecond, 120*time.Millisecond)
+		x.lasting(x.s.c.usualDelay)
 	}},
 
 	// Paused hosts, and faults of disks and clocks.

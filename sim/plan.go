@@ -39,17 +39,14 @@ func omitted() map[int]bool {
 
 // plan draws the strikes. The first one is always the first of the mode's faults.
 func (s *Schedule) plan() (plan []*strike) {
+	if s.far() {
+		return s.farPlan()
+	}
 	from := faults
 	if s.Mode == replacement {
 		from = slices.Concat(hostFaults, faults)
 	}
-	var shares []*fault
-	for i := range from {
-		for range from[i].often {
-			shares = append(shares, &from[i])
-		}
-	}
-	at := 3 * time.Second
+	shares, at := sharesOf(from), 3*time.Second
 	for n := 1; n <= 1+scheduleFaults; n++ {
 		x := &strike{s: s, n: n, rng: s.c.W.Rand(fmt.Sprintf("fault/%d", n))}
 		gap := x.upTo(faultGapMax)
@@ -67,9 +64,24 @@ func (s *Schedule) plan() (plan []*strike) {
 	return plan
 }
 
+// sharesOf lists each fault as often as its weight says.
+func sharesOf(from []fault) (shares []*fault) {
+	for i := range from {
+		for range from[i].often {
+			shares = append(shares, &from[i])
+		}
+	}
+	return shares
+}
+
 // strike carries out the plan: it injects each fault at its time.
 func (s *Schedule) strike(plan []*strike) {
 	begun, out := s.c.W.Now(), omitted()
+	for _, x := range plan {
+		if s.far() {
+			s.workers.Go(func() { s.burst(x.n, begun+x.at) })
+		}
+	}
 	for _, x := range plan {
 		s.pass(begun + x.at - s.c.W.Now())
 		if out[x.n] {

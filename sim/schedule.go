@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"slices"
 	"sync"
@@ -81,8 +82,12 @@ func ScheduleConfig() ClusterConfig {
 	}}
 }
 
-// ConfigOf returns the configuration of the cluster for the seed's schedule.
+// ConfigOf returns the configuration of the cluster for the seed's schedule. With RAFTLOCK_FAR=1,
+// every schedule is a far one (far.go).
 func ConfigOf(w *World) ClusterConfig {
+	if os.Getenv("RAFTLOCK_FAR") == "1" {
+		return FarConfig(w)
+	}
 	if modeOf(w) == replacement {
 		return ReplacementConfig(w)
 	}
@@ -91,10 +96,14 @@ func ConfigOf(w *World) ClusterConfig {
 
 // RunSchedule runs the seed's schedule on a new cluster, and checks everything.
 func RunSchedule(c *Cluster) *Schedule {
-	if m := modeOf(c.W); m != replacement {
-		return run(c, m, 1, scheduleTTLs, nil)
+	m := modeOf(c.W)
+	if m == replacement && c.cfg.Candidates > 0 {
+		return RunReplacement(c)
 	}
-	return RunReplacement(c)
+	if m == replacement { // a far schedule
+		m = safety
+	}
+	return run(c, m, 1, scheduleTTLs, nil)
 }
 
 // RunLife runs a schedule at the pace of a real cluster. Holders keep a lock for a while,
@@ -147,7 +156,7 @@ func run(c *Cluster, asks mode, pace time.Duration, ttls []time.Duration, troubl
 	}
 	s.heal()
 	c.WaitLeader(time.Minute)
-	if s.Mode == safety {
+	if s.Mode == safety && !s.far() {
 		s.workInPeace()
 	}
 	s.halt()
@@ -305,9 +314,13 @@ func (s *Schedule) await() {
 }
 
 // Counts reports whether enough has happened in the schedule: an election under load, a
-// new link, a lock handed to a waiter, and a session that expired or was resumed.
+// new link, a lock handed to a waiter, and a session that expired or was resumed. A far schedule
+// needs entries that overlapped instead.
 func (s *Schedule) Counts() bool {
 	k := s.c.Checks
+	if s.far() {
+		return k.Count("overlapped") >= overlappedMin
+	}
 	return k.Count("elections") > 1 && k.Count("links") > len(s.c.Members()) &&
 		k.Count("handed off") > 0 && k.Count("expired")+k.Count("resumed") > 0
 }

@@ -18,6 +18,7 @@ import (
 // TestSchedules runs random schedules until enough of them have exercised what they must.
 // RAFTLOCK_SCHEDULES is how many are needed (default: 200). With RAFTLOCK_SEARCH=1m, it begins
 // as many as it can in a minute instead. RAFTLOCK_SEED is the first seed (default: random).
+// RAFTLOCK_FAR=1 runs far schedules.
 func TestSchedules(t *testing.T) {
 	want := setting(t, "RAFTLOCK_SCHEDULES", 200)
 	if testing.Short() {
@@ -49,9 +50,21 @@ func TestSchedules(t *testing.T) {
 		})
 	}
 	sum.print(t)
-	if sum.n >= 200 {
+	if sum.n >= 200 && sum.far == 0 { // far schedules are shorter, and have their own test of what counts
 		sum.require(t)
 	}
+}
+
+// Without that, far schedules would show nothing that the others do not.
+func TestEntriesOverlapInFarSchedules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := New(t, 1)
+		c := NewCluster(w, FarConfig(w))
+		defer c.Close()
+		if !RunSchedule(c).Counts() {
+			t.Errorf("%d of %d entries overlapped", c.Checks.Count("overlapped"), c.Checks.Count("entries"))
+		}
+	})
 }
 
 func setting(t *testing.T, name string, otherwise uint64) uint64 {
@@ -82,6 +95,7 @@ func runSchedule(t *testing.T, seed uint64, sum *totals) {
 type totals struct {
 	mu      sync.Mutex
 	n, good int
+	far     int
 	virtual time.Duration
 	real    time.Duration
 	events  map[string]int
@@ -110,6 +124,9 @@ func (x *totals) add(s *Schedule) {
 	x.n++
 	if s.Counts() {
 		x.good++
+	}
+	if s.far() {
+		x.far++
 	}
 	x.virtual += s.c.W.Now()
 	x.events[string(s.Mode)]++
