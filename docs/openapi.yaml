@@ -540,9 +540,9 @@ components:
         name: {type: string}
         address: {type: string, description: The peer address.}
         state:
-          description: A `fresh` agent is not in a cluster yet. Without a leader, the state is `unknown`.
+          description: A `fresh` agent is not in a cluster yet. A `tenant` is a sidecar without the cluster key. Without a leader, the state is `unknown`.
           type: string
-          enum: [leader, voter, standby, forwarder, fresh, unknown]
+          enum: [leader, voter, standby, forwarder, fresh, tenant, unknown]
         alive: {type: boolean, description: "Other agents hear it, and if it is a voter, the leader does too."}
     Health:
       type: object
