@@ -56,6 +56,9 @@ func (c *leakCheck) look(at time.Duration, o census) string {
 		if id == (fsm.ID{}) { // it is kept for its minimum time, and Settled waits for the end
 			continue
 		}
+		if fsm.TenantOf(x.Identity) != "" { // the only tenant is a liar, which believes nothing
+			continue
+		}
 		plain[id] = held[token]
 		// A plain hold, or one whose session a joined process keeps alive, lives as long
 		// as its session. The loop below looks at that.
@@ -67,6 +70,9 @@ func (c *leakCheck) look(at time.Duration, o census) string {
 		}
 	}
 	for _, s := range o.sessions {
+		if fsm.TenantOf(s.Identity) != "" {
+			continue
+		}
 		// A plain session lives for its hold, or for its waits. The simulation does not
 		// follow the callers of plain waits here, so any wait counts as a believer.
 		believed := s.Plain && (plain[s.ID] || s.Waits > 0)

@@ -21,6 +21,7 @@ import (
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -42,6 +43,8 @@ type ClusterConfig struct {
 	PreferLeader []string
 	// DelayLeast and DelayMost are the usual delay of a message in one direction; 0: that of a LAN.
 	DelayLeast, DelayMost time.Duration
+	// Tenants is the text of the tenants file, or empty if there is none.
+	Tenants string
 	// Old means that all agents begin with an older program. See Member.Upgrade.
 	Old bool
 	// CheckEvery is the number of log entries after which the whole state is checked. 0
@@ -194,6 +197,12 @@ func (m *Member) start() {
 		PreferLeader: slices.Contains(c.cfg.PreferLeader, h.Name),
 
 		TracerProvider: c.cfg.Traces,
+	}
+	if c.cfg.Tenants != "" {
+		cfg.Tenants = &agent.TenantPort{Registry: tenants.NewRegistry(tenants.Config{Wall: time.Now, Log: cfg.Log}), Address: h.Addr()}
+		if err := cfg.Tenants.Registry.Load(c.cfg.Tenants); err != nil {
+			c.W.Fail("the tenants file: %v", err)
+		}
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Forwarder = c.cfg.Voters, m.forwards()
 	if c.cfg.Candidates > 0 {

@@ -117,6 +117,14 @@ func (m *model) command(c *command.Command, r *command.Result, events []fsm.Even
 		}
 		return wrong
 	}
+	// A plain acquire first ends a tenant's session that has its id.
+	if x := claimOf(c); x != nil && x.seq == 0 && m.sessions[x.session] != nil && !m.sessions[x.session].plain {
+		for ; len(events) > 0 && events[0].Kind != fsm.EventOpened; events = events[1:] {
+			if wrong := m.event(c, events[0]); wrong != "" {
+				return wrong
+			}
+		}
+	}
 	for _, e := range events {
 		switch e.Kind {
 		case fsm.EventOpened:

@@ -25,6 +25,8 @@ type Known struct {
 	Locks, Owners []string
 	Own           Session
 	Foreign       []Session
+	// TTLMax limits its TTLs and minimum times, in nanoseconds.
+	TTLMax uint64
 }
 
 // Liar makes frames. The same seed gives the same frames.
@@ -118,9 +120,9 @@ func (l *Liar) value(f protoreflect.FieldDescriptor) protoreflect.Value {
 	case protoreflect.Uint64Kind:
 		switch f.Name() {
 		case "ttl_nanos":
-			small = pick[uint64](l, command.TTLNanosMin, command.TTLNanosMax)
+			small = pick[uint64](l, command.TTLNanosMin, l.TTLMax)
 		case "least_nanos":
-			small *= 1e9
+			small = min(small*1e9, l.TTLMax)
 		case "hold", "target", "token":
 			small += l.rand.Uint64N(2)
 		}

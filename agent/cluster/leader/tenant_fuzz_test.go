@@ -45,7 +45,7 @@ func FuzzTenantLink(f *testing.F) {
 					shop = v.connect(tenant("shop"), fmt.Sprint("a", round))
 					own := shop.open(idOf(shop.name()))
 					frames = liar.New(seed+uint64(round), liar.Known{
-						Agent: shop.agent(), Locks: []string{"shop/x", "shop/y", "both/x", "bank/x", "bank/y"}, Owners: []string{"o"},
+						Agent: shop.agent(), Locks: []string{"shop/x", "shop/y", "both/x", "bank/x", "bank/y"}, Owners: []string{"o"}, TTLMax: command.TTLNanosMax,
 						Own:     liar.Session{ID: own.id, Attachment: own.attachment},
 						Foreign: []liar.Session{{ID: b.id, Attachment: b.attachment}, {ID: h.id, Attachment: h.attachment}},
 					})

@@ -1,0 +1,122 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/tests/liar"
+)
+
+// TestSchedulesWithALiar runs schedules beside a tenant that knows the ids and attachments of all sessions,
+// and sends wrong frames. The checkers judge everybody else as usual. RAFTLOCK_LIARS is the number of schedules.
+func TestSchedulesWithALiar(t *testing.T) {
+	first := setting(t, "RAFTLOCK_SEED", 1)
+	for seed := first; seed < first+setting(t, "RAFTLOCK_LIARS", 1); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cfg := ScheduleConfig()
+				cfg.Tenants = fmt.Sprintf("tenants: {liar: {tokens: [%q]}}", tenants.Hash("token"))
+				c := NewCluster(New(t, seed), cfg)
+				defer c.Close()
+				l := &liarConn{answers: map[command.Code]int{}}
+				run(c, safety, 1, scheduleTTLs, func(s *Schedule) {
+					var lying sync.WaitGroup
+					ctx, stop := context.WithCancel(t.Context())
+					defer lying.Wait()
+					defer stop()
+					lying.Go(func() {
+						for n := uint64(1); ctx.Err() == nil; n++ {
+							l.lie(ctx, c, seed<<20+n)
+							time.Sleep(100 * time.Millisecond)
+						}
+					})
+					s.strike(s.plan())
+				})
+				for _, code := range []command.Code{command.Code_CODE_OK, command.Code_CODE_DENIED, command.Code_CODE_NO_SESSION} {
+					if l.answers[code] < 10 {
+						t.Errorf("the liar got too few %v: %v", code, l.answers)
+					}
+				}
+			})
+		})
+	}
+}
+
+// liarConn is the leader's end of the liar's links, one at a time.
+type liarConn struct {
+	next    func() *link.Up
+	ended   context.Context
+	end     context.CancelFunc
+	own     atomic.Uint64        // the attachment of its newest session
+	answers map[command.Code]int // only Send uses it
+}
+
+// lie sends frames on one link, for at most two seconds.
+func (l *liarConn) lie(ctx context.Context, c *Cluster, seed uint64) {
+	m := c.Leader()
+	if m == nil {
+		return
+	}
+	secret := fmt.Appendf(nil, "%016x", seed)
+	known := liar.Known{
+		Agent: &command.Agent{Name: "liar/a", Incarnation: link.Incarnation(secret)}, Own: liar.Session{ID: fsm.ID(secret)},
+		Locks: []string{"liar/x", "liar/y"}, Owners: []string{"o"}, TTLMax: uint64(time.Second),
+	}
+	m.Inspect(func(s *fsm.State) {
+		s.Sessions(func(i fsm.SessionInfo) bool {
+			known.Foreign = append(known.Foreign, liar.Session{ID: i.ID, Attachment: i.Attachment})
+			if i.Plain {
+				known.Owners = append(known.Owners, i.Owner)
+			}
+			return true
+		})
+		locks, _ := s.View().List(fsm.Filter{})
+		for _, lock := range locks {
+			known.Locks = append(known.Locks, lock.Lock)
+		}
+	})
+	frames, opened := liar.New(seed, known), false
+	l.next = func() *link.Up {
+		if frames.Own.Attachment = l.own.Load(); opened {
+			return frames.Next()
+		}
+		opened = true
+		return &link.Up{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Command: &command.Command{Session: secret, Seq: 1, Kind: &command.Command_Open{Open: &command.Open{
+			SecretHash: make([]byte, command.SecretHashBytes), Agent: known.Agent, TtlNanos: known.TTLMax, Identity: "uid:1@liar/a"}}}}}}
+	}
+	l.ended, l.end = context.WithTimeout(ctx, 2*time.Second)
+	defer l.end()
+	hello := &linkpb.Hello{VersionMin: link.VersionMin, VersionMax: link.VersionMax, Agent: "a", Incarnation: known.Agent.Incarnation, Link: 1}
+	m.Agent().ServeTenant(l.ended, &linkpb.Login{Token: "token", Secret: secret, Hello: hello}, func(*linkpb.Welcome) error { return nil }, l)
+}
+
+func (l *liarConn) Recv() ([]*link.Up, error) {
+	select {
+	case <-time.After(15 * time.Millisecond):
+		return []*link.Up{l.next()}, nil
+	case <-l.ended.Done():
+		return nil, link.ErrClosed
+	}
+}
+
+func (l *liarConn) Send(frames []*link.Down) error {
+	for _, f := range frames {
+		r := f.GetProposed().GetResult()
+		if l.answers[r.GetCode()]++; r.GetAttachment() != 0 {
+			l.own.Store(r.Attachment)
+		}
+	}
+	return nil
+}
+
+func (l *liarConn) Close() { l.end() }
