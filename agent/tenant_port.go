@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -23,6 +24,9 @@ const (
 	// sidecars would repeat their handshakes throughout an election. It looks again every leaderPoll.
 	leaderWait = time.Second
 	leaderPoll = 10 * time.Millisecond
+	// versionWait is how long a cluster that is too old for tenants counts as having no leader. A new
+	// cluster raises its version meanwhile, so its first applications are not denied.
+	versionWait = 5 * time.Second
 	// Strangers can send any number of wrong tokens, so only so many each second are audited.
 	strangersAudited, strangersAuditedBurst = 1, 20
 )
@@ -39,6 +43,8 @@ type TenantPort struct {
 // logins is what the calls of ServeTenant share.
 type logins struct {
 	strangers *rate.Limiter
+	// firstTooOld returns the time of its first call.
+	firstTooOld func() time.Time
 	// looking is a lock, so that only one call polls or asks the leader. It guards the rest.
 	looking chan struct{}
 	asked   route.Leader
@@ -46,7 +52,9 @@ type logins struct {
 }
 
 func newLogins() logins {
-	return logins{strangers: rate.NewLimiter(strangersAudited, strangersAuditedBurst), looking: make(chan struct{}, 1)}
+	return logins{
+		strangers: rate.NewLimiter(strangersAudited, strangersAuditedBurst), firstTooOld: sync.OnceValue(time.Now), looking: make(chan struct{}, 1),
+	}
 }
 
 var _ link.TenantHandler = (*Agent)(nil)
@@ -85,6 +93,7 @@ func (a *Agent) admitTenant(ctx context.Context, l *linkpb.Login, w *linkpb.Welc
 	version, common := link.Version(l.Hello)
 	ours, theirs := a.ClusterID(), l.Hello.GetClusterId()
 	w.Version, w.ServerId, w.Tenant.ClusterId = version, a.ServerID(), ours
+	tooOld := leading != nil && a.clusterVersion() < command.VersionTenants
 	switch {
 	case l.Hello.GetIncarnation() != link.Incarnation(l.Secret):
 		refuse(w, linkpb.Welcome_REFUSAL_DENIED, "the sidecar's incarnation is not derived from its secret")
@@ -93,7 +102,9 @@ func (a *Agent) admitTenant(ctx context.Context, l *linkpb.Login, w *linkpb.Welc
 	case ours != "" && theirs != "" && theirs != ours && !membership.Descends(ours, theirs):
 		refuse(w, linkpb.Welcome_REFUSAL_WRONG_CLUSTER,
 			"the sidecar belongs to the cluster %s, and the server %s to %s: correct --join, or start the sidecar with an empty --data-dir", theirs, a.cfg.Name, ours)
-	case leading != nil && a.clusterVersion() < command.VersionTenants:
+	case tooOld && time.Since(a.logins.firstTooOld()) < versionWait:
+		w.Refusal = linkpb.Welcome_REFUSAL_NOT_LEADER
+	case tooOld:
 		refuse(w, linkpb.Welcome_REFUSAL_DENIED,
 			"the cluster does not accept tenants yet, because they need cluster version %d: upgrade all agents, and run raftlock admin finish-upgrade", command.VersionTenants)
 	case leading != nil:
