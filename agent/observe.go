@@ -62,6 +62,12 @@ func (a *Agent) observed() telemetry.State {
 			}
 		}
 	}
+	for _, t := range a.tenantUses() {
+		s.Tenants = append(s.Tenants, telemetry.TenantUse{
+			Name: t.Name, Sidecars: int64(t.Sidecars), SidecarsMax: int64(t.SidecarsMax), MemoryBytes: int64(t.MemoryBytes), MemoryBytesMax: int64(t.MemoryBytesMax),
+			Requests: int64(t.Requests), RequestsPerSecondMax: int64(t.RequestsPerSecondMax), Refusals: t.Refusals,
+		})
+	}
 	s.Serving = health.Of(status).Grants()
 	return s
 }

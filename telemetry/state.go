@@ -29,6 +29,8 @@ type State struct {
 	Missing, Slow map[string]bool
 	// Host is nil if this agent is not a member of Raft.
 	Host *Host
+	// Tenants is empty if this agent does not lead.
+	Tenants []TenantUse
 }
 
 // Host describes the disk and the CPU of a member of Raft.
@@ -53,11 +55,12 @@ type stateGauges struct {
 	serving, problem, missing, cluster metric.Int64ObservableGauge
 	slow, stateBytes, stateMax         metric.Int64ObservableGauge
 	diskDelay, cpuDelay                metric.Float64ObservableGauge
+	tenants                            tenantMetrics
 	roles                              map[string][]metric.ObserveOption
 }
 
 func (b *builder) stateGauges() stateGauges {
-	o := stateGauges{meter: b.meter, roles: make(map[string][]metric.ObserveOption)}
+	o := stateGauges{meter: b.meter, tenants: b.tenantMetrics(), roles: make(map[string][]metric.ObserveOption)}
 	for name, to := range map[string]*metric.Int64ObservableGauge{
 		activeCount: &o.active, waitersNow: &o.waiters, sessionsNow: &o.sessions, roleNow: &o.role,
 		raftTerm: &o.term, raftState: &o.raft, raftCommit: &o.committed, raftElections: &o.elections,
@@ -89,8 +92,8 @@ func (i *Instruments) Observe(look func() State) (stop func(), err error) {
 	r, err := o.meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
 		o.observe(to, look())
 		return nil
-	}, o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections, o.serving, o.problem, o.missing, o.cluster,
-		o.slow, o.stateBytes, o.stateMax, o.diskDelay, o.cpuDelay)
+	}, o.tenants.with(o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections, o.serving, o.problem, o.missing, o.cluster,
+		o.slow, o.stateBytes, o.stateMax, o.diskDelay, o.cpuDelay)...)
 	if err != nil {
 		return nil, err
 	}
@@ -125,6 +128,9 @@ func (o stateGauges) observe(to metric.Observer, s State) {
 	}
 	for voter, slow := range s.Slow {
 		to.ObserveInt64(o.slow, oneIf(slow), labelled(voterSlow, voter))
+	}
+	for _, t := range s.Tenants {
+		o.tenants.observe(to, t)
 	}
 	if h := s.Host; h != nil {
 		to.ObserveFloat64(o.diskDelay, h.DiskDelay.Seconds())

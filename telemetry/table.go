@@ -17,7 +17,7 @@ const (
 )
 
 // Label is one label of a metric, with all its possible values. Values is empty for RPC names,
-// codes, voters and cluster ids, which are bounded but not listed here.
+// codes, voters, tenants and cluster ids, which are bounded but not listed here.
 type Label struct {
 	Name   string
 	Values []string
@@ -57,6 +57,7 @@ var (
 	answers  = []string{measure.Granted, measure.Queued, measure.Held, measure.Cancelled, measure.Refused, measure.Ended, measure.Failed}
 	hows     = []string{measure.Released, measure.Lost, measure.Revoked, measure.SessionEnded}
 	waits    = []string{measure.Granted, measure.Cancelled, measure.Ended, measure.Failed}
+	causes   = []string{"denied", "sidecars", "memory", "requests-per-second"}
 	roles    = []string{Voter, Standby, Forwarder, Tenant, Fresh}
 )
 
@@ -97,6 +98,14 @@ const (
 	rpcSeconds     = "raftlock_rpc_duration_seconds"
 
 	certificateExpires = "raftlock_certificate_expiry_timestamp_seconds"
+
+	tenantSidecars    = "raftlock_tenant_sidecars"
+	tenantSidecarsMax = "raftlock_tenant_sidecars_max"
+	tenantMemory      = "raftlock_tenant_memory_bytes"
+	tenantMemoryMax   = "raftlock_tenant_memory_max_bytes"
+	tenantRequests    = "raftlock_tenant_requests_total"
+	tenantRequestsMax = "raftlock_tenant_requests_per_second_max"
+	tenantRefusals    = "raftlock_tenant_refusals_total"
 )
 
 // table has every metric that this project defines. /metrics also shows those of the Go
@@ -170,6 +179,20 @@ var table = []Metric{
 		"Duration of those calls. A session's stream lasts as long as the session uses it."},
 	{certificateExpires, Gauge, "s", nil,
 		"When the certificate of this agent expires (--tls-cert), as a Unix time. Absent if it has none."},
+	{tenantSidecars, Gauge, "", []Label{{Name: "tenant"}},
+		"At the leader: the connected sidecars of each tenant."},
+	{tenantSidecarsMax, Gauge, "", []Label{{Name: "tenant"}},
+		"At the leader: the tenant's quota sidecars."},
+	{tenantMemory, Gauge, "By", []Label{{Name: "tenant"}},
+		"At the leader: how much the tenant's sessions and locks count against its quota memory."},
+	{tenantMemoryMax, Gauge, "By", []Label{{Name: "tenant"}},
+		"At the leader: the tenant's quota memory."},
+	{tenantRequests, Counter, "", []Label{{Name: "tenant"}},
+		"At the leader: the tenant's commands and reads, without heartbeats. It starts again at an election, and when the tenant's entry changes."},
+	{tenantRequestsMax, Gauge, "", []Label{{Name: "tenant"}},
+		"At the leader: the tenant's quota requests-per-second."},
+	{tenantRefusals, Counter, "", []Label{{Name: "tenant"}, {"cause", causes}},
+		"At the leader: the tenant's requests and connections that were denied, or refused for a quota. It starts again like raftlock_tenant_requests_total."},
 }
 
 // Table returns every metric that this project defines, for documentation. The caller

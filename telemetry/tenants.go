@@ -1,0 +1,54 @@
+package telemetry
+
+import (
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+)
+
+// TenantUse is what the leader has counted of one tenant.
+type TenantUse struct {
+	Name                           string
+	Sidecars, SidecarsMax          int64
+	MemoryBytes, MemoryBytesMax    int64
+	Requests, RequestsPerSecondMax int64
+	// Refusals has a count for each value of the label cause that has occurred.
+	Refusals map[string]uint64
+}
+
+// tenantMetrics has the instruments whose values are read from State.Tenants, by name.
+type tenantMetrics map[string]metric.Int64Observable
+
+func (b *builder) tenantMetrics() tenantMetrics {
+	m := tenantMetrics{}
+	for _, name := range []string{tenantSidecars, tenantSidecarsMax, tenantMemory, tenantMemoryMax, tenantRequests, tenantRequestsMax, tenantRefusals} {
+		var err error
+		if row := tableRow(name); row.Kind == Counter {
+			m[name], err = b.meter.Int64ObservableCounter(name, metric.WithDescription(row.Help))
+		} else {
+			m[name], err = b.meter.Int64ObservableGauge(name, metric.WithDescription(row.Help))
+		}
+		b.addError(err)
+	}
+	return m
+}
+
+// with returns others and the instruments of m.
+func (m tenantMetrics) with(others ...metric.Observable) []metric.Observable {
+	for _, instrument := range m {
+		others = append(others, instrument)
+	}
+	return others
+}
+
+func (m tenantMetrics) observe(to metric.Observer, t TenantUse) {
+	tenant := attribute.String("tenant", t.Name)
+	for name, value := range map[string]int64{
+		tenantSidecars: t.Sidecars, tenantSidecarsMax: t.SidecarsMax, tenantMemory: t.MemoryBytes, tenantMemoryMax: t.MemoryBytesMax,
+		tenantRequests: t.Requests, tenantRequestsMax: t.RequestsPerSecondMax,
+	} {
+		to.ObserveInt64(m[name], value, metric.WithAttributes(tenant))
+	}
+	for _, cause := range causes {
+		to.ObserveInt64(m[tenantRefusals], int64(t.Refusals[cause]), metric.WithAttributes(tenant, attribute.String("cause", cause)))
+	}
+}
