@@ -316,6 +316,22 @@ type Status struct {
 	StateMaxBytes *uint64 `json:"state_max_bytes,omitempty"`
 	// Tenant is nil unless the agent is a tenant's sidecar that the cluster has accepted.
 	Tenant *OwnTenant `json:"tenant,omitempty"`
+	// Tenants lists the tenants in the leader's tenants file, by name. A tenant's sidecar lists none.
+	Tenants []Tenant `json:"tenants,omitempty"`
+}
+
+// Tenant says how much of its quotas a tenant uses, as the leader counts.
+type Tenant struct {
+	Name                 string `json:"name"`
+	Sidecars             uint32 `json:"sidecars"`
+	SidecarsMax          uint32 `json:"sidecars_max"`
+	MemoryBytes          uint64 `json:"memory_bytes"`
+	MemoryBytesMax       uint64 `json:"memory_bytes_max"`
+	RequestsPerSecondMax uint32 `json:"requests_per_second_max"`
+	// Requests counts since the leader was elected, or the tenant's entry changed. Refusals counts the
+	// refused ones by cause: "denied", or the name of a quota.
+	Requests uint64            `json:"requests"`
+	Refusals map[string]uint64 `json:"refusals,omitempty"`
 }
 
 // OwnTenant describes the tenant to which a sidecar belongs.
@@ -580,6 +596,12 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 		if t.TokenExpiresUnixSeconds != 0 {
 			s.Tenant.TokenExpires = time.Unix(t.TokenExpiresUnixSeconds, 0).UTC()
 		}
+	}
+	for _, t := range r.GetTenants() {
+		s.Tenants = append(s.Tenants, Tenant{
+			Name: t.Name, Sidecars: t.Sidecars, SidecarsMax: t.SidecarsMax, MemoryBytes: t.MemoryBytes, MemoryBytesMax: t.MemoryBytesMax,
+			RequestsPerSecondMax: t.RequestsPerSecondMax, Requests: t.Requests, Refusals: t.Refusals,
+		})
 	}
 	if t := r.GetTotals(); t != nil {
 		s.Totals = &Totals{Locks: t.GetLocks(), Waits: t.GetWaits(), Plain: t.GetPlain(), Kept: t.GetKept()}

@@ -82,6 +82,8 @@ type Peered interface {
 	// Survey is like Members, but adds names and diagnoses problems. obstacle, if not empty,
 	// explains why this host's applications cannot get locks.
 	Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
+	// TenantLinks asks the leader for its tenants, and for the links of one of them.
+	TenantLinks(ctx context.Context, tenant string) (*linkpb.MembersAnswer, error)
 	// Order forwards an administrator's request to the leader.
 	Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer, error)
 	// HasReplica reports whether the agent itself has the locks' state. ReadStale reads from

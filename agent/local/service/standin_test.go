@@ -29,6 +29,10 @@ func (*standIn) Order(context.Context, *linkpb.Order) (*linkpb.OrderAnswer, erro
 	return nil, plain.ErrNotSent
 }
 
+func (*standIn) TenantLinks(context.Context, string) (*linkpb.MembersAnswer, error) {
+	return nil, plain.ErrNotSent
+}
+
 func (*standIn) Survey(context.Context, string) (*linkpb.MembersAnswer, string) { return nil, "" }
 
 func (*standIn) HasReplica() bool           { return false }

@@ -52,7 +52,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	out.Outlook, out.VotersWanted = c.members.GetOutlook(), c.members.GetVoters()
 	out.ClusterVersion, out.ClusterVersionPossible = c.members.GetVersion(), c.members.GetVersionPossible()
 	if m := c.members; m != nil {
-		out.StateBytes, out.StateMaxBytes = m.StateBytes, m.StateMaxBytes
+		out.StateBytes, out.StateMaxBytes, out.Tenants = m.StateBytes, m.StateMaxBytes, tenants(m.Tenants)
 	}
 	seen := s.cfg.Seen()
 	out.Nodes = nodes(seen, c.members, out.ClusterId, out.LeaderId)

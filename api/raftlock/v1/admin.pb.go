@@ -2175,6 +2175,156 @@ func (*ForgetFounderResponse) Descriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
+type ListTenantSidecarsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTenantSidecarsRequest) Reset() {
+	*x = ListTenantSidecarsRequest{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTenantSidecarsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTenantSidecarsRequest) ProtoMessage() {}
+
+func (x *ListTenantSidecarsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTenantSidecarsRequest.ProtoReflect.Descriptor instead.
+func (*ListTenantSidecarsRequest) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ListTenantSidecarsRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+type ListTenantSidecarsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sidecars      []*TenantSidecar       `protobuf:"bytes,1,rep,name=sidecars,proto3" json:"sidecars,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTenantSidecarsResponse) Reset() {
+	*x = ListTenantSidecarsResponse{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTenantSidecarsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTenantSidecarsResponse) ProtoMessage() {}
+
+func (x *ListTenantSidecarsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTenantSidecarsResponse.ProtoReflect.Descriptor instead.
+func (*ListTenantSidecarsResponse) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ListTenantSidecarsResponse) GetSidecars() []*TenantSidecar {
+	if x != nil {
+		return x.Sidecars
+	}
+	return nil
+}
+
+type TenantSidecar struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Which token it has shown: the beginning of its hash, or "serviceaccount:" and a name.
+	Credential string `protobuf:"bytes,2,opt,name=credential,proto3" json:"credential,omitempty"`
+	// 0: the token does not expire.
+	TokenExpiresUnixSeconds int64 `protobuf:"varint,3,opt,name=token_expires_unix_seconds,json=tokenExpiresUnixSeconds,proto3" json:"token_expires_unix_seconds,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
+}
+
+func (x *TenantSidecar) Reset() {
+	*x = TenantSidecar{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantSidecar) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantSidecar) ProtoMessage() {}
+
+func (x *TenantSidecar) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantSidecar.ProtoReflect.Descriptor instead.
+func (*TenantSidecar) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *TenantSidecar) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TenantSidecar) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *TenantSidecar) GetTokenExpiresUnixSeconds() int64 {
+	if x != nil {
+		return x.TokenExpiresUnixSeconds
+	}
+	return 0
+}
+
 var File_api_raftlock_v1_admin_proto protoreflect.FileDescriptor
 
 const file_api_raftlock_v1_admin_proto_rawDesc = "" +
@@ -2330,7 +2480,18 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x14ForgetFounderRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x17\n" +
-	"\x15ForgetFounderResponse2\xad\t\n" +
+	"\x15ForgetFounderResponse\"3\n" +
+	"\x19ListTenantSidecarsRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"T\n" +
+	"\x1aListTenantSidecarsResponse\x126\n" +
+	"\bsidecars\x18\x01 \x03(\v2\x1a.raftlock.v1.TenantSidecarR\bsidecars\"\x80\x01\n" +
+	"\rTenantSidecar\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x02 \x01(\tR\n" +
+	"credential\x12;\n" +
+	"\x1atoken_expires_unix_seconds\x18\x03 \x01(\x03R\x17tokenExpiresUnixSeconds2\x94\n" +
+	"\n" +
 	"\x05Admin\x12S\n" +
 	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12J\n" +
 	"\tFindHolds\x12\x1d.raftlock.v1.FindHoldsRequest\x1a\x1e.raftlock.v1.FindHoldsResponse\x12b\n" +
@@ -2346,7 +2507,8 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x0fRestoreSnapshot\x12#.raftlock.v1.RestoreSnapshotRequest\x1a\x1c.raftlock.v1.RecoverResponse(\x01\x12D\n" +
 	"\aRecover\x12\x1b.raftlock.v1.RecoverRequest\x1a\x1c.raftlock.v1.RecoverResponse\x12A\n" +
 	"\x06Follow\x12\x1a.raftlock.v1.FollowRequest\x1a\x1b.raftlock.v1.FollowResponse\x12A\n" +
-	"\x06Disown\x12\x1a.raftlock.v1.DisownRequest\x1a\x1b.raftlock.v1.DisownResponseB9Z7github.com/raftlock/raftlock/api/raftlock/v1;raftlockv1b\x06proto3"
+	"\x06Disown\x12\x1a.raftlock.v1.DisownRequest\x1a\x1b.raftlock.v1.DisownResponse\x12e\n" +
+	"\x12ListTenantSidecars\x12&.raftlock.v1.ListTenantSidecarsRequest\x1a'.raftlock.v1.ListTenantSidecarsResponseB9Z7github.com/raftlock/raftlock/api/raftlock/v1;raftlockv1b\x06proto3"
 
 var (
 	file_api_raftlock_v1_admin_proto_rawDescOnce sync.Once
@@ -2360,86 +2522,92 @@ func file_api_raftlock_v1_admin_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_admin_proto_rawDescData
 }
 
-var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_api_raftlock_v1_admin_proto_goTypes = []any{
-	(*MayRequest)(nil),                // 0: raftlock.v1.MayRequest
-	(*MayResponse)(nil),               // 1: raftlock.v1.MayResponse
-	(*RecoverRequest)(nil),            // 2: raftlock.v1.RecoverRequest
-	(*RecoverResponse)(nil),           // 3: raftlock.v1.RecoverResponse
-	(*Survivor)(nil),                  // 4: raftlock.v1.Survivor
-	(*FollowRequest)(nil),             // 5: raftlock.v1.FollowRequest
-	(*FollowResponse)(nil),            // 6: raftlock.v1.FollowResponse
-	(*DisownRequest)(nil),             // 7: raftlock.v1.DisownRequest
-	(*DisownResponse)(nil),            // 8: raftlock.v1.DisownResponse
-	(*SetVotersRequest)(nil),          // 9: raftlock.v1.SetVotersRequest
-	(*SetVotersResponse)(nil),         // 10: raftlock.v1.SetVotersResponse
-	(*RemoveServerRequest)(nil),       // 11: raftlock.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),      // 12: raftlock.v1.RemoveServerResponse
-	(*DrainRequest)(nil),              // 13: raftlock.v1.DrainRequest
-	(*DrainResponse)(nil),             // 14: raftlock.v1.DrainResponse
-	(*LocalHold)(nil),                 // 15: raftlock.v1.LocalHold
-	(*TransferLeaderRequest)(nil),     // 16: raftlock.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),    // 17: raftlock.v1.TransferLeaderResponse
-	(*FinishUpgradeRequest)(nil),      // 18: raftlock.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),     // 19: raftlock.v1.FinishUpgradeResponse
-	(*SaveSnapshotRequest)(nil),       // 20: raftlock.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),      // 21: raftlock.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),    // 22: raftlock.v1.RestoreSnapshotRequest
-	(*ForceReleaseRequest)(nil),       // 23: raftlock.v1.ForceReleaseRequest
-	(*AskReleaseRequest)(nil),         // 24: raftlock.v1.AskReleaseRequest
-	(*AskReleaseResponse)(nil),        // 25: raftlock.v1.AskReleaseResponse
-	(*ForceReleaseResponse)(nil),      // 26: raftlock.v1.ForceReleaseResponse
-	(*FindHoldsRequest)(nil),          // 27: raftlock.v1.FindHoldsRequest
-	(*FindHoldsResponse)(nil),         // 28: raftlock.v1.FindHoldsResponse
-	(*ForceReleaseHoldsRequest)(nil),  // 29: raftlock.v1.ForceReleaseHoldsRequest
-	(*ForceReleaseHoldsResponse)(nil), // 30: raftlock.v1.ForceReleaseHoldsResponse
-	(*MatchingHold)(nil),              // 31: raftlock.v1.MatchingHold
-	(*ForgetFounderRequest)(nil),      // 32: raftlock.v1.ForgetFounderRequest
-	(*ForgetFounderResponse)(nil),     // 33: raftlock.v1.ForgetFounderResponse
-	nil,                               // 34: raftlock.v1.RecoverResponse.LeftBehindEntry
+	(*MayRequest)(nil),                 // 0: raftlock.v1.MayRequest
+	(*MayResponse)(nil),                // 1: raftlock.v1.MayResponse
+	(*RecoverRequest)(nil),             // 2: raftlock.v1.RecoverRequest
+	(*RecoverResponse)(nil),            // 3: raftlock.v1.RecoverResponse
+	(*Survivor)(nil),                   // 4: raftlock.v1.Survivor
+	(*FollowRequest)(nil),              // 5: raftlock.v1.FollowRequest
+	(*FollowResponse)(nil),             // 6: raftlock.v1.FollowResponse
+	(*DisownRequest)(nil),              // 7: raftlock.v1.DisownRequest
+	(*DisownResponse)(nil),             // 8: raftlock.v1.DisownResponse
+	(*SetVotersRequest)(nil),           // 9: raftlock.v1.SetVotersRequest
+	(*SetVotersResponse)(nil),          // 10: raftlock.v1.SetVotersResponse
+	(*RemoveServerRequest)(nil),        // 11: raftlock.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 12: raftlock.v1.RemoveServerResponse
+	(*DrainRequest)(nil),               // 13: raftlock.v1.DrainRequest
+	(*DrainResponse)(nil),              // 14: raftlock.v1.DrainResponse
+	(*LocalHold)(nil),                  // 15: raftlock.v1.LocalHold
+	(*TransferLeaderRequest)(nil),      // 16: raftlock.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 17: raftlock.v1.TransferLeaderResponse
+	(*FinishUpgradeRequest)(nil),       // 18: raftlock.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 19: raftlock.v1.FinishUpgradeResponse
+	(*SaveSnapshotRequest)(nil),        // 20: raftlock.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 21: raftlock.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 22: raftlock.v1.RestoreSnapshotRequest
+	(*ForceReleaseRequest)(nil),        // 23: raftlock.v1.ForceReleaseRequest
+	(*AskReleaseRequest)(nil),          // 24: raftlock.v1.AskReleaseRequest
+	(*AskReleaseResponse)(nil),         // 25: raftlock.v1.AskReleaseResponse
+	(*ForceReleaseResponse)(nil),       // 26: raftlock.v1.ForceReleaseResponse
+	(*FindHoldsRequest)(nil),           // 27: raftlock.v1.FindHoldsRequest
+	(*FindHoldsResponse)(nil),          // 28: raftlock.v1.FindHoldsResponse
+	(*ForceReleaseHoldsRequest)(nil),   // 29: raftlock.v1.ForceReleaseHoldsRequest
+	(*ForceReleaseHoldsResponse)(nil),  // 30: raftlock.v1.ForceReleaseHoldsResponse
+	(*MatchingHold)(nil),               // 31: raftlock.v1.MatchingHold
+	(*ForgetFounderRequest)(nil),       // 32: raftlock.v1.ForgetFounderRequest
+	(*ForgetFounderResponse)(nil),      // 33: raftlock.v1.ForgetFounderResponse
+	(*ListTenantSidecarsRequest)(nil),  // 34: raftlock.v1.ListTenantSidecarsRequest
+	(*ListTenantSidecarsResponse)(nil), // 35: raftlock.v1.ListTenantSidecarsResponse
+	(*TenantSidecar)(nil),              // 36: raftlock.v1.TenantSidecar
+	nil,                                // 37: raftlock.v1.RecoverResponse.LeftBehindEntry
 }
 var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
 	4,  // 0: raftlock.v1.RecoverResponse.survivors:type_name -> raftlock.v1.Survivor
-	34, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
+	37, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
 	15, // 2: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
 	31, // 3: raftlock.v1.FindHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
 	31, // 4: raftlock.v1.ForceReleaseHoldsRequest.holds:type_name -> raftlock.v1.MatchingHold
 	31, // 5: raftlock.v1.ForceReleaseHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
-	23, // 6: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
-	27, // 7: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
-	29, // 8: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
-	0,  // 9: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	32, // 10: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
-	9,  // 11: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
-	11, // 12: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
-	13, // 13: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 14: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
-	18, // 15: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	20, // 16: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	22, // 17: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 18: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 19: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 20: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	26, // 21: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
-	28, // 22: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
-	30, // 23: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
-	1,  // 24: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	33, // 25: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 26: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 27: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 28: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 29: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
-	19, // 30: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	21, // 31: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 32: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 33: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 34: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 35: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	21, // [21:36] is the sub-list for method output_type
-	6,  // [6:21] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	36, // 6: raftlock.v1.ListTenantSidecarsResponse.sidecars:type_name -> raftlock.v1.TenantSidecar
+	23, // 7: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
+	27, // 8: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
+	29, // 9: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
+	0,  // 10: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
+	32, // 11: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	9,  // 12: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
+	11, // 13: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
+	13, // 14: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
+	16, // 15: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
+	18, // 16: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	20, // 17: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	22, // 18: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 19: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	5,  // 20: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	7,  // 21: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	34, // 22: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
+	26, // 23: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
+	28, // 24: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
+	30, // 25: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
+	1,  // 26: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
+	33, // 27: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	10, // 28: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	12, // 29: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	14, // 30: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	17, // 31: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
+	19, // 32: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	21, // 33: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 34: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 35: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	6,  // 36: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	8,  // 37: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	35, // 38: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
+	23, // [23:39] is the sub-list for method output_type
+	7,  // [7:23] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_admin_proto_init() }
@@ -2453,7 +2621,7 @@ func file_api_raftlock_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_admin_proto_rawDesc), len(file_api_raftlock_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

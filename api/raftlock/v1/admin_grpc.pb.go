@@ -21,21 +21,22 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Admin_ForceRelease_FullMethodName      = "/raftlock.v1.Admin/ForceRelease"
-	Admin_FindHolds_FullMethodName         = "/raftlock.v1.Admin/FindHolds"
-	Admin_ForceReleaseHolds_FullMethodName = "/raftlock.v1.Admin/ForceReleaseHolds"
-	Admin_May_FullMethodName               = "/raftlock.v1.Admin/May"
-	Admin_ForgetFounder_FullMethodName     = "/raftlock.v1.Admin/ForgetFounder"
-	Admin_SetVoters_FullMethodName         = "/raftlock.v1.Admin/SetVoters"
-	Admin_RemoveServer_FullMethodName      = "/raftlock.v1.Admin/RemoveServer"
-	Admin_Drain_FullMethodName             = "/raftlock.v1.Admin/Drain"
-	Admin_TransferLeader_FullMethodName    = "/raftlock.v1.Admin/TransferLeader"
-	Admin_FinishUpgrade_FullMethodName     = "/raftlock.v1.Admin/FinishUpgrade"
-	Admin_SaveSnapshot_FullMethodName      = "/raftlock.v1.Admin/SaveSnapshot"
-	Admin_RestoreSnapshot_FullMethodName   = "/raftlock.v1.Admin/RestoreSnapshot"
-	Admin_Recover_FullMethodName           = "/raftlock.v1.Admin/Recover"
-	Admin_Follow_FullMethodName            = "/raftlock.v1.Admin/Follow"
-	Admin_Disown_FullMethodName            = "/raftlock.v1.Admin/Disown"
+	Admin_ForceRelease_FullMethodName       = "/raftlock.v1.Admin/ForceRelease"
+	Admin_FindHolds_FullMethodName          = "/raftlock.v1.Admin/FindHolds"
+	Admin_ForceReleaseHolds_FullMethodName  = "/raftlock.v1.Admin/ForceReleaseHolds"
+	Admin_May_FullMethodName                = "/raftlock.v1.Admin/May"
+	Admin_ForgetFounder_FullMethodName      = "/raftlock.v1.Admin/ForgetFounder"
+	Admin_SetVoters_FullMethodName          = "/raftlock.v1.Admin/SetVoters"
+	Admin_RemoveServer_FullMethodName       = "/raftlock.v1.Admin/RemoveServer"
+	Admin_Drain_FullMethodName              = "/raftlock.v1.Admin/Drain"
+	Admin_TransferLeader_FullMethodName     = "/raftlock.v1.Admin/TransferLeader"
+	Admin_FinishUpgrade_FullMethodName      = "/raftlock.v1.Admin/FinishUpgrade"
+	Admin_SaveSnapshot_FullMethodName       = "/raftlock.v1.Admin/SaveSnapshot"
+	Admin_RestoreSnapshot_FullMethodName    = "/raftlock.v1.Admin/RestoreSnapshot"
+	Admin_Recover_FullMethodName            = "/raftlock.v1.Admin/Recover"
+	Admin_Follow_FullMethodName             = "/raftlock.v1.Admin/Follow"
+	Admin_Disown_FullMethodName             = "/raftlock.v1.Admin/Disown"
+	Admin_ListTenantSidecars_FullMethodName = "/raftlock.v1.Admin/ListTenantSidecars"
 )
 
 // AdminClient is the client API for Admin service.
@@ -87,6 +88,9 @@ type AdminClient interface {
 	// Disown lets this agent's Raft server vote in its old cluster, although a cluster was
 	// recovered from it. Safe to repeat.
 	Disown(ctx context.Context, in *DisownRequest, opts ...grpc.CallOption) (*DisownResponse, error)
+	// ListTenantSidecars lists a tenant's sidecars that are connected to the leader, by name. It
+	// changes nothing. NOT_FOUND: the leader has no such tenant.
+	ListTenantSidecars(ctx context.Context, in *ListTenantSidecarsRequest, opts ...grpc.CallOption) (*ListTenantSidecarsResponse, error)
 }
 
 type adminClient struct {
@@ -259,6 +263,16 @@ func (c *adminClient) Disown(ctx context.Context, in *DisownRequest, opts ...grp
 	return out, nil
 }
 
+func (c *adminClient) ListTenantSidecars(ctx context.Context, in *ListTenantSidecarsRequest, opts ...grpc.CallOption) (*ListTenantSidecarsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListTenantSidecarsResponse)
+	err := c.cc.Invoke(ctx, Admin_ListTenantSidecars_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AdminServer is the server API for Admin service.
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
@@ -308,6 +322,9 @@ type AdminServer interface {
 	// Disown lets this agent's Raft server vote in its old cluster, although a cluster was
 	// recovered from it. Safe to repeat.
 	Disown(context.Context, *DisownRequest) (*DisownResponse, error)
+	// ListTenantSidecars lists a tenant's sidecars that are connected to the leader, by name. It
+	// changes nothing. NOT_FOUND: the leader has no such tenant.
+	ListTenantSidecars(context.Context, *ListTenantSidecarsRequest) (*ListTenantSidecarsResponse, error)
 	mustEmbedUnimplementedAdminServer()
 }
 
@@ -362,6 +379,9 @@ func (UnimplementedAdminServer) Follow(context.Context, *FollowRequest) (*Follow
 }
 func (UnimplementedAdminServer) Disown(context.Context, *DisownRequest) (*DisownResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Disown not implemented")
+}
+func (UnimplementedAdminServer) ListTenantSidecars(context.Context, *ListTenantSidecarsRequest) (*ListTenantSidecarsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListTenantSidecars not implemented")
 }
 func (UnimplementedAdminServer) mustEmbedUnimplementedAdminServer() {}
 func (UnimplementedAdminServer) testEmbeddedByValue()               {}
@@ -636,6 +656,24 @@ func _Admin_Disown_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_ListTenantSidecars_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListTenantSidecarsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ListTenantSidecars(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ListTenantSidecars_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ListTenantSidecars(ctx, req.(*ListTenantSidecarsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Admin_ServiceDesc is the grpc.ServiceDesc for Admin service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -694,6 +732,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Disown",
 			Handler:    _Admin_Disown_Handler,
+		},
+		{
+			MethodName: "ListTenantSidecars",
+			Handler:    _Admin_ListTenantSidecars_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

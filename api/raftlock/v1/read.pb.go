@@ -141,7 +141,7 @@ func (x Node_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_Role.Descriptor instead.
 func (Node_Role) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16, 0}
 }
 
 type Change_What int32
@@ -212,7 +212,7 @@ func (x Change_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Change_What.Descriptor instead.
 func (Change_What) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{21, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{22, 0}
 }
 
 type GetRequest struct {
@@ -1184,7 +1184,9 @@ type StatusResponse struct {
 	StateBytes    uint64  `protobuf:"varint,41,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
 	StateMaxBytes *uint64 `protobuf:"varint,42,opt,name=state_max_bytes,json=stateMaxBytes,proto3,oneof" json:"state_max_bytes,omitempty"`
 	// Only from a tenant's sidecar, once the cluster has accepted it.
-	OwnTenant     *OwnTenant `protobuf:"bytes,61,opt,name=own_tenant,json=ownTenant,proto3" json:"own_tenant,omitempty"`
+	OwnTenant *OwnTenant `protobuf:"bytes,61,opt,name=own_tenant,json=ownTenant,proto3" json:"own_tenant,omitempty"`
+	// The tenants in the leader's tenants file, sorted by name. A tenant's sidecar lists none.
+	Tenants       []*Tenant `protobuf:"bytes,60,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1429,6 +1431,116 @@ func (x *StatusResponse) GetOwnTenant() *OwnTenant {
 	return nil
 }
 
+func (x *StatusResponse) GetTenants() []*Tenant {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+// Tenant says how much of its quotas a tenant uses, as the leader counts.
+type Tenant struct {
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	Name                 string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Sidecars             uint32                 `protobuf:"varint,2,opt,name=sidecars,proto3" json:"sidecars,omitempty"`
+	SidecarsMax          uint32                 `protobuf:"varint,3,opt,name=sidecars_max,json=sidecarsMax,proto3" json:"sidecars_max,omitempty"`
+	MemoryBytes          uint64                 `protobuf:"varint,4,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryBytesMax       uint64                 `protobuf:"varint,5,opt,name=memory_bytes_max,json=memoryBytesMax,proto3" json:"memory_bytes_max,omitempty"`
+	RequestsPerSecondMax uint32                 `protobuf:"varint,6,opt,name=requests_per_second_max,json=requestsPerSecondMax,proto3" json:"requests_per_second_max,omitempty"`
+	// Since the leader was elected, or the tenant's entry changed.
+	Requests uint64 `protobuf:"varint,7,opt,name=requests,proto3" json:"requests,omitempty"`
+	// The refused ones, by cause: "denied", or the name of a quota.
+	Refusals      map[string]uint64 `protobuf:"bytes,8,rep,name=refusals,proto3" json:"refusals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tenant) Reset() {
+	*x = Tenant{}
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tenant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tenant) ProtoMessage() {}
+
+func (x *Tenant) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tenant.ProtoReflect.Descriptor instead.
+func (*Tenant) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Tenant) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Tenant) GetSidecars() uint32 {
+	if x != nil {
+		return x.Sidecars
+	}
+	return 0
+}
+
+func (x *Tenant) GetSidecarsMax() uint32 {
+	if x != nil {
+		return x.SidecarsMax
+	}
+	return 0
+}
+
+func (x *Tenant) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *Tenant) GetMemoryBytesMax() uint64 {
+	if x != nil {
+		return x.MemoryBytesMax
+	}
+	return 0
+}
+
+func (x *Tenant) GetRequestsPerSecondMax() uint32 {
+	if x != nil {
+		return x.RequestsPerSecondMax
+	}
+	return 0
+}
+
+func (x *Tenant) GetRequests() uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *Tenant) GetRefusals() map[string]uint64 {
+	if x != nil {
+		return x.Refusals
+	}
+	return nil
+}
+
 // OwnTenant describes the tenant to which a sidecar belongs.
 type OwnTenant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1450,7 +1562,7 @@ type OwnTenant struct {
 
 func (x *OwnTenant) Reset() {
 	*x = OwnTenant{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1462,7 +1574,7 @@ func (x *OwnTenant) String() string {
 func (*OwnTenant) ProtoMessage() {}
 
 func (x *OwnTenant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1475,7 +1587,7 @@ func (x *OwnTenant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnTenant.ProtoReflect.Descriptor instead.
 func (*OwnTenant) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OwnTenant) GetName() string {
@@ -1557,7 +1669,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1681,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1694,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Totals) GetLocks() uint64 {
@@ -1626,7 +1738,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1750,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1763,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Key) GetId() string {
@@ -1697,7 +1809,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1821,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1834,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Node) GetName() string {
@@ -1829,7 +1941,7 @@ type CheckTokenRequest struct {
 
 func (x *CheckTokenRequest) Reset() {
 	*x = CheckTokenRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +1953,7 @@ func (x *CheckTokenRequest) String() string {
 func (*CheckTokenRequest) ProtoMessage() {}
 
 func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +1966,7 @@ func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckTokenRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CheckTokenRequest) GetLock() string {
@@ -1881,7 +1993,7 @@ type CheckTokenResponse struct {
 
 func (x *CheckTokenResponse) Reset() {
 	*x = CheckTokenResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +2005,7 @@ func (x *CheckTokenResponse) String() string {
 func (*CheckTokenResponse) ProtoMessage() {}
 
 func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +2018,7 @@ func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckTokenResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckTokenResponse) GetGood() bool {
@@ -1930,7 +2042,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2054,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2067,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchRequest) GetPrefix() string {
@@ -1990,7 +2102,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2114,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2127,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -2048,7 +2160,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2172,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2185,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchResponse) GetChanges() []*Change {
@@ -2113,7 +2225,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2125,7 +2237,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2138,7 +2250,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{21}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Change) GetWhat() Change_What {
@@ -2270,7 +2382,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xa6\b\n" +
+	"\rStatusRequest\"\xd5\b\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2308,8 +2420,21 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"stateBytes\x12+\n" +
 	"\x0fstate_max_bytes\x18* \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\x125\n" +
 	"\n" +
-	"own_tenant\x18= \x01(\v2\x16.raftlock.v1.OwnTenantR\townTenantB\x12\n" +
-	"\x10_state_max_bytes\"\xd3\x02\n" +
+	"own_tenant\x18= \x01(\v2\x16.raftlock.v1.OwnTenantR\townTenant\x12-\n" +
+	"\atenants\x18< \x03(\v2\x13.raftlock.v1.TenantR\atenantsB\x12\n" +
+	"\x10_state_max_bytes\"\xf7\x02\n" +
+	"\x06Tenant\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bsidecars\x18\x02 \x01(\rR\bsidecars\x12!\n" +
+	"\fsidecars_max\x18\x03 \x01(\rR\vsidecarsMax\x12!\n" +
+	"\fmemory_bytes\x18\x04 \x01(\x04R\vmemoryBytes\x12(\n" +
+	"\x10memory_bytes_max\x18\x05 \x01(\x04R\x0ememoryBytesMax\x125\n" +
+	"\x17requests_per_second_max\x18\x06 \x01(\rR\x14requestsPerSecondMax\x12\x1a\n" +
+	"\brequests\x18\a \x01(\x04R\brequests\x12=\n" +
+	"\brefusals\x18\b \x03(\v2!.raftlock.v1.Tenant.RefusalsEntryR\brefusals\x1a;\n" +
+	"\rRefusalsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd3\x02\n" +
 	"\tOwnTenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x1a\n" +
@@ -2408,7 +2533,7 @@ func file_api_raftlock_v1_read_proto_rawDescGZIP() []byte {
 }
 
 var file_api_raftlock_v1_read_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_api_raftlock_v1_read_proto_goTypes = []any{
 	(Process)(0),               // 0: raftlock.v1.Process
 	(Node_Role)(0),             // 1: raftlock.v1.Node.Role
@@ -2425,53 +2550,57 @@ var file_api_raftlock_v1_read_proto_goTypes = []any{
 	(*ListResponse)(nil),       // 12: raftlock.v1.ListResponse
 	(*StatusRequest)(nil),      // 13: raftlock.v1.StatusRequest
 	(*StatusResponse)(nil),     // 14: raftlock.v1.StatusResponse
-	(*OwnTenant)(nil),          // 15: raftlock.v1.OwnTenant
-	(*Totals)(nil),             // 16: raftlock.v1.Totals
-	(*Key)(nil),                // 17: raftlock.v1.Key
-	(*Node)(nil),               // 18: raftlock.v1.Node
-	(*CheckTokenRequest)(nil),  // 19: raftlock.v1.CheckTokenRequest
-	(*CheckTokenResponse)(nil), // 20: raftlock.v1.CheckTokenResponse
-	(*WatchRequest)(nil),       // 21: raftlock.v1.WatchRequest
-	(*Position)(nil),           // 22: raftlock.v1.Position
-	(*WatchResponse)(nil),      // 23: raftlock.v1.WatchResponse
-	(*Change)(nil),             // 24: raftlock.v1.Change
-	nil,                        // 25: raftlock.v1.LockInfo.MetadataEntry
-	nil,                        // 26: raftlock.v1.ListRequest.MetadataEntry
-	(Mode)(0),                  // 27: raftlock.v1.Mode
-	(Reason)(0),                // 28: raftlock.v1.Reason
+	(*Tenant)(nil),             // 15: raftlock.v1.Tenant
+	(*OwnTenant)(nil),          // 16: raftlock.v1.OwnTenant
+	(*Totals)(nil),             // 17: raftlock.v1.Totals
+	(*Key)(nil),                // 18: raftlock.v1.Key
+	(*Node)(nil),               // 19: raftlock.v1.Node
+	(*CheckTokenRequest)(nil),  // 20: raftlock.v1.CheckTokenRequest
+	(*CheckTokenResponse)(nil), // 21: raftlock.v1.CheckTokenResponse
+	(*WatchRequest)(nil),       // 22: raftlock.v1.WatchRequest
+	(*Position)(nil),           // 23: raftlock.v1.Position
+	(*WatchResponse)(nil),      // 24: raftlock.v1.WatchResponse
+	(*Change)(nil),             // 25: raftlock.v1.Change
+	nil,                        // 26: raftlock.v1.LockInfo.MetadataEntry
+	nil,                        // 27: raftlock.v1.ListRequest.MetadataEntry
+	nil,                        // 28: raftlock.v1.Tenant.RefusalsEntry
+	(Mode)(0),                  // 29: raftlock.v1.Mode
+	(Reason)(0),                // 30: raftlock.v1.Reason
 }
 var file_api_raftlock_v1_read_proto_depIdxs = []int32{
 	8,  // 0: raftlock.v1.GetResponse.lock:type_name -> raftlock.v1.LockInfo
 	7,  // 1: raftlock.v1.GetSeveralResponse.results:type_name -> raftlock.v1.GetResult
 	4,  // 2: raftlock.v1.GetResult.response:type_name -> raftlock.v1.GetResponse
 	10, // 3: raftlock.v1.LockInfo.holder:type_name -> raftlock.v1.Holder
-	25, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
-	27, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
+	26, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
+	29, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
 	10, // 6: raftlock.v1.LockInfo.held_by:type_name -> raftlock.v1.Holder
 	9,  // 7: raftlock.v1.LockInfo.queue:type_name -> raftlock.v1.Waiter
-	27, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
+	29, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
 	0,  // 9: raftlock.v1.Holder.process:type_name -> raftlock.v1.Process
-	26, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
+	27, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
 	8,  // 11: raftlock.v1.ListResponse.locks:type_name -> raftlock.v1.LockInfo
-	28, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
-	18, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
-	17, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
-	16, // 15: raftlock.v1.StatusResponse.totals:type_name -> raftlock.v1.Totals
-	15, // 16: raftlock.v1.StatusResponse.own_tenant:type_name -> raftlock.v1.OwnTenant
-	1,  // 17: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
-	22, // 18: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
-	24, // 19: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
-	22, // 20: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
-	2,  // 21: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
-	10, // 22: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
-	27, // 23: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
-	28, // 24: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
-	22, // 25: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	30, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
+	19, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
+	18, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
+	17, // 15: raftlock.v1.StatusResponse.totals:type_name -> raftlock.v1.Totals
+	16, // 16: raftlock.v1.StatusResponse.own_tenant:type_name -> raftlock.v1.OwnTenant
+	15, // 17: raftlock.v1.StatusResponse.tenants:type_name -> raftlock.v1.Tenant
+	28, // 18: raftlock.v1.Tenant.refusals:type_name -> raftlock.v1.Tenant.RefusalsEntry
+	1,  // 19: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
+	23, // 20: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
+	25, // 21: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
+	23, // 22: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
+	2,  // 23: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
+	10, // 24: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
+	29, // 25: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
+	30, // 26: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
+	23, // 27: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_read_proto_init() }
@@ -2483,14 +2612,14 @@ func file_api_raftlock_v1_read_proto_init() {
 	file_api_raftlock_v1_read_proto_msgTypes[5].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[7].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[11].OneofWrappers = []any{}
-	file_api_raftlock_v1_read_proto_msgTypes[15].OneofWrappers = []any{}
+	file_api_raftlock_v1_read_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_read_proto_rawDesc), len(file_api_raftlock_v1_read_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -66,10 +66,14 @@ func newAdmin(g *global) *cobra.Command {
 }
 
 func (a *admin) addFlags(f *pflag.FlagSet) {
-	a.socket = raftlock.SocketPath(cmp.Or(os.Getenv("RAFTLOCK_ADMIN_SOCKET"), defaultAdminSocket))
-	f.Var((*socketPath)(&a.socket), "admin-socket", "admin socket; also RAFTLOCK_ADMIN_SOCKET")
+	a.addSocketFlag(f)
 	f.BoolVar(&a.json, "json", false, "print JSON")
 	durationVar(f, &a.timeout, "timeout", "", 10*time.Second, "request timeout")
+}
+
+func (a *admin) addSocketFlag(f *pflag.FlagSet) {
+	a.socket = raftlock.SocketPath(cmp.Or(os.Getenv("RAFTLOCK_ADMIN_SOCKET"), defaultAdminSocket))
+	f.Var((*socketPath)(&a.socket), "admin-socket", "admin socket; also RAFTLOCK_ADMIN_SOCKET")
 }
 
 func newForceRelease(g *global, a *admin) *cobra.Command {

@@ -13,7 +13,8 @@ import (
 )
 
 func newMembers(g *global) *cobra.Command {
-	return g.addRequestFlags(&cobra.Command{
+	a, tenant := &admin{}, ""
+	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "members",
 		Short: "List the agents of the cluster",
 		Long: `Works without a quorum. Each column is one word, or "-" if unknown. Zones (if set),
@@ -24,6 +25,10 @@ versions (if they differ) and --prefer-leader (if set) come last. --json prints 
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("tenant") {
+				a.json, a.timeout = g.json, g.timeout
+				return a.listSidecars(cmd, tenant)
+			}
 			return g.read(cmd, func(ctx context.Context, c *raftlock.Client) error {
 				s, err := c.Status(ctx)
 				if err != nil {
@@ -36,6 +41,9 @@ versions (if they differ) and --prefer-leader (if set) come last. --json prints 
 			})
 		},
 	})
+	cmd.Flags().StringVar(&tenant, "tenant", "", "list this tenant's connected sidecars instead; needs a leader and the admin socket")
+	a.addSocketFlag(cmd.Flags())
+	return cmd
 }
 
 func printMembers(w io.Writer, nodes []raftlock.Node) error {

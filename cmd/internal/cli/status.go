@@ -29,9 +29,9 @@ func newStatus(g *global) *cobra.Command {
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "status",
 		Short: "Show this agent and its cluster",
-		Long: `Shows health, leader, quorum, local sessions, the cluster's locks, keys, agents, unfinished
-changes and kernel limitations. Dead agents are only counted, except voters and standbys:
-raftlock members and --json list them.
+		Long: `Shows health, leader, quorum, local sessions, the cluster's locks, tenants, keys, agents,
+unfinished changes and kernel limitations. Dead agents are only counted, except voters and
+standbys: raftlock members and --json list them.
 
 Exit status: 0 healthy; 1 degraded (a voter is missing, catching up, slow or short of disk space)
 or not granting locks; 2 no agent answers, or permission denied.
@@ -191,7 +191,7 @@ func report(w io.Writer, s raftlock.Status, v summary, asJSON bool) error {
 	}
 	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s%s%s\n",
 		plain(v.text), leaderText(s), plain(s.Agent), cmp.Or(v.role, "unknown"), plain(cmp.Or(s.Version, "not known")), drained, quorumText(s, v),
-		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), totalsLine(s.Totals), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
+		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), totalsLine(s.Totals)+tenantLines(s.Tenants), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
 	if err != nil {
 		return err
 	}

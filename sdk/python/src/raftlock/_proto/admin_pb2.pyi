@@ -163,6 +163,18 @@ class ForgetFounderResponse(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
 
+class ListTenantSidecarsRequest(_message.Message):
+    __slots__ = ["tenant"]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    tenant: str
+    def __init__(self, tenant: _Optional[str] = ...) -> None: ...
+
+class ListTenantSidecarsResponse(_message.Message):
+    __slots__ = ["sidecars"]
+    SIDECARS_FIELD_NUMBER: _ClassVar[int]
+    sidecars: _containers.RepeatedCompositeFieldContainer[TenantSidecar]
+    def __init__(self, sidecars: _Optional[_Iterable[_Union[TenantSidecar, _Mapping]]] = ...) -> None: ...
+
 class LocalHold(_message.Message):
     __slots__ = ["lock", "owner", "pid", "revoked", "token"]
     LOCK_FIELD_NUMBER: _ClassVar[int]
@@ -337,6 +349,16 @@ class Survivor(_message.Message):
     term: int
     voter: bool
     def __init__(self, name: _Optional[str] = ..., voter: bool = ..., term: _Optional[int] = ..., index: _Optional[int] = ..., here: bool = ..., recommended: bool = ...) -> None: ...
+
+class TenantSidecar(_message.Message):
+    __slots__ = ["credential", "name", "token_expires_unix_seconds"]
+    CREDENTIAL_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_EXPIRES_UNIX_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    credential: str
+    name: str
+    token_expires_unix_seconds: int
+    def __init__(self, name: _Optional[str] = ..., credential: _Optional[str] = ..., token_expires_unix_seconds: _Optional[int] = ...) -> None: ...
 
 class TransferLeaderRequest(_message.Message):
     __slots__ = ["name"]

@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	units "github.com/raftlock/raftlock/internal/typed"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// tenantLines returns a line of the status for each tenant.
+func tenantLines(tenants []raftlock.Tenant) string {
+	var lines []string
+	for _, t := range tenants {
+		line := fmt.Sprintf("%s: %d of %d sidecars, %s of %s memory, %s", t.Name, t.Sidecars, t.SidecarsMax,
+			units.Size(t.MemoryBytes), units.Size(t.MemoryBytesMax), counted(t.Requests, "request", "requests"))
+		var refusals []string
+		for _, cause := range slices.Sorted(maps.Keys(t.Refusals)) {
+			refusals = append(refusals, fmt.Sprintf("%d %s", t.Refusals[cause], cause))
+		}
+		if len(refusals) > 0 {
+			line += "; refused: " + strings.Join(refusals, ", ")
+		}
+		lines = append(lines, line)
+	}
+	return titled("tenants:", lines)
+}
+
+// listSidecars prints the connected sidecars of a tenant.
+func (a *admin) listSidecars(cmd *cobra.Command, tenant string) error {
+	return a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) error {
+		r, err := c.ListTenantSidecars(ctx, &raftlockv1.ListTenantSidecarsRequest{Tenant: tenant})
+		if err != nil {
+			return err
+		}
+		type sidecar struct {
+			Name    string    `json:"name"`
+			Token   string    `json:"token"`
+			Expires time.Time `json:"token_expires,omitzero"`
+		}
+		sidecars := []sidecar{}
+		table := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+		for _, s := range r.Sidecars {
+			sidecars = append(sidecars, sidecar{Name: s.Name, Token: s.Credential})
+			if s.TokenExpiresUnixSeconds != 0 {
+				sidecars[len(sidecars)-1].Expires = time.Unix(s.TokenExpiresUnixSeconds, 0).UTC()
+			}
+		}
+		if a.json {
+			return printJSON(cmd.OutOrStdout(), sidecars)
+		}
+		fmt.Fprintln(table, "NAME\tTOKEN\tEXPIRES")
+		for _, s := range sidecars {
+			expires := "-"
+			if !s.Expires.IsZero() {
+				expires = s.Expires.Format(time.RFC3339)
+			}
+			fmt.Fprintf(table, "%s\t%s\t%s\n", plain(s.Name), plain(s.Token), expires)
+		}
+		return table.Flush()
+	})
+}
