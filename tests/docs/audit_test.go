@@ -17,6 +17,9 @@ func TestAuditPageIsTheCode(t *testing.T) {
 	for _, event := range []string{audit.Took, audit.Released, audit.Lost, audit.Refused, audit.Forced, audit.Dropped} {
 		want[event] = true
 	}
+	for _, event := range []string{"connect", "refuse", "grant", "release"} {
+		want[audit.OfTenant+event] = true
+	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[audit.Line]()) {
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
 			want[name] = true

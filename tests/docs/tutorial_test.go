@@ -30,8 +30,13 @@ func TestTutorial(t *testing.T) {
 	needs.Long(t)
 	needs.Programs(t, "curl")
 	t.Parallel()
-	sh := newTerminal(t)
-	for _, b := range runBy(t, tutorialPage, t.Name()) {
+	newTerminal(t).follows(tutorialPage)
+}
+
+// follows types the blocks of a page that are marked as run by this test.
+func (sh *terminal) follows(page string) {
+	t := sh.t
+	for _, b := range runBy(t, page, t.Name()) {
 		if b.language == "sh" {
 			sh.types(b.text)
 			continue
