@@ -37,6 +37,9 @@ const farFavour = 4
 func FarConfig(w *World) ClusterConfig {
 	cfg, rng := ScheduleConfig(), w.Rand("cluster")
 	cfg.Voters, cfg.Forwarders = one(rng, []int{3, 3, 5}), 1
+	if modeOf(w) == liveness { // of three voters, a leader that reaches one other stays, and never serves the third
+		cfg.Voters = 5
+	}
 	cfg.DelayLeast = 6*time.Millisecond + time.Duration(rng.Int64N(int64(20*time.Millisecond)))
 	// With the larger spread, appends overtake each other.
 	cfg.DelayMost = cfg.DelayLeast + one(rng, []time.Duration{time.Millisecond, 12 * time.Millisecond})
@@ -85,8 +88,7 @@ func (s *Schedule) burst(n int, around time.Duration) {
 }
 
 func (s *Schedule) hurry(ctx context.Context, a *App, rng *rand.Rand, trip time.Duration) {
-	for ctx.Err() == nil && a.Alive() {
-		s.pause(rng, trip)
+	for s.pause(rng, trip); ctx.Err() == nil && a.Alive(); s.pause(rng, trip) {
 		if h, err := a.Lock(ctx, fmt.Sprint("burst", rng.IntN(4*burstLanes))); err == nil {
 			s.giveUp(h)
 		}

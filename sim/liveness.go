@@ -117,6 +117,7 @@ func (s *Schedule) live() {
 // served opens a session for a, and takes each lock for a moment. It returns an error if
 // that does not work before ctx ends.
 func (s *Schedule) served(ctx context.Context, a *App, first int) error {
+	terms := s.c.W.Terms()
 	for a.Open(ctx, scheduleTTLs[2]) != nil {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("no session: %w", err)
@@ -130,7 +131,11 @@ func (s *Schedule) served(ctx context.Context, a *App, first int) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		time.Sleep(10 * time.Millisecond)
-		if err := h.Unlock(ctx); err != nil {
+		err = h.Unlock(ctx)
+		if errors.Is(err, raftlock.ErrLost) && s.failsOver(ctx, terms) {
+			err = nil // the leader was a broken host, and a failover may take longer than the TTL
+		}
+		if err != nil {
 			return fmt.Errorf("unlock %s: %w", name, err)
 		}
 		s.c.Checks.count("waiters served")
@@ -139,6 +144,14 @@ func (s *Schedule) served(ctx context.Context, a *App, first int) error {
 		return fmt.Errorf("close: %w", err)
 	}
 	return nil
+}
+
+// failsOver waits until more than the given number of terms have had a leader, or until ctx ends.
+func (s *Schedule) failsOver(ctx context.Context, terms int) bool {
+	for s.c.W.Terms() == terms && ctx.Err() == nil {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return s.c.W.Terms() > terms
 }
 
 // way is one way in which a host can stay broken. undo repairs it. If undo is nil,

@@ -159,7 +159,7 @@ func (s *seat) Join(_ context.Context, address string) error {
 		}
 		own, other := s.p.islands[s.h.Name], s.p.islands[name]
 		for host := range s.p.members {
-			if s.p.islands[host] == own {
+			if s.p.islands != nil && s.p.islands[host] == own {
 				s.p.islands[host] = other
 			}
 		}

@@ -129,6 +129,9 @@ func run(c *Cluster, asks mode, pace time.Duration, ttls []time.Duration, troubl
 			c.W.tb.Logf("%s; %s", s.Mode, table(plan))
 		}
 	}()
+	if s.far() {
+		c.Pool.ShowGossipAddresses()
+	}
 	c.W.OnFrame(s.frame)
 	for _, m := range c.Members() {
 		s.skew(m, s.rng)
