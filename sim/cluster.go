@@ -342,7 +342,7 @@ func (r randReader) Read(p []byte) (int, error) {
 var _ io.Reader = randReader{}
 
 // Leader returns the leader, or nil. If several members think that they lead, it is the
-// one with the highest term.
+// one whose leadership has the highest term. A deposed leader may already be in its successor's term.
 func (c *Cluster) Leader() *Member {
 	var best *Member
 	var term uint64
@@ -351,8 +351,8 @@ func (c *Cluster) Leader() *Member {
 		if a == nil || !m.Host.Up() {
 			continue
 		}
-		if n := a.Node(); n != nil && a.Leading() && n.Term() > term {
-			best, term = m, n.Term()
+		if l := a.Raft().Leader(); l != nil && a.Node() != nil && l.Term() > term {
+			best, term = m, l.Term()
 		}
 	}
 	return best
