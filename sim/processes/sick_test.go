@@ -104,19 +104,23 @@ func TestFullDisks(t *testing.T) {
 
 	var held sync.Map
 	away.start()
-	err := flood(25_000, func(i int) error {
-		l, err := largeLock(ctx, s, i)
+	var taken atomic.Int64
+	keep := func(int) error {
+		l, err := largeLock(ctx, s, int(taken.Add(1)))
 		if err == nil {
 			held.Store(l, true)
 		}
 		return err
-	})
+	}
+	err := flood(25_000, keep)
 	if !errors.Is(err, raftlock.ErrLimit) || !strings.Contains(err.Error(), "the cluster is full") {
 		t.Fatalf("more locks than the disks hold: %.300v", err)
 	}
 	c.whole(formTime, 3)
 	var st raftlock.Status
 	until(t, formTime, "the status says that the cluster is full", func() (err error) {
+		for keep(0) == nil { // acknowledged answers leave the state, which makes room for a few more locks
+		}
 		if st, err = away.status(); err == nil && (!st.Conditions.Has(health.Full) || !st.Conditions.Ready()) {
 			err = fmt.Errorf("%v", st.Conditions)
 		}
