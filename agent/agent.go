@@ -171,12 +171,15 @@ func (a *Agent) answered(b *linkpb.BeatAnswer) {
 
 // nameOf returns the name of the agent that runs a Raft server, or "". Gossip forgets a server when
 // another agent takes its name, so nameOf also searches the member list that this agent stored when
-// it joined Raft.
+// it joined Raft, and the agents that it remembers.
 func (a *Agent) nameOf(serverID string) string {
 	for _, m := range append(a.cfg.Gossip.Members(), a.bootstrap.Members()...) {
 		if m.ServerID == serverID {
 			return m.Name
 		}
+	}
+	if name := a.peers.NameOf(serverID); name != "" {
+		return name
 	}
 	if a.cfg.NameOfStopped != nil {
 		return a.cfg.NameOfStopped(serverID)

@@ -213,6 +213,28 @@ func TestStoryVoterIsMadeAnew(t *testing.T) {
 	}
 }
 
+// The same, twice. The second server was no founder, and gossip has forgotten it. Then all agents
+// restart, so only their disks have its name.
+func TestStoryVoterIsMadeAnewTwice(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.Pool.ShowGossipAddresses()
+		m := c.otherThan(c.Leader())
+		for _, restarted := range [][]*Member{nil, c.votersBut(m)} {
+			m.Host.Crash()
+			c.W.NewAddr(m.Host)
+			m.Host.Disk.Wipe()
+			m.Host.Restart()
+			for _, other := range restarted {
+				other.Host.Restart()
+			}
+			c.waitVoters(3, 3*time.Minute)
+			if !c.isVoter(m) {
+				c.Fatal("%s does not vote", m.Host.Name)
+			}
+		}
+	}, replacing, func(cfg *ClusterConfig) { cfg.Candidates, cfg.ReplaceAfter = 0, 0 })
+}
+
 // Two hosts have one name: a machine was cloned, and the clone's data directory was emptied. Then
 // the leader, which is one of the two, is away for long. The other one is not its successor.
 func TestStoryTwoHostsWithOneName(t *testing.T) {

@@ -70,6 +70,7 @@ type remembered struct {
 	ServerID string `json:"server_id"`
 	Address  string `json:"address"`
 	Gossip   string `json:"gossip"`
+	Name     string `json:"name,omitempty"`
 }
 
 // NewPeers reads the remembered agents. They are only hints, so an unreadable file only causes a
@@ -113,6 +114,16 @@ func (p *Peers) Addresses() (addresses []string) {
 		addresses = append(addresses, r.Address)
 	}
 	return addresses
+}
+
+// NameOf returns the saved name of the agent that had a Raft server, or "".
+func (p *Peers) NameOf(serverID string) string {
+	for _, r := range p.list() {
+		if r.ServerID == serverID {
+			return r.Name
+		}
+	}
+	return ""
 }
 
 // Alone reports whether gossip shows no other living agent.
@@ -159,7 +170,7 @@ func (p *Peers) choose(ctx context.Context) []remembered {
 		host, _, err := net.SplitHostPort(m.GossipAddress)
 		_, port, _ := net.SplitHostPort(m.Address)
 		if err == nil && m.ServerID != "" && p.ours(m.ClusterID) {
-			next = append(next, remembered{ServerID: m.ServerID, Address: net.JoinHostPort(host, port), Gossip: m.GossipAddress})
+			next = append(next, remembered{ServerID: m.ServerID, Address: net.JoinHostPort(host, port), Gossip: m.GossipAddress, Name: m.Name})
 			unlisted = unlisted || m.MayRunRaft() && !slices.Contains(p.voters, m.ServerID)
 		}
 	}
