@@ -10,6 +10,15 @@ import (
 func TestOptionsTellAllThatIsWrong(t *testing.T) {
 	key := filepath.Join(t.TempDir(), "cluster.key")
 	write(t, key, newKey(t))
+	token := filepath.Join(t.TempDir(), "token")
+	write(t, token, "secret\n")
+	tenant := func(change func(*Options)) func(*Options) {
+		return func(o *Options) {
+			o.Role, o.Join, o.TokenFile = RoleTenant, []string{"locks.example", "::1", "[::1]:1"}, token
+			o.ServerPins = []string{"sha256:" + strings.Repeat("0", 64)}
+			change(o)
+		}
+	}
 	for _, c := range []struct {
 		name   string
 		change func(*Options)
@@ -18,6 +27,13 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"the defaults", func(*Options) {}, nil},
 		{"one host", func(o *Options) { *o = DevOptions("/tmp/x"); o.Name = "a" }, nil},
 		{"a forwarder", func(o *Options) { o.Role, o.Join = RoleForwarder, []string{"127.0.0.2"} }, nil},
+		{"a tenant", tenant(func(*Options) {}), nil},
+		{"a tenant with nothing", func(o *Options) { o.Role = RoleTenant }, []string{"needs --join", "needs --token-file", "needs --server-pin"}},
+		{"a tenant with mistakes", tenant(func(o *Options) {
+			o.Name, o.Join, o.TokenFile, o.ServerPins, o.Prefix = "a/b", []string{"a:x"}, token+"x", []string{"abc"}, "/shop/"
+		}), []string{"--name", `--join "a:x"`, "--token-file", `--server-pin "abc"`, `--prefix "/shop/"`}},
+		{"a tenant with the key", tenant(func(o *Options) { o.KeyFile = key }), []string{"remove --key-file"}},
+		{"a tenant without its role", tenant(func(o *Options) { o.Role = RoleAuto }), []string{"only for --role tenant"}},
 		{"everything at once", func(o *Options) {
 			o.Name, o.DataDir, o.Expect, o.Role, o.SnapshotInterval = "a/b", "", 4, "voter", 0
 		}, []string{"--name", "--data-dir", "--expect 4", "--role", "--snapshot-interval"}},
