@@ -128,8 +128,10 @@ func New(cfg Config) (*Agent, error) {
 	}); err != nil {
 		return nil, fmt.Errorf("load the cluster recovery history: %w", err)
 	}
+	view := routeView{Server: a.raft, gossip: cfg.Gossip, self: id}
 	a.router = route.New(route.Config{
-		Self: self, ClusterID: a.ClusterID, Server: a.server, Network: cfg.Network, Gossip: cfg.Gossip, Raft: a.raft, Parts: uplink.Parts{a.sessions, a.plain},
+		Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation,
+		ClusterID: a.ClusterID, Server: a.server, Network: cfg.Network, Gossip: view, Raft: view, Parts: uplink.Parts{a.sessions, a.plain},
 		Sessions: a.sessions, InUse: a.inUse, Log: cfg.Log,
 	})
 	a.stale = query.NewStale(query.StaleConfig{
@@ -254,10 +256,6 @@ func (a *Agent) Doing() string {
 	}
 	return ""
 }
-
-// ForgetFounder abandons a bootstrap whose founder (the agent that creates the cluster) will not
-// return, so that this agent can join another cluster.
-func (a *Agent) ForgetFounder(clusterID string) error { return a.bootstrap.Forget(clusterID) }
 
 // Reach tells whether this agent reaches a leader: OK, NO_LEADER or NO_QUORUM.
 func (a *Agent) Reach() api.Reason { return a.sessions.Reach() }

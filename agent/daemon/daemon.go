@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftlock/raftlock/agent"
+	"github.com/raftlock/raftlock/agent/admin"
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/faults"
@@ -206,7 +207,7 @@ func (d *Daemon) openAgent() error {
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("create the agent: %w", err)
 	}
-	host.services.Recovery, host.services.Seen, host.services.Security = d.agent.Recovery(), d.seen, d.security
+	host.services.Seen, host.services.Security = d.seen, d.security
 	d.serve(d.agent, service.New(d.agent, host.services))
 	return nil
 }
@@ -269,12 +270,20 @@ func (d *Daemon) openSockets() (err error) {
 		Path: unlessActivated(d.opt.AdminSocket, d.opt.AdminListener), Listener: d.opt.AdminListener,
 		Mode: 0o600, Kernel: d.kernel.Kernel, Log: d.log,
 		GRPC:     d.opt.Telemetry.GRPC(),
-		Register: d.api.RegisterAdmin,
+		Register: d.registerAdmin,
 	}); err != nil {
 		return fmt.Errorf("administrator's socket (--admin-socket): %w", err)
 	}
 	d.undo = append(d.undo, func() { _ = d.admin.Close() })
 	return nil
+}
+
+func (d *Daemon) registerAdmin(g grpc.ServiceRegistrar) {
+	if d.agent == nil {
+		d.api.RegisterTenantAdmin(g)
+		return
+	}
+	api.RegisterAdminServer(g, &admin.Server{Admin: service.NewAdmin(d.api), Recovery: d.agent.Recovery(), Bootstrap: d.agent.Bootstrap(), Log: d.log})
 }
 
 // unlessActivated returns path, or "" if systemd has already passed a listener (socket activation).

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/cluster/membership"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -209,13 +208,8 @@ func (r *Router) addresses(others int) []string {
 	if r.cfg.Raft.Term().GetMember() {
 		add(r.cfg.Address)
 	}
-	for _, s := range r.cfg.Raft.Servers() {
-		if string(s.ID) == r.cfg.ServerID {
-			continue // this agent itself; its present address is in the list already
-		}
-		for _, address := range membership.Addresses(r.cfg.Gossip, string(s.ID), s.Address) {
-			add(address)
-		}
+	for _, address := range r.cfg.Raft.OtherMembers() {
+		add(address)
 	}
 	for _, m := range r.likelyVoters(others) {
 		add(m.Address)
@@ -226,9 +220,9 @@ func (r *Router) addresses(others int) []string {
 // likelyVoters returns possible voters from gossip: first agents that have answered as Raft
 // members, then agents that may run Raft, then a sample of the rest, whose size is limited by
 // others. A group that is too large is sampled at random.
-func (r *Router) likelyVoters(others int) []membership.Member {
-	var known, possible, rest []membership.Member
-	members := r.cfg.Gossip.Members()
+func (r *Router) likelyVoters(others int) []Agent {
+	var known, possible, rest []Agent
+	members := r.cfg.Gossip.Agents()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range members {
@@ -236,7 +230,7 @@ func (r *Router) likelyVoters(others int) []membership.Member {
 		case m.Forwarder:
 		case r.members[m.ServerID]:
 			known = append(known, m)
-		case m.MayRunRaft() && m.ClusterID != "":
+		case !m.NoRaft && m.ClusterID != "":
 			// Agents without a cluster are excluded, because they run no Raft server. Polling them
 			// would cost a quadratic number of TLS handshakes when many agents join at once.
 			possible = append(possible, m)
@@ -248,7 +242,7 @@ func (r *Router) likelyVoters(others int) []membership.Member {
 }
 
 // sample returns at most n of the members. It may change their order.
-func sample(members []membership.Member, n int) []membership.Member {
+func sample(members []Agent, n int) []Agent {
 	if len(members) <= n {
 		return members
 	}

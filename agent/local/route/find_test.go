@@ -7,33 +7,31 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // crowd is a gossip pool of many agents. As far as gossip knows, each of them may be
 // a voter.
-type crowd []membership.Member
+type crowd []Agent
 
-func (c crowd) Members() []membership.Member  { return c }
+func (c crowd) Agents() []Agent               { return c }
 func (c crowd) Address(string) (string, bool) { return "", false }
 
 // noRaft is the Raft server of an agent that runs none.
 type noRaft struct{}
 
-func (noRaft) Term() *linkpb.TermAnswer    { return &linkpb.TermAnswer{} }
-func (noRaft) Servers() []consensus.Server { return nil }
-func (noRaft) LeaderLost(string, string)   {}
+func (noRaft) Term() *linkpb.TermAnswer  { return &linkpb.TermAnswer{} }
+func (noRaft) OtherMembers() []string    { return nil }
+func (noRaft) LeaderLost(string, string) {}
 
 // Even among very many agents, and whatever their names are, a voter is asked soon.
 // Once it has said that it is a Raft member, it is asked every time.
 func TestVotersAreFoundInACrowd(t *testing.T) {
 	var all crowd
 	for i := range 4 * askedMax {
-		all = append(all, membership.Member{
-			Name: fmt.Sprintf("%04d", i), ServerID: fmt.Sprint(i), Address: fmt.Sprintf("h%d:1", i), ClusterID: "c",
+		all = append(all, Agent{
+			ServerID: fmt.Sprint(i), Address: fmt.Sprintf("h%d:1", i), ClusterID: "c",
 		})
 	}
 	last := all[len(all)-1]

@@ -8,10 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -39,7 +37,9 @@ var ErrEnded = errors.New("the router has stopped")
 
 // Config is what New needs. All fields are required.
 type Config struct {
-	membership.Self
+	// These identify this agent. Address is that of its peer port.
+	Name, Address, ServerID string
+	Incarnation             uint64
 	// ClusterID returns the id of this agent's cluster, or "" while it has none.
 	ClusterID func() string
 	// Server returns what the leader has to know to make this agent a member of Raft. It is
@@ -59,16 +59,25 @@ type Config struct {
 
 // Gossip lists the other agents. Its answers may be stale, so they are only hints.
 type Gossip interface {
-	membership.Locator
-	Members() []membership.Member
+	// Address returns the newest known peer address of a Raft server.
+	Address(serverID string) (string, bool)
+	Agents() []Agent
+}
+
+// Agent is what gossip says about an agent. A Forwarder is configured never to vote; one with NoRaft
+// runs no Raft server now.
+type Agent struct {
+	Address, ServerID, ClusterID string
+	Forwarder, NoRaft            bool
 }
 
 // Raft is this agent's own Raft server, which may not be running.
 type Raft interface {
 	// Term returns what this agent answers when others ask who leads.
 	Term() *linkpb.TermAnswer
-	// Servers returns the Raft configuration. It is empty if the server does not run.
-	Servers() []consensus.Server
+	// OtherMembers returns the possible addresses of the other servers in the Raft configuration. It
+	// is empty if the server does not run.
+	OtherMembers() []string
 	// LeaderLost tells the server that the link to a leader has broken.
 	LeaderLost(serverID, address string)
 }
@@ -169,7 +178,7 @@ func (r *Router) Run(ctx context.Context) error {
 
 // retryDelay returns the jittered backoff after this many failed attempts (see backoffMin).
 func (r *Router) retryDelay(tries int) time.Duration {
-	share := time.Duration(len(r.cfg.Gossip.Members())) * backoffPerAgent
+	share := time.Duration(len(r.cfg.Gossip.Agents())) * backoffPerAgent
 	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share)
 	if tries > slowAfter && !r.cfg.InUse() {
 		d += min(share*time.Duration(min(tries-slowAfter, slowSteps)), slowdownMax)

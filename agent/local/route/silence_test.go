@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -76,7 +75,7 @@ func TestASlowLeaderCausesFewQuestions(t *testing.T) {
 		}
 		net := &counting{asked: make(map[string]int), answering: answering{answers: make(map[string]*linkpb.TermAnswer)}}
 		s := &search{term: 2, Router: New(Config{
-			Gossip: placed{make([]membership.Member, 1000)}, Raft: noRaft{}, Network: net, ClusterID: func() string { return "c" },
+			Gossip: placed{make([]Agent, 1000)}, Raft: noRaft{}, Network: net, ClusterID: func() string { return "c" },
 		})}
 		for i := range 5 {
 			v := fmt.Sprint("v", i)

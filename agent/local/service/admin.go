@@ -28,7 +28,8 @@ const (
 // byAdministrator is who has revoked a lock through the administrator's socket.
 const byAdministrator = "administrator"
 
-// Admin serves the administrator's socket: the gRPC service raftlock.v1.Admin.
+// Admin serves the administrator's socket: the gRPC service raftlock.v1.Admin, except for the
+// requests in package agent/admin.
 type Admin struct {
 	api.UnimplementedAdminServer
 	s *API
@@ -42,15 +43,8 @@ func (d *Admin) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*
 	return d.s.forceRelease(ctx, q, d.s.administrator())
 }
 
-// ForgetFounder abandons an unfinished bootstrap whose coordinating agent (the founder) is gone for
-// good, so that this agent can join another cluster.
-func (d *Admin) ForgetFounder(_ context.Context, q *api.ForgetFounderRequest) (*api.ForgetFounderResponse, error) {
-	if err := d.s.a.ForgetFounder(q.ClusterId); err != nil {
-		return nil, d.s.refusal(err, changes)
-	}
-	d.s.log.Warn("abandoned the bootstrap of a cluster at the administrator's request", "cluster", q.ClusterId)
-	return &api.ForgetFounderResponse{}, nil
-}
+// Failure returns the gRPC error for an error of a request that changes something.
+func (d *Admin) Failure(err error) error { return d.s.refusal(err, changes) }
 
 // SetVoters sets the target number of voters.
 func (d *Admin) SetVoters(ctx context.Context, q *api.SetVotersRequest) (*api.SetVotersResponse, error) {

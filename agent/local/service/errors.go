@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/translate"
@@ -55,9 +54,6 @@ var meanings = []meaning{
 	{plain.ErrQueueFull, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},
 	{plain.ErrInvalid, codes.InvalidArgument, api.Reason_REASON_INVALID, "use valid UTF-8"},
 	{session.ErrFirst, codes.InvalidArgument, api.Reason_REASON_INVALID, "see api/raftlock/v1/raftlock.proto"},
-	{membership.ErrNotPromised, codes.FailedPrecondition, api.Reason_REASON_NOT_FOUND, "raftlock status shows which cluster bootstrap this agent is waiting for"},
-	{membership.ErrBelongs, codes.FailedPrecondition, api.Reason_REASON_EXISTS, "there is no unfinished bootstrap to abandon"},
-	{membership.ErrFounderLives, codes.FailedPrecondition, api.Reason_REASON_HELD, "wait until that agent has bootstrapped the cluster, or stop it permanently first"},
 	{errNoPeer, codes.Internal, api.Reason_REASON_DENIED, "connect to the agent's Unix socket"},
 	{plain.ErrNotSent, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again"},
 	{plain.ErrUnknown, codes.DeadlineExceeded, api.Reason_REASON_NO_LEADER, "allow more time"},
@@ -147,6 +143,11 @@ func (s *API) limited(what string, later time.Duration) error {
 	}
 	return withDetails(codes.ResourceExhausted, translate.TooMany(what, limits, later), infoFor(api.Reason_REASON_RATE_LIMITED, false),
 		&errdetails.RetryInfo{RetryDelay: durationpb.New(later)})
+}
+
+// Refusal returns the gRPC error for a request that was not applied.
+func Refusal(code codes.Code, why api.Reason, text string) error {
+	return refusal(code, why, false, text)
 }
 
 func refusal(code codes.Code, why api.Reason, unknown bool, text string) error {

@@ -92,8 +92,6 @@ type Peered interface {
 	ReadStale(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error)
 	// SendSnapshot sends a snapshot of the state that contains the log at least up to index.
 	SendSnapshot(ctx context.Context, index uint64, send func(*linkpb.SnapshotPart) error) error
-	// ForgetFounder abandons an unfinished bootstrap whose coordinating agent is gone for good.
-	ForgetFounder(clusterID string) error
 }
 
 // Config is what the services need in addition to the Agent.
@@ -125,9 +123,6 @@ type Config struct {
 	// covers lists from the local replica, and LeaderLists the slower ones from the leader or
 	// another agent.
 	LocalLists, LeaderLists Turns
-	// Recovery serves the administrator's Recover, Follow and Disown. No other request needs
-	// it.
-	Recovery Recovery
 	// Seen returns every agent that gossip knows.
 	Seen func() []Seen
 	// Security describes this agent's keys and certificate. If it is nil, Status omits them.
@@ -355,6 +350,9 @@ func (s *API) query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, 
 
 // refusedRead returns the error for a read that the leader has refused a tenant.
 func refusedRead(r *linkpb.QueryAnswer) error { return refused(translate.Reason(r.Refusal), r.Detail) }
+
+// Bounded limits a request to the caller's deadline, or to the default timeout.
+func Bounded(ctx context.Context) (context.Context, context.CancelFunc) { return bounded(ctx) }
 
 func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return boundedBy(ctx, readTimeout)

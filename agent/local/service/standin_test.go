@@ -35,8 +35,7 @@ func (*standIn) TenantLinks(context.Context, string) (*linkpb.MembersAnswer, err
 
 func (*standIn) Survey(context.Context, string) (*linkpb.MembersAnswer, string) { return nil, "" }
 
-func (*standIn) HasReplica() bool           { return false }
-func (*standIn) ForgetFounder(string) error { return nil }
+func (*standIn) HasReplica() bool { return false }
 
 func (*standIn) ReadStale(context.Context, *linkpb.Query) (*linkpb.QueryAnswer, error) {
 	return nil, plain.ErrNoQuorum

@@ -25,12 +25,12 @@ type Tenant interface {
 	Describe(context.Context, *api.StatusResponse)
 }
 
-// NewTenant makes the service of a tenant's sidecar. Config's Recovery, Seen and Security are not used.
+// NewTenant makes the service of a tenant's sidecar. Config's Seen and Security are not used.
 func NewTenant(t Tenant, cfg Config) *API {
 	return &API{a: unpeered{Local: t}, tenant: t, cfg: cfg, log: cfg.Log}
 }
 
-// unpeered is an Agent whose Peered is nil. RegisterAdmin denies the requests that need it.
+// unpeered is an Agent whose Peered is nil. RegisterTenantAdmin denies the requests that need it.
 type unpeered struct {
 	Local
 	Peered
@@ -208,13 +208,9 @@ func (s tenantStream) Close() {
 // tenantMethods are the administrator's requests that concern only the tenant's locks.
 var tenantMethods = []string{"ForceRelease", "FindHolds", "ForceReleaseHolds", "May"}
 
-// RegisterAdmin registers the service for the administrator's socket. A tenant's sidecar denies
-// all requests but tenantMethods.
-func (s *API) RegisterAdmin(to grpc.ServiceRegistrar) {
-	if s.tenant == nil {
-		api.RegisterAdminServer(to, NewAdmin(s))
-		return
-	}
+// RegisterTenantAdmin registers the service for the administrator's socket of a tenant's sidecar. It
+// denies all requests but tenantMethods.
+func (s *API) RegisterTenantAdmin(to grpc.ServiceRegistrar) {
 	denied := refused(api.Reason_REASON_DENIED, "a tenant's sidecar cannot administer the cluster: ask its operator, who can do this on a server")
 	service := api.Admin_ServiceDesc
 	service.Methods, service.Streams = slices.Clone(service.Methods), slices.Clone(service.Streams)

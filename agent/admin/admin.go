@@ -1,0 +1,56 @@
+// Package admin completes the administrator's service with the requests that decide to which cluster
+// this agent belongs: recovery, restore, and giving up a bootstrap. They need agent/cluster, which
+// agent/local/service must not know. The package starts no goroutines.
+package admin
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/agent/local/service"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// Server is the gRPC service raftlock.v1.Admin.
+type Server struct {
+	*service.Admin
+	Recovery  *recovery.Recovery
+	Bootstrap *membership.Bootstrap
+	Log       *slog.Logger
+}
+
+// notForgotten has the API's reason and the advice for each refusal of Bootstrap.Forget.
+var notForgotten = []struct {
+	err    error
+	reason api.Reason
+	next   string
+}{
+	{membership.ErrNotPromised, api.Reason_REASON_NOT_FOUND, "raftlock status shows which cluster bootstrap this agent is waiting for"},
+	{membership.ErrBelongs, api.Reason_REASON_EXISTS, "there is no unfinished bootstrap to abandon"},
+	{membership.ErrFounderLives, api.Reason_REASON_HELD, "wait until that agent has bootstrapped the cluster, or stop it permanently first"},
+}
+
+// ForgetFounder abandons an unfinished bootstrap whose coordinating agent (the founder) is gone for
+// good, so that this agent can join another cluster.
+func (d *Server) ForgetFounder(_ context.Context, q *api.ForgetFounderRequest) (*api.ForgetFounderResponse, error) {
+	err := d.Bootstrap.Forget(q.ClusterId)
+	for _, m := range notForgotten {
+		if errors.Is(err, m.err) {
+			return nil, service.Refusal(codes.FailedPrecondition, m.reason, m.err.Error()+"; applied: no; "+m.next)
+		}
+	}
+	if err != nil {
+		return nil, d.Failure(err)
+	}
+	d.Log.Warn("abandoned the bootstrap of a cluster at the administrator's request", "cluster", q.ClusterId)
+	return &api.ForgetFounderResponse{}, nil
+}
+
+func invalid(text string) error {
+	return service.Refusal(codes.InvalidArgument, api.Reason_REASON_INVALID, text)
+}
