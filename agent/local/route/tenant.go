@@ -129,6 +129,11 @@ func (t *Tenant) serve(ctx context.Context, a *attempt) (next *attempt) {
 		defer t.cfg.Parts.LinkDown()
 		for frames, err := a.conn.Recv(); err == nil; frames, err = a.conn.Recv() {
 			current.received(frames)
+			for _, f := range frames {
+				if b := f.GetBeat(); b != nil {
+					t.links.Store(b.Links)
+				}
+			}
 			t.cfg.Parts.Receive(frames)
 		}
 	})

@@ -51,7 +51,7 @@ func (c *tenantConn) Send(frames []*link.Up) error {
 	defer c.Unlock()
 	for _, f := range frames {
 		if !c.paused[c.at] && c.leader == c.at && !c.forgotten {
-			c.answers <- []*link.Down{{Frame: &linkpb.Down_Beat{Beat: &linkpb.BeatAnswer{Number: f.GetBeat().Number}}}}
+			c.answers <- []*link.Down{{Frame: &linkpb.Down_Beat{Beat: &linkpb.BeatAnswer{Number: f.GetBeat().Number, Links: c.links}}}}
 		}
 	}
 	return nil
@@ -86,7 +86,7 @@ func (s *servers) login(ctx context.Context, at string, number uint64) (link.UpC
 	sleep(ctx, takes)
 	s.Lock()
 	defer s.Unlock()
-	w := &linkpb.Welcome{ServerId: at, Term: s.term, Tenant: &linkpb.TenantWelcome{Links: s.links}}
+	w := &linkpb.Welcome{ServerId: at, Term: s.term, Tenant: &linkpb.TenantWelcome{}}
 	switch {
 	case down || s.down[at] || takes == link.LoginTimeout || ctx.Err() != nil:
 		return nil, nil, errors.New("no connection")
@@ -177,6 +177,7 @@ func TestTenantKeepsASlowLinkAndReplacesAForgottenOne(t *testing.T) {
 		s.change(func() { first = s.link; first.forgotten = true })
 		s.after(t, 1600*time.Millisecond, "a", noLeader, 25)
 		s.change(func() { first.forgotten = false })
+		s.host.BeatSoon()
 		s.after(t, time.Minute, "a", reached, 25)
 		if first.closed.Err() != nil {
 			t.Error("the link was closed")
@@ -189,6 +190,7 @@ func TestTenantKeepsASlowLinkAndReplacesAForgottenOne(t *testing.T) {
 func TestTenantSparesBusyServers(t *testing.T) {
 	s := &servers{links: 1000}
 	withSidecar(t, "a", s, func(t *testing.T) {
+		time.Sleep(time.Second)
 		s.change(func() { s.handshake = 8 * time.Second; s.link.Close() })
 		s.after(t, 12*time.Second, "a", reached, 3)
 		s.change(func() { s.handshake, s.leader = 0, ""; s.link.Close() })

@@ -74,7 +74,7 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 		return
 	}
 	// A cancel is over the limit only if the cluster has never seen its acquire, so it need not delay the end.
-	final := k.kind == repeatJoin || r.Limit == command.Limit_LIMIT_TENANT_MEMORY || c.GetDescribe() != nil || k.kind == repeatCancel && s.endDeferred
+	final := k.kind == repeatJoin || k.kind == repeatConvert && r.Limit == command.Limit_LIMIT_TENANT_MEMORY || c.GetDescribe() != nil || k.kind == repeatCancel && s.endDeferred
 	if r.Code == command.Code_CODE_LIMIT && !final {
 		s.retry = true
 		return

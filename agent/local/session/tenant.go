@@ -76,7 +76,7 @@ func (h *Host) whyNot(lock string) *refusal {
 func (s *session) opening() bool { return s.attaching.GetOpen() != nil && s.attachment == 0 }
 
 // retriesRefused handles a command that the leader refused without logging it. It returns true if
-// the command is retried at the next tick, and false if the application has to be told. Such a
+// the command is retried at the next tick, and false if the answer is handled like any other. Such a
 // refusal never ends a session or a hold.
 func (s *session) retriesRefused(p pending, r *command.Result) bool {
 	if !translate.Unlogged(r) {
@@ -86,8 +86,8 @@ func (s *session) retriesRefused(p pending, r *command.Result) bool {
 	switch e := s.entries[p.seq]; {
 	case p.what == proposeAttach:
 		retries = !s.opening()
-	case p.what == proposeRepeated && (p.repeated.kind == repeatConvert || p.repeated.kind == repeatJoin):
-		retries = passes
+	case p.what == proposeRepeated && (r.Code == command.Code_CODE_LIMIT || p.repeated.kind == repeatConvert || p.repeated.kind == repeatJoin):
+		retries = passes // repeatedAnswered knows which commands wait for a limit
 	case p.what == proposeRequest && e != nil && e.cmd.GetRelease() == nil:
 		// An earlier attempt may have been applied. The reconcile finds that out, or undoes it.
 		s.retry = s.retry || e.sent > 1
