@@ -44,9 +44,9 @@ type tenantSearch struct {
 	*Tenant
 	current *silentLink    // nil: there is no link
 	open    map[string]int // unanswered attempts, by address
-	// These count attempts: all that failed, and in a row those that were refused and those that
-	// found no quorum.
-	failed, refused, withoutQuorum int
+	// These count attempts: all that failed, and in a row those that were refused, that found no
+	// quorum, and that reached no server.
+	failed, refused, withoutQuorum, unreached int
 }
 
 // search returns an accepted attempt. It returns nil when ctx ends, and when the current link works
@@ -159,6 +159,9 @@ func (s *tenantSearch) accept(a *attempt) bool {
 func (s *tenantSearch) note(a *attempt) (hint string) {
 	s.cfg.Log.Debug("cannot connect to leader", "to", a.address, "error", a.err)
 	w := a.welcome
+	if w != nil {
+		s.unreached = 0
+	}
 	switch why, detail := refusalOf(a); {
 	case detail != "":
 		if s.refused++; s.refused >= failuresToReport {
@@ -166,7 +169,10 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 		}
 	case w == nil && a.hinted: // the leader has just died, or this pod reaches only the balancer
 	case w == nil:
-		s.noteNoQuorum("cannot reach the servers: " + a.err.Error())
+		if s.unreached++; s.unreached >= len(s.cfg.Join) {
+			detail = "cannot reach the servers: " + a.err.Error()
+		}
+		s.noteNoQuorum(detail)
 	case w.Tenant.GetNoQuorum():
 		s.noteNoQuorum("")
 	case s.current != nil && w.Term <= s.last.Term && (w.Refusal == linkpb.Welcome_REFUSAL_OLD_LINK || w.LeaderAddress != ""):
