@@ -303,6 +303,16 @@ node-test: node-driver ## run only the tests of the client for Node.js
 java-test: java-driver ## run only the tests of the client for Java
 	$(GO) test -count=1 -run '^TestJava' ./tests/clients
 
+TENANT_BIN := $(CURDIR)/$(BIN)/tenant
+
+.PHONY: tenant-test
+tenant-test: python-venv node-driver java-driver programs ## run the clients' tests through a tenant's sidecar
+	$(GO) build -o '$(TENANT_BIN)/raftlock-sidecar' ./tests/tenant/standin
+	cp bin/raftlock '$(TENANT_BIN)' && cp bin/raftlock-sidecar '$(TENANT_BIN)/raftlock-sidecar.real'
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' TENANT_CLIENTS='page node java' $(GO) test -count=1 -run 'ThroughATenant' ./tests/conformance
+	RAFTLOCK_PROGRAMS='$(TENANT_BIN)' $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./sdk/go/... ./examples ./tests/clients
+	RAFTLOCK_SIDECAR='$(TENANT_BIN)/raftlock-sidecar' $(PYTHON_DEV)/$(PYTEST)
+
 .PHONY: node-lint java-lint
 node-lint: node-tools ## check the client for Node.js with Biome and tsc
 	cd sdk/node && npm run --silent lint

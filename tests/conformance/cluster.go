@@ -24,6 +24,7 @@ const allowAll = "rules: [{who: anyone, may: [take, read, force-release]}]"
 type cluster struct {
 	dir    string
 	agents []*agent
+	tenant *agent // nil, or the tenant's sidecar that clients use
 }
 
 type agent struct {
@@ -33,8 +34,9 @@ type agent struct {
 	client            *raftlock.Client
 }
 
-// startCluster starts the agent program of bin, and returns when the cluster is ready.
-func startCluster(ctx context.Context, bin string) (_ *cluster, err error) {
+// startCluster starts the agent program of bin, and returns when the cluster is ready. withTenant
+// adds a tenant's sidecar.
+func startCluster(ctx context.Context, bin string, withTenant bool) (_ *cluster, err error) {
 	c := &cluster{}
 	if c.dir, err = os.MkdirTemp("", "rl"); err != nil { // short: a socket's path has a bound
 		return nil, err
@@ -50,20 +52,39 @@ func startCluster(ctx context.Context, bin string) (_ *cluster, err error) {
 	}
 	names := []string{"a", "b", "c"}
 	addresses := []string{devagent.OwnAddress(), devagent.OwnAddress(), devagent.OwnAddress()}
-	for i, name := range names {
+	add := func(name string, flags ...string) (a *agent, err error) {
 		path := filepath.Join(c.dir, name)
-		a := &agent{name: name, socket: path + ".sock", log: path + ".log"}
-		// The ports are not the default ones, on which an installed agent may listen.
-		a.command = []string{
+		a = &agent{name: name, socket: path + ".sock", log: path + ".log"}
+		a.command = append([]string{
 			filepath.Join(bin, "raftlock-sidecar"), "--config=", "--name", name, "--data-dir", path,
 			"--socket", a.socket, "--admin-socket", path + "-admin.sock", "--policy-file", policy,
-			"--bind", addresses[i], "--gossip-port", "17946", "--peer-port", "17950",
-			"--join", strings.Join(addresses, ","), "--expect", "3", "--initial", strings.Join(names, ","),
-		}
+		}, flags...)
 		if a.client, err = raftlock.NewClient(raftlock.WithSocket(a.socket)); err != nil {
 			return nil, err
 		}
-		if err := a.start(); err != nil {
+		return a, a.start()
+	}
+	var tenants devagent.Tenants
+	if withTenant {
+		if tenants, err = devagent.NewTenants(c.dir); err != nil {
+			return nil, err
+		}
+		if c.tenant, err = add("pod", tenants.SidecarFlags("shop", addresses...)...); err != nil {
+			c.tenant = nil
+			return nil, err
+		}
+	}
+	for i, name := range names {
+		// The ports are not the default ones, on which an installed agent may listen.
+		flags := []string{
+			"--bind", addresses[i], "--gossip-port", "17946", "--peer-port", "17950",
+			"--join", strings.Join(addresses, ","), "--expect", "3", "--initial", strings.Join(names, ","),
+		}
+		if withTenant {
+			flags = append(flags, tenants.ServerFlags(addresses[i])...)
+		}
+		a, err := add(name, flags...)
+		if err != nil {
 			return nil, err
 		}
 		c.agents = append(c.agents, a)
@@ -88,7 +109,8 @@ func (a *agent) start() error {
 	return err
 }
 
-// roles waits until all agents are ready, and returns the leader and one follower.
+// roles waits until all agents are ready, and returns the leader, and the tenant's sidecar or else
+// one follower.
 func (c *cluster) roles(ctx context.Context) (leader, follower *agent, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
@@ -104,13 +126,21 @@ func (c *cluster) roles(ctx context.Context) (leader, follower *agent, err error
 		}
 	}
 	i := slices.IndexFunc(c.agents, func(a *agent) bool { return a.name == status.LeaderName })
+	if c.tenant != nil {
+		if !poll(ctx, func() bool { status, err = c.tenant.client.Status(ctx); return err == nil && status.HasQuorum }) {
+			return nil, nil, fmt.Errorf("the tenant's sidecar is not ready: %w. Its log ends with:\n%s", ctx.Err(), tail(c.tenant.log))
+		}
+		return c.agents[i], c.tenant, nil
+	}
 	return c.agents[i], c.agents[(i+1)%len(c.agents)], nil
 }
 
 func (c *cluster) stop() {
-	for _, a := range c.agents {
-		_ = a.client.Close()
-		a.process.Kill()
+	for _, a := range append(c.agents, c.tenant) {
+		if a != nil {
+			_ = a.client.Close()
+			a.process.Kill()
+		}
 	}
 	_ = os.RemoveAll(c.dir)
 }

@@ -71,7 +71,7 @@ func conform(ctx context.Context, command []string, only, bin string) (passed bo
 		return false, err
 	}
 	fmt.Println("Starting three agents.")
-	c, err := startCluster(ctx, bin)
+	c, err := startCluster(ctx, bin, false)
 	if err != nil {
 		return false, err
 	}

@@ -97,10 +97,10 @@ func pageDriver(t testing.TB, dir string) []string {
 	return []string{"env", "PYTHONPATH=" + dir, python, "-B", "testdata/page_driver.py"}
 }
 
-func newCluster(t testing.TB) *cluster { return newClusterOf(t, bin) }
+func newCluster(t testing.TB) *cluster { return newClusterOf(t, bin, false) }
 
-func newClusterOf(t testing.TB, bin string) *cluster {
-	c, err := startCluster(t.Context(), bin)
+func newClusterOf(t testing.TB, bin string, withTenant bool) *cluster {
+	c, err := startCluster(t.Context(), bin, withTenant)
 	if err != nil {
 		t.Fatal(err)
 	}

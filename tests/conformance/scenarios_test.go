@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,7 +17,14 @@ import (
 func TestOurClientsPass(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
-	clientsPass(t, bin, "page", "node", "java")
+	clientsPass(t, bin, false, "page", "node", "java")
+}
+
+// "make tenant-test" sets the variable.
+func TestOurClientsPassThroughATenantsSidecar(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	clientsPass(t, bin, true, strings.Fields(cmp.Or(os.Getenv("TENANT_CLIENTS"), "page"))...)
 }
 
 func TestOurClientsPassWithAgentsOfTheThirdRelease(t *testing.T) {
@@ -26,15 +34,15 @@ func TestOurClientsPassWithAgentsOfTheThirdRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	clientsPass(t, released, "node", "java")
+	clientsPass(t, released, false, "node", "java")
 }
 
-func clientsPass(t *testing.T, bin string, clients ...string) {
+func clientsPass(t *testing.T, bin string, withTenant bool, clients ...string) {
 	for _, client := range clients {
 		t.Run(client, func(t *testing.T) {
 			command := driverOf(t, client)
 			var out strings.Builder
-			if !runAll(t.Context(), &out, newClusterOf(t, bin), command, scenarios) || strings.Contains(out.String(), "does not know") {
+			if !runAll(t.Context(), &out, newClusterOf(t, bin, withTenant), command, scenarios) || strings.Contains(out.String(), "does not know") {
 				t.Errorf("the client failed, or its driver lacks a command:\n%s", &out)
 			}
 		})

@@ -60,7 +60,7 @@ var table = []row{
 		"it translates for a session.Host, and knows neither the socket nor the cluster"},
 	{[]string{"agent/local/orphans"}, []string{"agent/local/session", "agent/local/plain", "fsm", "fsm/command", "link/linkpb", "telemetry/key", "internal/chore"},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/local/route"}, []string{"agent/cluster/membership", "agent/local/uplink", "consensus", "link", "link/linkpb", "api/..."},
+	{[]string{"agent/local/route"}, []string{"agent/local/uplink", "link", "link/linkpb", "api/..."},
 		"parts of the agent are composed by agent, and do not know it"},
 	{[]string{"agent/cluster/leader"}, []string{"agent/cluster/tenants", "agent/cluster/query", "agent/local/watch", "consensus", "internal/typed", "lease", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/tracing", "telemetry/key"},
 		"parts of the agent are composed by agent, and do not know it"},
@@ -74,8 +74,10 @@ var table = []row{
 		"the Raft server starts and stops without the agent's other parts"},
 	{[]string{"agent/cluster/recovery"}, []string{"agent/cluster/membership", "consensus", "consensus/hraft", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/key", "internal/chore"},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/local/service"}, []string{"agent/local/lines", "agent/local/policy", "agent/local/watch", "fsm", "agent/local/audit", "agent/cluster/membership", "agent/cluster/recovery", "agent/local/session", "agent/local/plain", "agent/local/translate", "fsm/command", "lease", "link/linkpb", "api/...", "telemetry", "telemetry/measure"},
+	{[]string{"agent/local/service"}, []string{"agent/local/lines", "agent/local/policy", "agent/local/watch", "fsm", "agent/local/audit", "agent/local/session", "agent/local/plain", "agent/local/translate", "fsm/command", "lease", "link/linkpb", "api/...", "telemetry", "telemetry/measure"},
 		"the services ask the agent through an interface of their own"},
+	{[]string{"agent/local/tenant"}, []string{"agent/local/...", "fsm/command", "link", "link/linkpb", "api/...", "telemetry/..."},
+		"a tenant's sidecar is the local half alone"},
 	{[]string{"agent/..."}, []string{"agent/...", "uds/...", "link/...", "gossip/...", "trust/...", "consensus/...", "lease/...", "fsm/...", "api/...", "telemetry/...", "internal/undecided", "internal/typed", "internal/filewatch", "internal/chore"},
 		"agent composes the edges; SDKs are clients of the socket like any application"},
 	{[]string{"cmd/raftlock", "cmd/sidecar"}, []string{"cmd/internal/cli", "cmd/internal/sidecar"},
@@ -103,7 +105,7 @@ var table = []row{
 		"they start programs for tests, which are left out if the host lacks those"},
 	{[]string{"tests/kubernetes/..."}, []string{"tests/kubernetes", "tests/devagent", "sdk/go"},
 		"it sees agents only through kubectl, and its worker is a client like any application"},
-	{[]string{"tests/conformance", "tests/portable"}, []string{"tests/devagent", "sdk/go"},
+	{[]string{"tests/conformance", "tests/tenant/...", "tests/portable"}, []string{"tests/devagent", "sdk/go"},
 		"it sees agents and clients only from the outside"},
 	{[]string{"tests/liar"}, []string{"fsm/command", "link/linkpb"},
 		"it only makes frames"},
@@ -241,6 +243,8 @@ func TestBannedDependencies(t *testing.T) {
 			"the core has no I/O and must build anywhere, however it is replicated"},
 		{[]string{"api/...", "sdk/go/...", "cmd/raftlock", "examples/...", "gossip/...", "uds/...", "link/..."}, []string{raft},
 			"only consensus knows how the log is replicated"},
+		{[]string{"agent/local/..."}, []string{raft, "github.com/raftlock/raftlock/agent/cluster", "github.com/raftlock/raftlock/gossip"},
+			"the half that serves applications must run without the half that runs the cluster"},
 	}
 	deps := dependencies(t)
 	for _, rule := range rules {
