@@ -248,13 +248,15 @@ func (c *cluster) ask(ctx context.Context, from, to ServerID, _ string) (uint64,
 func question[A any](ctx context.Context, c *cluster, from, to ServerID, answer func(*Node) A) (a A, err error) {
 	_, here := c.nodeOf(from)
 	n, there := c.nodeOf(to)
-	time.Sleep(c.net.Latency)
+	var latency time.Duration
+	c.net.Change(func() { latency = c.net.Latency })
+	time.Sleep(latency)
 	if n == nil || n.State() == raft.Shutdown || !c.net.Passes(here, there, nil) {
 		<-ctx.Done()
 		return a, ctx.Err()
 	}
 	got := answer(n)
-	time.Sleep(c.net.Latency)
+	time.Sleep(latency)
 	if !c.net.Passes(there, here, nil) {
 		<-ctx.Done()
 	}
