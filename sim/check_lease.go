@@ -25,7 +25,7 @@ type leaseCheck struct {
 	// off switches most of this off: clocks are out of bounds, so leases promise nothing.
 	off bool
 	// overdue says since when reads have shown a token whose session's lease has ended.
-	// wrote says when each entry was committed.
+	// wrote says when the leader made each entry that was committed.
 	overdue map[uint64]time.Duration
 	wrote   map[uint64]time.Duration
 	beliefs
@@ -80,7 +80,7 @@ func (c *leaseCheck) see(at time.Duration, o any) string {
 	case yielding:
 		c.excused[o.token] = true
 	case *committed:
-		c.wrote[o.index] = at
+		c.wrote[o.index] = at - time.Since(time.Unix(0, o.entry.GetWallNanos()))
 		for _, x := range o.changes {
 			if x.became != held {
 				continue
@@ -99,8 +99,8 @@ func (c *leaseCheck) see(at time.Duration, o any) string {
 		return c.overtaken(lock)
 	case read:
 		// A leader that can commit entries can also end the session. So this is an error
-		// only if an entry was committed after the time for ending the session was up, and
-		// the read was answered after that entry.
+		// only if an entry was made after the time for ending the session was up, and the read
+		// was answered after that entry. An older entry may have hung, and held up the end.
 		if long := alone(c.overdue, o.token, !o.over, at); long > overdueMax && at-c.wrote[o.index] < long-overdueMax {
 			return fmt.Sprintf("%s is held with token %d, %v after its lease", o.lock, o.token, long)
 		}

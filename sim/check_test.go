@@ -96,6 +96,14 @@ func TestCheckers(t *testing.T) {
 			s.hold("y", "bob", nil)
 			s.w.checks.tell(read{lock: "x", token: 1, index: s.index, began: s.w.Now(), over: true})
 		}, "checker lease: x is held with token 1, 3s after its lease"},
+		{"the end of a session waits for an entry that hangs", func(s *teller) {
+			s.hold("x", "ann", nil)
+			s.w.checks.tell(read{lock: "x", token: 1, index: s.index, over: true})
+			s.hung = 3 * time.Second
+			time.Sleep(s.hung)
+			s.hold("y", "bob", nil)
+			s.w.checks.tell(read{lock: "x", token: 1, index: s.index, began: s.w.Now(), over: true})
+		}, ""},
 		{"the answer to a read comes after the next entry", func(s *teller) {
 			s.hold("x", "ann", nil)
 			late := read{lock: "x", token: 1, index: s.index, over: true}
@@ -340,11 +348,12 @@ type teller struct {
 	a, b  *Host
 	state *fsm.State
 	index uint64
+	hung  time.Duration // how long each entry takes to commit
 }
 
 func (s *teller) commit(lie func(*fsm.Outcome), c *command.Command) {
 	s.w.tb.Helper()
-	data, err := proto.Marshal(&command.Entry{Format: command.FormatEntry, Term: 1, Commands: []*command.Command{c}})
+	data, err := proto.Marshal(&command.Entry{Format: command.FormatEntry, Term: 1, WallNanos: time.Now().Add(-s.hung).UnixNano(), Commands: []*command.Command{c}})
 	if err != nil {
 		s.w.tb.Fatal(err)
 	}
