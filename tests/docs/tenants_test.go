@@ -13,6 +13,7 @@ const tenantsPage = "docs/tenants.md"
 
 func TestTenantsPage(t *testing.T) {
 	needs.Long(t)
+	needs.Programs(t, "curl")
 	t.Parallel()
 	sh := newTerminal(t)
 	sh.network = strings.Replace(sh.network, "127.25", "127.24", 1) // TestTutorial runs at the same time

@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/trust"
+)
+
+func TestTenantTokenAndCert(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, hash, _ := typed("tenant", "token", "token")
+	_, other, _ := typed("tenant", "token", "other")
+	token, _ := os.ReadFile("token")
+	if hash != tenants.Hash(strings.TrimSpace(string(token)))+"\n" || hash == other {
+		t.Errorf("got the hashes %q and %q; the first token is %q", hash, other, token)
+	}
+	_, pin, _ := typed("tenant", "cert", "crt", "key")
+	if server, err := trust.OpenServerCertificate("crt", "key", slog.New(slog.DiscardHandler)); err != nil || pin != server.Pin()+"\n" {
+		t.Errorf("got the pin %q, %v", pin, err)
+	}
+	for _, secret := range []string{"token", "key"} {
+		if info, err := os.Stat(secret); err != nil || info.Mode().Perm()&0o007 != 0 {
+			t.Errorf("others have access to %s: %v", secret, err)
+		}
+	}
+	for args, want := range map[string]string{"token token": hash, "cert crt key": pin, "cert crt": pin} {
+		if code, out, note := typed(strings.Fields("tenant " + args)...); code != 0 || out != want || !strings.Contains(note, "stays as it is") {
+			t.Errorf("%s again: %d, %q, %q", args, code, out, note)
+		}
+	}
+	for _, args := range []string{"cert new key", "cert new", "cert token", "cert missing/crt new", "token missing/token"} {
+		if code, out, _ := typed(strings.Fields("tenant " + args)...); code != exitcode.Usage || out != "" {
+			t.Errorf("%s: %d, %q", args, code, out)
+		}
+	}
+	if files, _ := filepath.Glob("*"); strings.Join(files, " ") != "crt key other token" {
+		t.Errorf("commands that failed have left %v", files)
+	}
+}
+
+func TestTenantLines(t *testing.T) {
+	got := tenantLines([]raftlock.Tenant{
+		{Name: "bank", SidecarsMax: 2, MemoryBytesMax: 1 << 20, Requests: 1},
+		{Name: "shop", Sidecars: 3, SidecarsMax: 4, MemoryBytes: 5, MemoryBytesMax: 6, Requests: 9, Refusals: map[string]uint64{"memory": 7, "denied": 1}},
+	})
+	if want := "tenants:  bank: 0 of 2 sidecars, 0 B of 1.0 MiB memory, 1 request\n" +
+		"          shop: 3 of 4 sidecars, 5 B of 6 B memory, 9 requests; refused: 1 denied, 7 memory\n"; got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
