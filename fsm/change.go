@@ -103,7 +103,7 @@ func (s *State) count(req *request, sign int) {
 	s.sum += uint64(sign) * req.hash
 	bytes := req.bytes()
 	s.bytes += int64(sign) * bytes
-	s.charge(s.payer(req), int64(sign)*(RecordBytes+bytes))
+	s.charge(s.payer(req), int64(sign)*(req.overhead()+bytes))
 	if req.ex != nil {
 		s.extrasCount += sign
 	}

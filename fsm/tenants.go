@@ -12,6 +12,11 @@ import (
 // RecordBytes is about how much more memory a session or a request takes than its place in a snapshot.
 const RecordBytes = 192
 
+// pairBytes is the same for a pair of metadata. A request can have two thousand.
+const pairBytes = 32
+
+func (req *request) overhead() int64 { return RecordBytes + pairBytes*int64(len(req.metadata())) }
+
 // TenantOf returns the tenant of an identity such as "uid:1000@shop/web-1", or "" if the identity
 // is a host's. No release allows a slash in a host's name.
 func TenantOf(identity string) string {
@@ -42,15 +47,16 @@ func (s *State) payer(req *request) string {
 	return s.session(req.session).identity
 }
 
-// AddsRecord is a stricter Adds: it also reports the answers, tombstones, processes and request ids
-// that c may add. It ignores c's acknowledgements, and the answer to a release that ends a hold.
+// AddsRecord is a stricter Adds: it also reports the answers, tombstones, processes, request ids and
+// reasons that c may add. It ignores c's acknowledgements, and the answer to a release that ends a hold.
 func (s *State) AddsRecord(c *command.Command) bool {
 	isNew := func(seq uint64) bool { return seq != 0 && s.request(ID(c.Session), seq) == nil }
 	if r := c.GetRelease(); r != nil {
 		hold := s.request(ID(c.Session), r.Hold)
 		return isNew(c.Seq) && (hold == nil || hold.state != stateHolding || !hold.isNamedBy(r.Token))
 	}
-	return s.Adds(c) || s.AddsRequestID(c) || c.GetJoin() != nil || isNew(c.Seq) || isNew(c.GetCancel().GetTarget())
+	return s.Adds(c) || s.AddsRequestID(c) || c.GetJoin() != nil || isNew(c.Seq) || isNew(c.GetCancel().GetTarget()) ||
+		c.GetReclaim().GetHow() == command.Reclaim_HOW_REVOKE
 }
 
 // Holders returns how many holds a lock has, if it is shared or a semaphore.

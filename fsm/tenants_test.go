@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 
 	"github.com/raftlock/raftlock/fsm/command"
@@ -14,6 +15,18 @@ func TestTenantOf(t *testing.T) {
 		if got := TenantOf(identity); got != want {
 			t.Errorf("%q: got %q, want %q", identity, got, want)
 		}
+	}
+}
+
+func TestSmallPairsCountWithTheirMemory(t *testing.T) {
+	s, p := New(), &command.PlainAcquire{Owner: "o", Lock: "L", TtlNanos: command.TTLNanosMin, Identity: "i@shop/a"}
+	for i := range 1000 {
+		p.Metadata = append(p.Metadata, &command.Pair{Key: fmt.Sprintf("%03d", i)})
+	}
+	wantCode(t, apply1(t, s, &command.Command{Kind: &command.Command_PlainAcquire{PlainAcquire: p}}), command.Code_CODE_OK)
+	checked(t, s)
+	if got, least := s.TenantBytes("shop"), 1000*int64(reflect.TypeFor[pair]().Size()); got < least {
+		t.Errorf("got %d bytes, but the pairs alone take %d", got, least)
 	}
 }
 
