@@ -62,7 +62,7 @@ var table = []row{
 		"parts of the agent are composed by agent, and do not know it"},
 	{[]string{"agent/local/route"}, []string{"agent/local/uplink", "link", "link/linkpb", "api/..."},
 		"parts of the agent are composed by agent, and do not know it"},
-	{[]string{"agent/cluster/leader"}, []string{"agent/cluster/tenants", "agent/cluster/query", "agent/local/watch", "consensus", "internal/typed", "lease", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/tracing", "telemetry/key"},
+	{[]string{"agent/cluster/leader"}, []string{"agent/cluster/tenants", "agent/cluster/query", "agent/local/watch", "consensus", "internal/throttle", "internal/typed", "lease", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/tracing", "telemetry/key"},
 		"parts of the agent are composed by agent, and do not know it"},
 	{[]string{"agent/cluster/roles"}, []string{"agent/cluster/leader", "consensus", "fsm", "fsm/command", "link/linkpb", "telemetry/key"},
 		"it decides for the leader, and does not know how the agent's Raft server starts and stops"},

@@ -130,16 +130,16 @@ func (l *Leader) end(x lease.Expired) {
 		Session: x.ID[:], Attachment: x.Attachment,
 		Kind: &command.Command_End{End: &command.End{Reason: command.EndReason_END_REASON_EXPIRED}},
 	}
-	var plain fsm.SessionInfo // for the debug log: lock and owner are deleted with the session
-	if x.Incarnation == 0 && l.log.Enabled(l.ctx, slog.LevelDebug) {
-		l.replica.Inspect(func(s *fsm.State) { plain, _ = s.Session(x.ID) })
+	var sess fsm.SessionInfo // for the log, because the session is deleted by then
+	if x.Incarnation != 0 || l.log.Enabled(l.ctx, slog.LevelDebug) {
+		l.replica.Inspect(func(s *fsm.State) { sess, _ = s.Session(x.ID) })
 	}
 	done := func(r *command.Result, err error) {
 		if err == nil && r.Limit == command.Limit_LIMIT_ENDED {
 			l.end(x) // one command frees only a limited number of locks
 			return
 		}
-		l.logEnd(x, plain, r, err)
+		l.logEnd(x, sess, r, err)
 	}
 	err := l.leadership.Propose(consensus.Proposal{Command: c, Vital: true, Done: done})
 	if err != nil {
@@ -150,15 +150,16 @@ func (l *Leader) end(x lease.Expired) {
 }
 
 // logEnd logs the end of an expired session, on the proposer's goroutine. Plain holds and waits are
-// logged at debug level only, because many owners let their locks expire instead of releasing them.
-func (l *Leader) logEnd(x lease.Expired, plain fsm.SessionInfo, r *command.Result, err error) {
-	switch {
+// logged at debug level only, because many owners let their locks expire instead of releasing them. A
+// tenant gets one line a second, or it could fill the disk.
+func (l *Leader) logEnd(x lease.Expired, sess fsm.SessionInfo, r *command.Result, err error) {
+	switch tenant := fsm.TenantOf(sess.Identity); {
 	case err != nil || r.Code != command.Code_CODE_OK:
-	case x.Incarnation == 0 && plain.Holds == 0:
-		l.log.Debug("plain wait expired", key.Lock, plain.Lock, key.Owner, plain.Owner)
+	case x.Incarnation == 0 && sess.Holds == 0:
+		l.log.Debug("plain wait expired", key.Lock, sess.Lock, key.Owner, sess.Owner)
 	case x.Incarnation == 0:
-		l.log.Debug("plain hold expired", key.Lock, plain.Lock, key.Owner, plain.Owner)
-	default:
+		l.log.Debug("plain hold expired", key.Lock, sess.Lock, key.Owner, sess.Owner)
+	case tenant == "" || l.expiries.Allow(tenant):
 		l.log.Info("session expired", key.Session, hex.EncodeToString(x.ID[:]), key.Attachment, x.Attachment)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/lease"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -50,6 +51,7 @@ type Leader struct {
 	room room
 	// tenantSlots limits the commands of all tenants in the queue of proposals.
 	tenantSlots *semaphore.Weighted
+	expiries    throttle.Lines // see logEnd
 
 	mu       sync.Mutex // guards the rest; lock after the state machine's mutex and before a link's
 	closed   bool
@@ -92,6 +94,7 @@ func newLeader(cfg Config) *Leader {
 		traces:   newHolderTraces(), timed: newTimedHolds(), holds: newHoldTimes(),
 		room: room{fullAt: -1}, audit: func(TenantEvent) {},
 		tenantSlots: semaphore.NewWeighted(allSlotsMax), accounts: make(map[string]*account),
+		expiries: throttle.Lines{Interval: time.Second},
 	}
 	if cfg.Audit != nil {
 		l.audit = cfg.Audit
