@@ -61,7 +61,7 @@ var _ link.TenantHandler = (*Agent)(nil)
 
 // ServeTenant checks the login of a tenant's sidecar. A leader then serves its link until that ends,
 // and other agents name the leader. It needs Config.Tenants.
-func (a *Agent) ServeTenant(ctx context.Context, l *linkpb.Login, welcome func(*linkpb.Welcome) error, conn link.DownConn) {
+func (a *Agent) ServeTenant(ctx context.Context, l *linkpb.Login, welcome func(*linkpb.Welcome) error, conn link.TenantConn) {
 	defer conn.Close()
 	w := &linkpb.Welcome{Tenant: &linkpb.TenantWelcome{}}
 	login, stop, err := a.cfg.Tenants.Registry.Admit(ctx, l.Token, conn.Close)

@@ -3,6 +3,7 @@ package link
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -27,11 +28,8 @@ const (
 	// silenceMax is how long one read or write may take. A sidecar pings if it has sent nothing for
 	// pingAfter.
 	silenceMax = 30 * time.Second
-	// wastePause is how long the leader does not read a link after a ping, or after a batch that is
-	// mostly padding. No quota counts those.
-	wastePause = 250 * time.Millisecond
-	// paddingMax is how many bytes of a batch may be unknown or repeated fields, without that pause.
-	paddingMax = 1 << 10
+	// pingPause is how long the leader does not read a link after a ping, which no quota counts.
+	pingPause = 250 * time.Millisecond
 	// readBufferBytes is enough for a heartbeat or an acquire. TLS has a buffer of its own.
 	readBufferBytes = 512
 )
@@ -51,11 +49,10 @@ func newMessageConn(conn net.Conn) *messageConn {
 	return &messageConn{conn: conn, in: bufio.NewReaderSize(conn, readBufferBytes), writing: make(chan struct{}, 1), closed: make(chan struct{})}
 }
 
-// read reads one message without its unknown fields, and returns how many bytes it took.
-func (c *messageConn) read(m proto.Message, bytesMax int64, timeout time.Duration) (int, error) {
+// read reads one message without its unknown fields.
+func (c *messageConn) read(m proto.Message, bytesMax int64, timeout time.Duration) error {
 	_ = c.conn.SetReadDeadline(time.Now().Add(timeout))
-	in := &countingReader{Reader: c.in}
-	err := protodelim.UnmarshalOptions{MaxSize: bytesMax, UnmarshalOptions: proto.UnmarshalOptions{DiscardUnknown: true}}.UnmarshalFrom(in, m)
+	err := protodelim.UnmarshalOptions{MaxSize: bytesMax, UnmarshalOptions: proto.UnmarshalOptions{DiscardUnknown: true}}.UnmarshalFrom(c.in, m)
 	switch {
 	case errors.Is(err, proto.Error):
 		c.end(fmt.Errorf("%w: %w", ErrInvalid, err))
@@ -64,21 +61,10 @@ func (c *messageConn) read(m proto.Message, bytesMax int64, timeout time.Duratio
 	}
 	select {
 	case <-c.closed: // the buffer may still have had a message
-		return 0, c.why
+		return c.why
 	default:
-		return in.bytes, nil
+		return nil
 	}
-}
-
-type countingReader struct {
-	*bufio.Reader
-	bytes int
-}
-
-func (r *countingReader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	r.bytes += n
-	return n, err
 }
 
 func (c *messageConn) write(m proto.Message) error {
@@ -142,7 +128,7 @@ func (u *tenantUpConn) ping() { _ = u.send(nil) }
 func (u *tenantUpConn) Recv() ([]*Down, error) {
 	for {
 		b := new(linkpb.DownBatch)
-		if _, err := u.read(b, MessageBytesMax, silenceMax); err != nil {
+		if err := u.read(b, MessageBytesMax, silenceMax); err != nil {
 			return nil, err
 		}
 		if err := checkBatch(b.Frames, b.Welcome != nil, CheckDown); err != nil {
@@ -193,29 +179,37 @@ func (c tenantDownConn) Send(frames []*Down) error {
 	return nil
 }
 
-func (c tenantDownConn) Recv() ([]*Up, error) {
-	for {
-		b := new(linkpb.UpBatch)
-		size, err := c.read(b, TenantBytesMax, silenceMax)
+func (c tenantDownConn) NextBytes() (int, error) {
+	_ = c.conn.SetReadDeadline(time.Now().Add(silenceMax))
+	for n := 1; n <= binary.MaxVarintLen64; n++ {
+		length, err := c.in.Peek(n)
 		if err != nil {
-			return nil, err
+			return 0, c.end(fmt.Errorf("%w: %w", ErrClosed, err))
 		}
-		if err := checkBatch(b.Frames, b.Hello != nil, CheckUp); err != nil {
-			return nil, c.end(err)
-		}
-		ping := len(b.Frames) == 0
-		if ping {
-			_ = c.write(new(linkpb.DownBatch)) // after an error, the pause ends at once
-		}
-		if ping || size > paddingMax && size > proto.Size(b)+paddingMax {
-			select {
-			case <-time.After(wastePause):
-			case <-c.closed:
-				return nil, c.why
-			}
-		}
-		if !ping {
-			return b.Frames, nil
+		if bytes, used := protowire.ConsumeVarint(length); used > 0 && bytes <= TenantBytesMax {
+			return int(bytes), nil
+		} else if used > 0 {
+			break
 		}
 	}
+	return 0, c.end(fmt.Errorf("%w: a batch may have at most %d bytes", ErrInvalid, TenantBytesMax))
+}
+
+func (c tenantDownConn) Recv() ([]*Up, error) {
+	b := new(linkpb.UpBatch)
+	if err := c.read(b, TenantBytesMax, silenceMax); err != nil {
+		return nil, err
+	}
+	if err := checkBatch(b.Frames, b.Hello != nil, CheckUp); err != nil {
+		return nil, c.end(err)
+	}
+	if len(b.Frames) == 0 {
+		_ = c.write(new(linkpb.DownBatch)) // after an error, the pause ends at once
+		select {
+		case <-time.After(pingPause):
+		case <-c.closed:
+			return nil, c.why
+		}
+	}
+	return b.Frames, nil
 }

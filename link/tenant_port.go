@@ -29,7 +29,14 @@ type TenantHandler interface {
 	// ServeTenant answers a login by calling welcome once. If that has no refusal, it then serves conn
 	// until the link ends. The login's hello is well-formed; nothing else is checked. When ctx ends,
 	// the caller closes conn.
-	ServeTenant(ctx context.Context, login *linkpb.Login, welcome func(*linkpb.Welcome) error, conn DownConn)
+	ServeTenant(ctx context.Context, login *linkpb.Login, welcome func(*linkpb.Welcome) error, conn TenantConn)
+}
+
+// TenantConn is the leader's end of a tenant's link. For a ping, Recv returns no frames.
+type TenantConn interface {
+	DownConn
+	// NextBytes waits for the batch that Recv will return next, and returns its size without decoding it.
+	NextBytes() (int, error)
 }
 
 // ServeTenants serves the tenants' port until ctx ends or the listener fails. If ctx ended, it
@@ -67,7 +74,7 @@ func serveTenant(ctx context.Context, conn net.Conn, logins *undecided.Conns, ha
 	defer context.AfterFunc(ctx, c.Close)()
 	_ = conn.SetWriteDeadline(time.Now().Add(LoginTimeout)) // the handshake writes
 	login := new(linkpb.Login)
-	if _, err := c.read(login, loginBytesMax, LoginTimeout); err != nil || checkHello(login.Hello) != nil {
+	if err := c.read(login, loginBytesMax, LoginTimeout); err != nil || checkHello(login.Hello) != nil {
 		return
 	}
 	handler.ServeTenant(ctx, login, func(w *linkpb.Welcome) error {
@@ -110,7 +117,7 @@ func logIn(c *messageConn, login *linkpb.Login) (*linkpb.Welcome, error) {
 		return nil, err
 	}
 	first := new(linkpb.DownBatch)
-	if _, err := c.read(first, MessageBytesMax, LoginTimeout); err != nil {
+	if err := c.read(first, MessageBytesMax, LoginTimeout); err != nil {
 		return nil, err
 	}
 	return checkWelcome(first, login.Hello)

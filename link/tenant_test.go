@@ -19,10 +19,10 @@ import (
 // tenantPort accepts the token "good", and hands the links to the test.
 type tenantPort struct {
 	*testNet
-	links chan DownConn
+	links chan TenantConn
 }
 
-func (p tenantPort) ServeTenant(ctx context.Context, login *linkpb.Login, welcome func(*linkpb.Welcome) error, conn DownConn) {
+func (p tenantPort) ServeTenant(ctx context.Context, login *linkpb.Login, welcome func(*linkpb.Welcome) error, conn TenantConn) {
 	if !strings.HasPrefix(login.Token, "good") {
 		_ = welcome(&linkpb.Welcome{Refusal: linkpb.Welcome_REFUSAL_DENIED})
 	} else if welcome(&linkpb.Welcome{Version: 1}) == nil {
@@ -33,7 +33,7 @@ func (p tenantPort) ServeTenant(ctx context.Context, login *linkpb.Login, welcom
 
 func withTenantPort(t *testing.T, test func(*testing.T, tenantPort)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := tenantPort{newTestNet(), make(chan DownConn, 1)}
+		p := tenantPort{newTestNet(), make(chan TenantConn, 1)}
 		listener := p.listen("port")
 		var serving sync.WaitGroup
 		serving.Go(func() {
@@ -46,7 +46,7 @@ func withTenantPort(t *testing.T, test func(*testing.T, tenantPort)) {
 	})
 }
 
-func (p tenantPort) open(t *testing.T) (*tenantUpConn, DownConn) {
+func (p tenantPort) open(t *testing.T) (*tenantUpConn, TenantConn) {
 	t.Helper()
 	up, _, err := DialTenant(t.Context(), p.dial, "port", &linkpb.Login{Token: "good", Hello: hello()})
 	if err != nil {
@@ -158,20 +158,32 @@ func TestTenantLinkEndsAtABadBatch(t *testing.T) {
 	}
 }
 
-func TestTenantPaddingIsDroppedAndSlow(t *testing.T) {
+func TestTenantPaddingIsCountedAndPingsAreSlow(t *testing.T) {
 	withTenantPort(t, func(t *testing.T, p tenantPort) {
 		up, down := p.open(t)
 		padded := beat(1)
-		padded.GetBeat().ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 999, protowire.BytesType), make([]byte, 2*paddingMax)))
+		padded.GetBeat().ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 999, protowire.BytesType), make([]byte, 2<<10)))
 		up.ping()
 		up.ping()
 		_ = up.Send([]*Up{padded})
+		go func() { _ = up.write(&linkpb.UpBatch{Frames: []*Up{large(TenantBytesMax)}}) }()
 		began := time.Now()
+		for range 2 {
+			if frames, err := down.Recv(); err != nil || len(frames) > 0 {
+				t.Errorf("a ping: got %v, %v", frames, err)
+			}
+		}
+		if took := time.Since(began); took != 2*pingPause {
+			t.Errorf("two pings took %v, want %v", took, 2*pingPause)
+		}
+		if bytes, err := down.NextBytes(); err != nil || bytes != proto.Size(&linkpb.UpBatch{Frames: []*Up{padded}}) {
+			t.Errorf("got %d, %v, want the size with the padding", bytes, err)
+		}
 		if frames, err := down.Recv(); err != nil || !proto.Equal(frames[0], beat(1)) {
 			t.Errorf("got %v, %v, want the heartbeat without its unknown field", frames, err)
 		}
-		if took := time.Since(began); took != 3*wastePause {
-			t.Errorf("two pings and a padded batch took %v, want %v", took, 3*wastePause)
+		if bytes, err := down.NextBytes(); !errors.Is(err, ErrInvalid) {
+			t.Errorf("a large batch: got %d, %v, want ErrInvalid", bytes, err)
 		}
 	})
 }

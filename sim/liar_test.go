@@ -100,6 +100,8 @@ func (l *liarConn) lie(ctx context.Context, c *Cluster, seed uint64) {
 	m.Agent().ServeTenant(l.ended, &linkpb.Login{Token: "token", Secret: secret, Hello: hello}, func(*linkpb.Welcome) error { return nil }, l)
 }
 
+func (l *liarConn) NextBytes() (int, error) { return 0, nil }
+
 func (l *liarConn) Recv() ([]*link.Up, error) {
 	select {
 	case <-time.After(15 * time.Millisecond):

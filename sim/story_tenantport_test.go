@@ -27,6 +27,7 @@ type endedConn struct{}
 
 func (endedConn) Send([]*link.Down) error   { return io.EOF }
 func (endedConn) Recv() ([]*link.Up, error) { return nil, io.EOF }
+func (endedConn) NextBytes() (int, error)   { return 0, io.EOF }
 func (endedConn) Close()                    {}
 
 // loginAt returns a member's answer to a valid login that has been through the changes.

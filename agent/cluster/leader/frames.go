@@ -13,19 +13,15 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// receive handles incoming frames. Unless the link is a tenant's, it blocks only on reading the connection.
+// receive handles the frames of a host. It blocks only on reading the connection.
 func (d *downlink) receive() {
-	handle := d.handle
-	if d.guard != nil {
-		handle = d.handleTenant
-	}
 	for {
 		frames, err := d.conn.Recv()
 		if err != nil {
 			return
 		}
 		for _, f := range frames {
-			if !handle(f) {
+			if !d.handle(f) {
 				return
 			}
 		}
@@ -61,6 +57,9 @@ func (d *downlink) beatArrived(b *linkpb.Beat) bool {
 		}
 	}
 	if d.guard != nil {
+		if d.overtaken(b) {
+			return true
+		}
 		b = &linkpb.Beat{Number: b.Number} // the rest is about Raft servers
 	}
 	wasLeaving := d.heard.GetLeaving()

@@ -187,6 +187,20 @@ func TestTenantWatchesOnlyItsLocks(t *testing.T) {
 	})
 }
 
+// Making the tenant's copy of the changes holds up the state machine, so a new link must not cause that.
+func TestTenantsChangesOutliveItsLinks(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		first, host := v.connect(tenant("shop"), "a"), v.host("h")
+		begin := first.ask(watchAfter(nil)).Changes.Position
+		first.Close()
+		host.ok(host.plain("shop/x"))
+		v.changes.Applied(v.node.AppliedIndex()+1, make([]fsm.Change, 20_000)) // these push it out of all changes
+		if got := v.connect(tenant("shop"), "b").ask(watchAfter(begin)).Changes; got.Missed || len(got.Changes) != 1 {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
 func TestTenantIsNoMember(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
 		shop := v.login(tenants.Login{Tenant: tenant("shop")}, &linkpb.Hello{Agent: "a", Incarnation: 1, Link: 1, Server: &linkpb.HelloServer{Id: "s"}})

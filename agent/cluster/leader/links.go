@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -30,9 +28,7 @@ type downlink struct {
 	// reading has the goroutines that answer reads, and end with the link.
 	reading sync.WaitGroup
 
-	// These are for the link of a tenant. On other links, guard is nil.
-	guard *guard
-	beats *rate.Limiter // see freeBeats
+	guard *guard // nil unless the link is a tenant's
 
 	lastBeat atomic.Uint64      // number of the newest heartbeat that waits for its answer
 	newBeat  chan struct{}      // capacity 1: signals that lastBeat was set
@@ -65,7 +61,7 @@ func (l *Leader) Serve(hello *linkpb.Hello, conn link.DownConn) {
 	}
 	d.gets = make(chan *linkpb.Query, 2*readsMax)
 	d.reading.Go(d.answerGets)
-	d.serve()
+	d.serve(d.receive)
 }
 
 func (l *Leader) newDownlink(hello *linkpb.Hello, conn link.DownConn) *downlink {
@@ -81,15 +77,15 @@ func (l *Leader) newDownlink(hello *linkpb.Hello, conn link.DownConn) *downlink 
 	}
 }
 
-// serve serves a registered link until it ends.
-func (d *downlink) serve() {
+// serve serves a registered link until receive returns.
+func (d *downlink) serve(receive func()) {
 	var both sync.WaitGroup
 	both.Go(func() {
 		defer d.cancel() // the reader may be waiting for its tenant's turn
 		d.Run()
 	})
 	both.Go(d.answerBeats)
-	d.receive()
+	receive()
 	d.cancel()
 	d.leader.unregister(d)
 	both.Wait()

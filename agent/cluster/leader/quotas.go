@@ -20,22 +20,13 @@ import (
 )
 
 // This file limits how much a tenant takes from the leader. What begins something is refused above
-// a quota. Releases and heartbeats must not be refused, so the leader reads them more slowly instead.
+// a quota. Releases and heartbeats must not be refused, so the leader handles them more slowly instead (pace.go).
 
 const (
 	// slotsMax limits a tenant's commands in the queue of proposals, and allSlotsMax those of all tenants,
 	// which leaves half of the queue to hosts. A large or costly command takes several slots.
 	slotsMax    = 256
 	allSlotsMax = 2048
-
-	// A tenant's links are read at paceFactor times its requests per second, and at least at paceMin.
-	// Each frame counts once, and so does each bytesPerFrame in either direction.
-	paceFactor    = 4
-	paceMin       = 1000
-	bytesPerFrame = 1 << 10
-	// paceStep is how often the links of a tenant that is over its pace are read. Its commands then
-	// share few log entries, and the log is mostly idle for the other tenants.
-	paceStep = 50 * time.Millisecond
 
 	// unsentMax limits the answers that a tenant's sidecars have not read, in bytes.
 	unsentMax = 16 << 20
@@ -56,19 +47,22 @@ type account struct {
 	tenant *tenants.Tenant
 	clock  func() time.Duration
 
-	requests, pace, logins *rate.Limiter
-	audits                 *rate.Limiter // of refusals
-	slots                  *semaphore.Weighted
-	gets, lists, listTurn  chan struct{} // semaphores, see tenantreads.go
+	requests, logins *rate.Limiter
+	audits           *rate.Limiter // of refusals
+	// pace counts frames and their answers. The answers to watches have their own, or hundreds of them
+	// would hold up releases. decodePace counts the batches in the shared backlog, and holds up heartbeats.
+	pace, watchPace, decodePace pace
+	slots, backlog              *semaphore.Weighted
+	gets, lists, listTurn       chan struct{} // semaphores, see tenantreads.go
+
+	// changes returns the tenant's part of the lock changes. The first call holds up the state machine
+	// for milliseconds, so that part is kept until end is called.
+	changes func() *watch.Replica
+	end     context.CancelFunc
 
 	// The leader's mutex guards these.
 	links map[*downlink]struct{}
 	waits int // the sum of len(downlink.waits)
-
-	// changes has the tenant's part of the lock changes, from its first watch until its last link ends.
-	watching    sync.Mutex
-	changes     *watch.Replica
-	stopChanges func()
 
 	mu       sync.Mutex // guards the rest; it is locked last
 	count    uint64
@@ -78,16 +72,21 @@ type account struct {
 	unsentSum int
 }
 
-func newAccount(t *tenants.Tenant, clock func() time.Duration) *account {
-	perSecond := func(n int) *rate.Limiter { return rate.NewLimiter(rate.Limit(n), n) }
+func (l *Leader) newAccount(t *tenants.Tenant) *account {
+	ctx, end := context.WithCancel(l.ctx)
 	return &account{
-		tenant: t, clock: clock,
+		tenant: t, clock: l.clock, end: end,
+		changes: sync.OnceValue(func() *watch.Replica {
+			part, stop := l.changes.Only(t.Has)
+			context.AfterFunc(ctx, stop)
+			return part
+		}),
+		pace: newPace(t.Quotas, l.clock), watchPace: newPace(t.Quotas, l.clock), decodePace: newPace(t.Quotas, l.clock),
 		requests: perSecond(t.Quotas.RequestsPerSecond),
-		pace:     perSecond(max(paceFactor*t.Quotas.RequestsPerSecond, paceMin)),
 		logins:   perSecond(2*t.Quotas.Sidecars + 10), // a failover fits, and a reconnect loop does not
 		audits:   rate.NewLimiter(1, 20),
-		slots:    semaphore.NewWeighted(slotsMax),
-		gets:     make(chan struct{}, getsMax), lists: make(chan struct{}, listsMax), listTurn: make(chan struct{}, 1),
+		slots:    semaphore.NewWeighted(slotsMax), backlog: semaphore.NewWeighted(sharedBacklogMax),
+		gets: make(chan struct{}, getsMax), lists: make(chan struct{}, listsMax), listTurn: make(chan struct{}, 1),
 		links: map[*downlink]struct{}{}, refusals: map[string]uint64{}, unsent: map[*downlink]int{},
 	}
 }
@@ -95,29 +94,8 @@ func newAccount(t *tenants.Tenant, clock func() time.Duration) *account {
 // now is the leader's clock in the form that package rate needs.
 func (a *account) now() time.Time { return time.Unix(0, 0).Add(a.clock()) }
 
-// spend takes from the tenant's pace, and returns how long the tenant has to wait to pay its debt.
-func (a *account) spend(frames int) time.Duration {
-	now := a.now()
-	return a.pace.ReserveN(now, min(frames, a.pace.Burst())).DelayFrom(now)
-}
-
-// await waits until a frame of this size may be handled. It returns false if ctx has ended.
-func (a *account) await(ctx context.Context, bytes int) bool {
-	wait := a.spend(1 + bytes/bytesPerFrame)
-	return wait == 0 || sleep(ctx, wait+paceStep-(a.clock()+wait)%paceStep)
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// slotsOf returns how many slots a command takes. So the commands in the queue add at most about
-// 1 MiB to the state, and take a few milliseconds to apply.
+// slotsOf returns how many slots a command takes. So the commands in the queue add only a few MiB
+// to the state, and take a few milliseconds to apply.
 func slotsOf(c *command.Command, bytes int) int64 {
 	n := 1 + bytes>>12 + len(c.AckAbove)/16
 	switch {
@@ -129,7 +107,7 @@ func slotsOf(c *command.Command, bytes int) int64 {
 	return int64(min(n, slotsMax))
 }
 
-// workOf returns how many frames the work of applying a small command is worth, beyond the usual.
+// workOf returns how many units of the pace the work of applying a small command is worth, beyond the usual.
 func workOf(c *command.Command, s *fsm.State) int {
 	switch {
 	case c.GetRevoke() != nil, c.GetReclaim() != nil:

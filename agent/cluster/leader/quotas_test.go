@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -82,6 +83,31 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 }
 
+func TestReasonsOfRevocationsAreBounded(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		small := tenant("shop")
+		small.Quotas.Memory = 4 << 10
+		shop := v.connect(small, "a")
+		s := shop.open(idOf("s"))
+		locks := 0
+		for ; v.memory("shop") < small.Quotas.Memory; locks++ {
+			shop.ok(s.acquire(fmt.Sprint("shop/", locks)))
+		}
+		reclaim := func(i int, how command.Reclaim_How) *command.Command {
+			return &command.Command{Kind: &command.Command_Reclaim{Reclaim: &command.Reclaim{
+				Lock: fmt.Sprint("shop/", i), How: how, By: shop.name(), Reason: strings.Repeat("r", command.NameBytesMax)}}}
+		}
+		shop.ok(reclaim(0, command.Reclaim_HOW_REVOKE))
+		for i := range locks {
+			shop.result(shop.post(reclaim(i, command.Reclaim_HOW_REVOKE)))
+		}
+		if used := v.memory("shop"); used > 9<<10 {
+			t.Errorf("the tenant has %d bytes", used)
+		}
+		shop.ok(reclaim(0, command.Reclaim_HOW_NOW))
+	})
+}
+
 func TestQuotaOfRequests(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
 		slow := tenant("shop")
@@ -153,7 +179,7 @@ func TestFloodIsPaced(t *testing.T) {
 		if n, entries := len(noisy.frames(isProposed)), v.node.AppliedIndex()-index; n < paceMin || n > 2*paceMin+1 || entries > 200 {
 			t.Errorf("%d commands in a second, and %d entries in its second half", n, entries)
 		}
-		v.leader.accounts["shop"].spend(paceMin)
+		v.leader.accounts["shop"].pace.spend(paceMin)
 		start := time.Now()
 		if quiet.beat(&linkpb.Beat{}); time.Since(start) > 10*time.Millisecond {
 			t.Errorf("the quiet sidecar's heartbeat took %v", time.Since(start))
@@ -224,6 +250,39 @@ func TestAnswersArePacedAndBounded(t *testing.T) {
 	})
 }
 
+// Many sidecars may list or watch at once. Their tenant's renewals and releases must not wait for all those answers.
+func TestReadsDoNotHoldUpCommands(t *testing.T) {
+	for name, read := range map[string]func(*linkpb.Position) *linkpb.Query{
+		"lists":   func(*linkpb.Position) *linkpb.Query { return list("shop/") },
+		"watches": watchAfter,
+	} {
+		withTenants(t, func(t *testing.T, v *voter) {
+			slow := tenant("shop")
+			slow.Quotas.RequestsPerSecond = 100
+			shop, begin := v.connect(slow, "a"), &linkpb.Position{Index: v.node.AppliedIndex()}
+			for i := range 64 {
+				c := shop.plain(fmt.Sprint("shop/", i, strings.Repeat("x", 500)))
+				c.GetPlainAcquire().Owner = strings.Repeat("o", 500)
+				shop.ok(c)
+			}
+			time.Sleep(time.Second)
+			var last *sidecar
+			for i := range 50 {
+				last = v.connect(slow, fmt.Sprint(i))
+				last.postQuery(read(begin))
+			}
+			time.Sleep(200 * time.Millisecond)
+			start := time.Now()
+			if shop.ok(shop.plain("shop/y")); time.Since(start) > time.Second/2 {
+				t.Errorf("%s: the command took %v", name, time.Since(start))
+			}
+			if !last.ask(read(begin)).GetOk() || time.Since(start) < time.Second {
+				t.Errorf("%s: 3 MB of answers have failed, or took only %v", name, time.Since(start))
+			}
+		})
+	}
+}
+
 func TestListsTakeTurnsAndRest(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
 		shop := v.connect(tenant("shop"), "a")
@@ -240,10 +299,13 @@ func TestListsTakeTurnsAndRest(t *testing.T) {
 			t.Error("a list that waited has failed")
 		}
 		v.readingTakes.Store(int64(10 * time.Millisecond))
-		start := time.Now()
-		shop.ask(list("shop/"))
-		if shop.ask(list("shop/")); time.Since(start) < listRest*10*time.Millisecond {
-			t.Errorf("two slow lists took %v", time.Since(start))
+		for _, q := range []*linkpb.Query{list("shop/"), get("shop/x")} { // the get asks for holders and waiters
+			time.Sleep(time.Second)
+			start := time.Now()
+			shop.ask(q)
+			if shop.ask(q); time.Since(start) < listRest*10*time.Millisecond {
+				t.Errorf("%v is slow, and two took %v", q, time.Since(start))
+			}
 		}
 	})
 }
@@ -260,6 +322,25 @@ func TestChangedTenantHasOneAccount(t *testing.T) {
 		c.want(command.Code_CODE_DENIED, c.plain("both/x"))
 		if !a.isClosed() || !b.isClosed() {
 			t.Error("the links with the old entry are open")
+		}
+	})
+}
+
+func TestTenantsExpiriesDoNotFloodTheLog(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		var log strings.Builder
+		v.leader.log = slog.New(slog.NewTextHandler(&log, nil))
+		for _, s := range []*sidecar{v.connect(tenant("shop"), "a"), v.host("h")} {
+			for i := range 5 {
+				c := s.opening(idOf(fmt.Sprint(s.name(), i)))
+				c.GetOpen().TtlNanos = command.TTLNanosMin
+				s.ok(c)
+			}
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if lines := strings.Count(log.String(), "session expired"); lines != 1+5 {
+			t.Errorf("got %d lines, want one for the tenant and five for the host", lines)
 		}
 	})
 }

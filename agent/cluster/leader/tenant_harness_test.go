@@ -3,6 +3,7 @@ package leader
 import (
 	"crypto/sha256"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,6 +48,8 @@ type sidecar struct {
 	hello   *linkpb.Hello
 	welcome *linkpb.Welcome
 	up      chan []*link.Up
+	next    []*link.Up   // taken from up, but not received yet
+	decoded atomic.Int64 // how many bytes the leader has received
 	closed  chan struct{}
 	once    sync.Once
 	reads   sync.RWMutex // locked while the sidecar does not read
@@ -56,13 +59,22 @@ type sidecar struct {
 	lastID uint64
 }
 
-func (s *sidecar) Recv() ([]*link.Up, error) {
-	select {
-	case frames := <-s.up:
-		return frames, nil
-	case <-s.closed:
-		return nil, link.ErrClosed
+func (s *sidecar) NextBytes() (int, error) {
+	if s.next == nil {
+		select {
+		case s.next = <-s.up:
+		case <-s.closed:
+			return 0, link.ErrClosed
+		}
 	}
+	return proto.Size(&linkpb.UpBatch{Frames: s.next}), nil
+}
+
+func (s *sidecar) Recv() (frames []*link.Up, err error) {
+	bytes, err := s.NextBytes()
+	s.decoded.Add(int64(bytes))
+	frames, s.next = s.next, nil
+	return frames, err
 }
 
 func (s *sidecar) Send(frames []*link.Down) error {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
@@ -18,16 +17,12 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// freeBeats is how many small heartbeats a second are read on each link whatever its tenant's pace is.
-// So one noisy pod does not cost the tenant's other pods their locks.
-const freeBeats = 4
-
 // ServeTenant serves the link of a tenant's sidecar until it ends, or refuses it. It completes w, and
 // passes it to welcome once.
 //
 // The caller has checked the token, the versions, the cluster id, and that the incarnation is derived
 // from the login's secret. It closes conn when the login is no longer valid.
-func (l *Leader) ServeTenant(login tenants.Login, hello *linkpb.Hello, w *linkpb.Welcome, welcome func(*linkpb.Welcome) error, conn link.DownConn) {
+func (l *Leader) ServeTenant(login tenants.Login, hello *linkpb.Hello, w *linkpb.Welcome, welcome func(*linkpb.Welcome) error, conn link.TenantConn) {
 	defer conn.Close()
 	if w.Tenant == nil {
 		w.Tenant = &linkpb.TenantWelcome{}
@@ -38,7 +33,7 @@ func (l *Leader) ServeTenant(login tenants.Login, hello *linkpb.Hello, w *linkpb
 	// The rest of the hello would make the sidecar a candidate for Raft.
 	d := l.newDownlink(&linkpb.Hello{Agent: g.agent, Incarnation: hello.Incarnation, Link: hello.Link}, out)
 	defer d.cancel()
-	d.guard, d.beats, out.d = g, rate.NewLimiter(freeBeats, freeBeats), d
+	d.guard, out.d = g, d
 
 	w.Term, w.Tenant.Tenant, w.Tenant.Agent, w.Tenant.Prefixes = l.Term(), login.Tenant.Name, g.agent, login.Tenant.Prefixes
 	if !login.Expires.IsZero() {
@@ -53,7 +48,7 @@ func (l *Leader) ServeTenant(login tenants.Login, hello *linkpb.Hello, w *linkpb
 		d.refused(causeSidecars, "", w.Tenant.Detail)
 	}
 	if err := welcome(w); err == nil && w.Refusal == linkpb.Welcome_REFUSAL_UNSPECIFIED {
-		d.serve()
+		d.serve(func() { d.receiveFromTenant(conn) })
 	}
 }
 
@@ -99,11 +94,12 @@ func (l *Leader) accountOf(t *tenants.Tenant) *account {
 		return a
 	}
 	if a != nil {
+		a.end()
 		for d := range a.links {
 			d.Close()
 		}
 	}
-	a = newAccount(t, l.clock)
+	a = l.newAccount(t)
 	l.accounts[t.Name] = a
 	return a
 }
@@ -115,23 +111,18 @@ func (l *Leader) dismiss(d *downlink) {
 	a.mu.Lock()
 	a.closeLocked(d)
 	a.mu.Unlock()
-	a.watching.Lock()
-	defer a.watching.Unlock()
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	delete(a.links, d)
-	last := len(a.links) == 0
-	l.mu.Unlock()
-	if last && a.changes != nil {
-		a.stopChanges()
-		a.changes = nil
-	}
 }
 
 // handleTenant is handle for a tenant's link. It waits while the tenant is over its pace.
 func (d *downlink) handleTenant(f *link.Up) bool {
-	g, bytes := d.guard, proto.Size(f)
-	free := f.GetBeat() != nil && bytes < bytesPerFrame && d.beats.AllowN(g.now(), 1)
-	if !free && !g.await(d.ctx, bytes) {
+	g := d.guard
+	if b := f.GetBeat(); b != nil && d.overtaken(b) {
+		return true
+	}
+	if !g.pace.await(d.ctx, 1+proto.Size(f)/bytesPerUnit) {
 		return false
 	}
 	if b := f.GetBeat(); b != nil {
@@ -145,6 +136,9 @@ func (d *downlink) handleTenant(f *link.Up) bool {
 	}
 	return f.GetPropose() != nil && d.proposeFor(f.GetPropose())
 }
+
+// overtaken reports whether a later heartbeat has been handled.
+func (d *downlink) overtaken(b *linkpb.Beat) bool { return b.Number < d.lastBeat.Load() }
 
 // guardProposal waits for room in the queue of proposals, and adds the checks that need the state to
 // p. The room is given back when p is answered, or by undo. ok is false if the link has ended.
@@ -169,7 +163,7 @@ func (d *downlink) guardProposal(p *consensus.Proposal, bytes int) (undo func(),
 		if r == nil && s.Adds(c) {
 			r = g.checkRate()
 		}
-		g.spend(workOf(c, s))
+		g.pace.spend(workOf(c, s))
 		return d.refuse(r, lockOf(c))
 	}
 	return undo, true
@@ -179,8 +173,11 @@ func (d *downlink) guardProposal(p *consensus.Proposal, bytes int) (undo func(),
 func (d *downlink) Send(f *link.Down) {
 	if g := d.guard; g != nil {
 		g.hide(f)
-		bytes := proto.Size(f)
-		g.spend(bytes / bytesPerFrame)
+		bytes, pace := proto.Size(f), g.pace
+		if f.GetQuery().GetChanges() != nil {
+			pace = g.watchPace
+		}
+		pace.spend(bytes / bytesPerUnit)
 		g.queued(d, frameBytes+bytes)
 	}
 	d.Outbox.Send(f)

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"github.com/raftlock/raftlock/agent/cluster/query"
-	"github.com/raftlock/raftlock/agent/local/watch"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -34,11 +33,12 @@ func (d *downlink) readForTenant(q *linkpb.Query) bool {
 	case q.GetTenant() != nil:
 		d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Tenant: l.TenantUse(g.tenant)}))
 	case q.GetWatch() != nil:
-		changes := g.ownChanges(l.changes)
 		d.startRead(q, d.slotsFor(q), func() {
-			d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Changes: changes.Answer(d.ctx, q.GetWatch())}))
+			if g.watchPace.await(d.ctx, 1) {
+				d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Changes: g.changes().Answer(d.ctx, q.GetWatch())}))
+			}
 		})
-	case q.GetGet() != nil:
+	case q.GetGet() != nil && !q.GetGet().People: // finding what a holder waits for can take as long as a list
 		select {
 		case g.gets <- struct{}{}:
 		case <-d.ctx.Done():
@@ -70,7 +70,7 @@ func (d *downlink) startRead(q *linkpb.Query, slots chan struct{}, read func()) 
 	}
 }
 
-// list answers a list of locks or sessions when it is the tenant's turn.
+// list answers a list of locks, of sessions, or of a lock's holders and waiters, when it is the tenant's turn.
 func (d *downlink) list(q *linkpb.Query) {
 	g, l, stale := d.guard, d.leader, q.Stale
 	// The leadership is confirmed first, so that the round trip does not count as work.
@@ -91,15 +91,7 @@ func (d *downlink) list(q *linkpb.Query) {
 	a.Stale = stale
 	l.addTimes(a)
 	d.Send(queryFrame(a))
-	sleep(l.ctx, listRest*(l.clock()-start)) // not d.ctx: a new link must not shorten the rest
-}
-
-// ownChanges returns the tenant's part of all changes.
-func (a *account) ownChanges(all *watch.Replica) *watch.Replica {
-	a.watching.Lock()
-	defer a.watching.Unlock()
-	if a.changes == nil {
-		a.changes, a.stopChanges = all.Only(a.tenant.Has)
-	}
-	return a.changes
+	// Not d.ctx: a new link must not shorten the rest.
+	sleep(l.ctx, listRest*(l.clock()-start))
+	g.pace.await(l.ctx, 0) // so commands wait for the bytes of one list at most
 }
