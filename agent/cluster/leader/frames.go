@@ -226,7 +226,8 @@ func (d *downlink) notifyAbout(p *command.PlainAcquire) {
 	}
 	d.waits[id] = struct{}{}
 	if g := d.guard; g != nil {
-		// An honest sidecar has a wait for each subscription. The new link subscribes to those again.
+		// Subscriptions are not in the state, so the quota misses them. Closing the link drops them, and
+		// costs an honest sidecar nothing: it subscribes again for the waits that it still has.
 		if g.waits++; int64(g.waits)*fsm.RecordBytes > 2*g.tenant.Quotas.Memory {
 			d.Close()
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -341,6 +342,52 @@ func TestTenantsExpiriesDoNotFloodTheLog(t *testing.T) {
 		synctest.Wait()
 		if lines := strings.Count(log.String(), "session expired"); lines != 1+5 {
 			t.Errorf("got %d lines, want one for the tenant and five for the host", lines)
+		}
+	})
+}
+
+// A small command can be much work for the state machine.
+func TestWorkCountsAgainstThePace(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		slow := tenant("shop")
+		slow.Quotas.RequestsPerSecond = paceMin / paceFactor
+		shop := v.connect(slow, "a")
+		s := shop.open(idOf("s"))
+		var last uint64
+		for range 200 {
+			c := s.acquire("shop/x")
+			c.SetTake(c.GetAcquire(), &command.Terms{Mode: command.Mode_MODE_SHARED})
+			last = shop.post(c)
+		}
+		shop.result(last)
+		start := time.Now()
+		for range 60 {
+			shop.want(command.Code_CODE_STALE_TOKEN, &command.Command{Kind: &command.Command_Revoke{Revoke: &command.Revoke{Lock: "shop/x", Token: 1 << 50, By: shop.name()}}})
+		}
+		if took := time.Since(start); took < 2*time.Second {
+			t.Errorf("60 searches through 200 holders took %v", took)
+		}
+	})
+}
+
+// Subscriptions to a plain wait add nothing to the state, so the quota does not count them.
+func TestSubscriptionsAreBounded(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		small := tenant("shop")
+		small.Quotas.Memory = 2 << 10
+		host, open := v.host("h"), 0
+		host.ok(host.plain("shop/x"))
+		for i := range 30 {
+			s := v.connect(small, fmt.Sprint(i))
+			c := s.plain("shop/x")
+			c.GetPlainAcquire().Owner, c.GetPlainAcquire().RequestId = "other", "r"
+			s.post(c)
+			if time.Sleep(20 * time.Millisecond); !s.isClosed() {
+				open++
+			}
+		}
+		if want := int(2 * small.Quotas.Memory / fsm.RecordBytes); open != want {
+			t.Errorf("%d links have subscribed, want %d", open, want)
 		}
 	})
 }
