@@ -64,7 +64,9 @@ var _ link.TenantHandler = (*Agent)(nil)
 func (a *Agent) ServeTenant(ctx context.Context, l *linkpb.Login, welcome func(*linkpb.Welcome) error, conn link.TenantConn) {
 	defer conn.Close()
 	w := &linkpb.Welcome{Tenant: &linkpb.TenantWelcome{}}
-	login, stop, err := a.cfg.Tenants.Registry.Admit(ctx, l.Token, conn.Close)
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	login, stop, err := a.cfg.Tenants.Registry.Admit(ctx, l.Token, end)
 	if err != nil {
 		if record := a.tenantAudit(); record != nil && a.logins.strangers.Allow() {
 			record(leader.TenantEvent{What: "refuse", Detail: fmt.Sprintf("a sidecar that calls itself %q: %v", l.Hello.GetAgent(), err)})
@@ -75,7 +77,7 @@ func (a *Agent) ServeTenant(ctx context.Context, l *linkpb.Login, welcome func(*
 	}
 	defer stop()
 	if leading := a.admitTenant(ctx, l, w); leading != nil {
-		leading.ServeTenant(login, l.Hello, w, welcome, conn)
+		leading.ServeTenant(ctx, login, l.Hello, w, welcome, conn)
 	} else {
 		_ = welcome(w)
 	}

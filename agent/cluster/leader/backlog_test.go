@@ -89,3 +89,21 @@ func TestBacklogIsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestRevocationDropsTheBacklog(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		shop := v.connect(tenant("shop"), "a")
+		a := v.leader.accounts["shop"]
+		for range 60 {
+			a.pace.spend(1 << 20)
+			a.decodePace.spend(1 << 20)
+		}
+		shop.post(shop.plain("shop/x"))
+		shop.post(slices.Repeat([]*command.Command{shop.plain("shop/y")}, 100)...) // the reader waits for room
+		synctest.Wait()
+		shop.revoke()
+		if time.Sleep(2 * time.Minute); v.isHeld("shop/x") || !shop.isClosed() {
+			t.Errorf("the lock is held: %t; the link is closed: %t", v.isHeld("shop/x"), shop.isClosed())
+		}
+	})
+}

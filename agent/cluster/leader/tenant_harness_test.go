@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"context"
 	"crypto/sha256"
 	"sync"
 	"sync/atomic"
@@ -51,6 +52,7 @@ type sidecar struct {
 	next    []*link.Up   // taken from up, but not received yet
 	decoded atomic.Int64 // how many bytes the leader has received
 	closed  chan struct{}
+	revoke  func() // ends its login
 	once    sync.Once
 	reads   sync.RWMutex // locked while the sidecar does not read
 
@@ -108,7 +110,9 @@ func (v *voter) connect(t *tenants.Tenant, pod string) *sidecar {
 func (v *voter) login(login tenants.Login, hello *linkpb.Hello) *sidecar {
 	s := &sidecar{t: v.t, hello: hello, welcome: &linkpb.Welcome{}, up: make(chan []*link.Up, 1<<10), closed: make(chan struct{})}
 	welcomed := make(chan struct{})
-	go v.leader.ServeTenant(login, hello, s.welcome, func(*linkpb.Welcome) error { close(welcomed); return nil }, s)
+	ctx, revoke := context.WithCancel(context.Background())
+	s.revoke = revoke
+	go v.leader.ServeTenant(ctx, login, hello, s.welcome, func(*linkpb.Welcome) error { close(welcomed); return nil }, s)
 	<-welcomed
 	return s
 }

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"reflect"
 	"slices"
@@ -21,8 +22,8 @@ import (
 // passes it to welcome once.
 //
 // The caller has checked the token, the versions, the cluster id, and that the incarnation is derived
-// from the login's secret. It closes conn when the login is no longer valid.
-func (l *Leader) ServeTenant(login tenants.Login, hello *linkpb.Hello, w *linkpb.Welcome, welcome func(*linkpb.Welcome) error, conn link.TenantConn) {
+// from the login's secret. It ends ctx when the login is no longer valid.
+func (l *Leader) ServeTenant(ctx context.Context, login tenants.Login, hello *linkpb.Hello, w *linkpb.Welcome, welcome func(*linkpb.Welcome) error, conn link.TenantConn) {
 	defer conn.Close()
 	if w.Tenant == nil {
 		w.Tenant = &linkpb.TenantWelcome{}
@@ -33,6 +34,7 @@ func (l *Leader) ServeTenant(login tenants.Login, hello *linkpb.Hello, w *linkpb
 	// The rest of the hello would make the sidecar a candidate for Raft.
 	d := l.newDownlink(&linkpb.Hello{Agent: g.agent, Incarnation: hello.Incarnation, Link: hello.Link}, out)
 	defer d.cancel()
+	defer context.AfterFunc(ctx, d.Close)() // a reader that waits for room would not notice that conn is closed
 	d.guard, out.d = g, d
 
 	w.Term, w.Tenant.Tenant, w.Tenant.Agent, w.Tenant.Prefixes = l.Term(), login.Tenant.Name, g.agent, login.Tenant.Prefixes
