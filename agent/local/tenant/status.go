@@ -38,7 +38,7 @@ func (s *Sidecar) Started() bool {
 // Describe implements service.Tenant.
 func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 	leader, me := s.router.Leader(), s.identity.Load()
-	to.LeaderId, to.Term = leader.ServerID, leader.Term
+	to.LeaderId, to.LeaderName, to.Term = leader.ServerID, leader.ServerID, leader.Term // a tenant learns no names of servers
 	to.Nodes = []*api.Node{{Name: me.Agent, Role: api.Node_ROLE_TENANT, Alive: true, Version: to.Version}}
 	var use *linkpb.TenantUse
 	if to.HasQuorum = to.HasQuorum && leader != (route.Leader{}); to.HasQuorum {
