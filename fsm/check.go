@@ -3,7 +3,6 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"maps"
 
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -321,7 +320,11 @@ func (c *checker) tenants() {
 	counted := &State{tables: c.s.tables, tenants: map[string]int64{}}
 	c.s.sessions.Scan(func(sess *session) bool { counted.charge(sess.identity, RecordBytes+sess.bytes()); return true })
 	c.s.requests.Scan(func(req *request) bool { counted.charge(counted.payer(req), req.overhead()+req.bytes()); return true })
-	c.okUnless(!maps.Equal(counted.tenants, c.s.tenants), "the tenants have %v bytes, but the counters say %v", counted.tenants, c.s.tenants)
+	differ := len(counted.tenants) != len(c.s.tenants)
+	for tenant, bytes := range counted.tenants {
+		differ = differ || c.s.tenants[tenant] != bytes
+	}
+	c.okUnless(differ, "the tenants have %v bytes, but the counters say %v", counted.tenants, c.s.tenants)
 }
 
 func (c *checker) identities() {
