@@ -6,8 +6,11 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/agent/cluster/tenants"
 )
 
 const withTenants = "--values=testdata/tenants.yaml"
@@ -35,6 +38,13 @@ func TestTenants(t *testing.T) {
 	if hook := secret.Metadata.Annotations["helm.sh/hook"]; hook != "pre-install,pre-upgrade" {
 		t.Errorf("the hook is %q, so an upgrade may delete the certificate or never make it", hook)
 	}
+
+	registry := tenants.NewRegistry(tenants.Config{Log: slog.New(slog.DiscardHandler)})
+	if err := registry.Load(all["ConfigMap/raftlock-tenants"].Data["tenants.yaml"]); err != nil {
+		t.Fatal(err)
+	}
+	has(t, registry.Tenants(), `"123","Prefixes":["migrations/","report"]`, `"operators","Prefixes":[""]`, `"shop","Prefixes":["shop/"]`,
+		`{"Sidecars":7,"Memory":2097152,"RequestsPerSecond":2000000}`)
 
 	has(t, all[tenantSidecars].Spec, pin, namespaces, `dyn("tenant")`, `"audience": dyn("raftlock.default")`, `{"123":""}`, "!secret", "!RAFTLOCK_BIND")
 	has(t, all[forwarders].Spec, `"values":["default"]`)
@@ -64,6 +74,7 @@ func TestWrongTenantsAreRefused(t *testing.T) {
 		`tenants.shop={},tenants.bank.locks=["shop/b"]`:             `"shop/" and "shop/b"`,
 		`tenants.shop={},existingSecret="key"`:                      "tenantsCertificate.existingSecret",
 		`tenants.shop={},tenantsCertificate.existingSecret="other"`: "tenantsCertificate.pins",
+		`tenants.shop.locks=["shop/*"]`:                             "shop/*",
 		`tenants.Shop={}`:                                           "Shop",
 		`tenants.shop.lokcs=["a/"]`:                                 "lokcs",
 	} {
