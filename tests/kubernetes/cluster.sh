@@ -66,8 +66,9 @@ configure() {
 	cd "$state"
 	mkdir -p cni log sysctl var/lib var/log
 	# One certificate and one token serve everything, because only this host's root can connect.
+	# Pods reach the API server at the first address of the Services.
 	openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /O=system:masters/CN=admin \
-		-addext "subjectAltName=IP:$node_ip" -keyout tls.key -out tls.crt 2>/dev/null
+		-addext "subjectAltName=IP:$node_ip,IP:10.96.0.1" -keyout tls.key -out tls.crt 2>/dev/null
 	token=$(openssl rand -hex 16)
 	echo "$token,admin,admin,system:masters" >tokens.csv
 	cat >kubeconfig <<-EOF

@@ -40,6 +40,7 @@ func TestMain(m *testing.M) {
 type site struct {
 	*testing.T
 	namespace, dir string
+	workersIn      []string // the workers' namespaces, if they are not the test's own
 }
 
 // newSite makes the test parallel. It does not create the namespace, but deletes it afterwards.
@@ -53,7 +54,9 @@ func newSite(t *testing.T, namespace string) *site {
 	t.Cleanup(func() {
 		if t.Failed() {
 			out, _ := s.try(`k get pods -o wide; k get events --field-selector type=Warning | tail; agent raftlock-0 status
-				for pod in $(k get pods -o name); do k logs $pod --all-containers --prefix | grep -v component=[gs] | tail -n 15; done`)
+				for NS in $NS ` + strings.Join(s.workersIn, " ") + `; do
+					for pod in $(k get pods -o name); do k logs $pod --all-containers --prefix | grep -v component=[gs] | tail -n 15; done
+				done`)
 			t.Log(out)
 		}
 		_, _ = s.try(`helm uninstall raftlock -n $NS --ignore-not-found`) // it has objects outside of the namespace
@@ -66,7 +69,7 @@ func (s *site) claim(namespace string) {
 	if s.sh("kubectl get namespace --ignore-not-found -o name "+namespace) != "" {
 		s.Fatalf("the namespace %s exists: delete it, or use another cluster", namespace)
 	}
-	s.Cleanup(func() { _, _ = s.try("kubectl delete namespace --wait=false " + namespace) })
+	s.Cleanup(func() { _, _ = s.try("kubectl delete namespace --wait=false --ignore-not-found " + namespace) })
 }
 
 func (s *site) must(err error) {
@@ -140,7 +143,7 @@ var block = regexp.MustCompile("(?s)<!-- run by: (\\w+) -->\n```sh\n(.*?)```")
 // blocks returns the blocks of docs/kubernetes.md that name this test, for the test's namespace.
 func (s *site) blocks() (scripts []string) {
 	s.Helper()
-	here := strings.NewReplacer("-n locks", "-n "+s.namespace, "namespace locks", "namespace "+s.namespace)
+	here := strings.NewReplacer("-n locks", "-n "+s.namespace, "namespace locks", "namespace "+s.namespace, ".locks.svc", "."+s.namespace+".svc")
 	for _, found := range block.FindAllStringSubmatch(s.read("../../docs/kubernetes.md"), -1) {
 		if found[1] == s.Name() {
 			scripts = append(scripts, here.Replace(found[2]))
@@ -152,9 +155,17 @@ func (s *site) blocks() (scripts []string) {
 	return scripts
 }
 
-func (s *site) install() {
+func (s *site) install(flags ...string) {
 	s.Helper()
-	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --create-namespace --wait")
+	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --create-namespace --wait " + strings.Join(flags, " "))
+}
+
+// refuses fails unless a script fails, and says why in words that match the pattern.
+func (s *site) refuses(script, pattern string) {
+	s.Helper()
+	if out, err := s.try("exec 2>&1\n" + script); err == nil || !regexp.MustCompile(pattern).MatchString(out) {
+		s.Errorf("%s: want a failure with %q, got %v:\n%s", script, pattern, err != nil, out)
+	}
 }
 
 // awaitReady waits until that many voters' pods are Ready, and none of them is being deleted.

@@ -57,12 +57,8 @@ func TestNewAddresses(t *testing.T) {
 
 func TestRollingUpdate(t *testing.T) {
 	s := newSite(t, "test-update")
-	ttl := defaultTTL
-	if testing.Short() {
-		ttl = patience // a machine that stands still must not fail the test
-	}
 	s.install()
-	s.startWorkers(3, ttl)
+	s.startWorkers(3, updateTTL())
 	s.sh("k rollout restart statefulset raftlock; k rollout status statefulset raftlock --timeout 5m")
 	s.noLockWasLost()
 }

@@ -16,8 +16,13 @@ func TestPage(t *testing.T) {
 	for _, script := range s.blocks() {
 		s.sh(script)
 	}
-	// The page has prepared the namespace shop.
-	s.sh(`kubectl -n shop apply -k myapp; kubectl -n shop wait job/report --for condition=Complete --timeout 5m`)
+	if secrets := s.sh("kubectl -n shop get secrets -o name"); secrets != "" {
+		t.Errorf("the tenant's namespace has %s", secrets)
+	}
+	if log := s.sh("kubectl -n shop logs job/report -c app"); !strings.Contains(log, "shop/report-") {
+		t.Errorf("the holder is no pod of the tenant:\n%s", log)
+	}
+	s.awaitPolicy("locks", "forwarder")
 
 	// Prometheus can scrape a voter from another pod, and sees no locks there.
 	scraped := s.sh(`at=http://$(k get pod raftlock-0 -o jsonpath={.status.podIP}):7952
@@ -114,4 +119,54 @@ func TestUpgrade(t *testing.T) {
 		s.must(s.hasVoters(5))
 	}
 	s.noLockWasLost()
+}
+
+// The chart, the voters and the sidecars begin as in 0.3.0.
+func TestUpgradeOfTheChart(t *testing.T) {
+	s := newSite(t, "test-chart")
+	s.sh("helm install raftlock deploy/helm/testdata/raftlock-0.3.0.tgz -n $NS --create-namespace --set voters=3,image.tag=0.3.0 --wait")
+	s.awaitPolicy(s.namespace, "forwarder")
+	s.labelWorkers(s.namespace, 2)
+	s.checkWorkers(2)
+	const key = `k get secret raftlock -o jsonpath={.data}`
+	before := s.sh(key)
+
+	for _, script := range s.blocks() {
+		s.sh(script)
+	}
+	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.4.0`)
+	s.sh("k scale deployment worker --replicas 3")
+	s.noLockWasLost()
+	s.wantRoles(s.namespace, "forwarder", "forwarder", "forwarder")
+	s.must(s.hasVoters(3))
+	if s.sh(key) != before {
+		t.Error("the key has changed")
+	}
+}
+
+func TestMoveToATenant(t *testing.T) {
+	s := newSite(t, "test-move")
+	s.claim("billing")
+	blocks := s.blocks()
+	move, finish, copyKey := blocks[0], blocks[1], blocks[2]
+	s.install("--set voters=3")
+	s.sh(copyKey)
+	s.awaitPolicy("billing", "forwarder")
+	s.labelWorkers("billing", 2, "-own=invoices/POD", "-turn=report")
+	s.checkWorkers(2)
+
+	s.refuses(`helm upgrade raftlock deploy/helm/raftlock -n $NS --set voters=3 --set-json 'tenants.billing={}'`, "set prefix")
+	s.sh(move)
+	s.awaitPolicy("billing", "tenant")
+	s.sh("kubectl -n billing scale deployment worker --replicas 3")
+	s.noLockWasLost() // and old and new pods take turns at one lock
+	s.wantRoles("billing", "forwarder", "forwarder", "tenant")
+	if held := s.sh("agent raftlock-0 ls"); strings.Count(held, "\ninvoices/") != 3 {
+		t.Errorf("names have changed:\n%s", held)
+	}
+
+	s.sh(finish)
+	s.until("test $(kubectl -n billing get pods -o name | wc -l) = 3")
+	s.checkWorkers(3)
+	s.wantRoles("billing", "tenant", "tenant", "tenant")
 }

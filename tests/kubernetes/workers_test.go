@@ -3,15 +3,25 @@
 package kubernetes
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 )
 
 // defaultTTL is that of the SDKs.
 const defaultTTL = 10 * time.Second
+
+// updateTTL is the TTL with which workers have to survive an update of the voters.
+func updateTTL() time.Duration {
+	if testing.Short() {
+		return patience // a machine that stands still must not fail the test
+	}
+	return defaultTTL
+}
 
 // workers selects the workers' pods.
 const workers = "-l app.kubernetes.io/name=worker"
@@ -25,7 +35,7 @@ spec:
   replicas: %d
   selector: {matchLabels: {app.kubernetes.io/name: worker}}
   template:
-    metadata: {labels: {app.kubernetes.io/name: worker}}
+    metadata: {labels: {app.kubernetes.io/name: worker, raftlock.dev/sidecar: "true"}}
     spec:
       terminationGracePeriodSeconds: 5
       shareProcessNamespace: true
@@ -33,17 +43,44 @@ spec:
         - name: app
           image: raftlock-worker
           imagePullPolicy: IfNotPresent
-          command: [worker, -ttl, %s]
+          command: [worker, %s]
           securityContext: {runAsUser: 65532}
 `
 
 // startWorkers returns when each of the new workers has had a turn.
 func (s *site) startWorkers(count int, ttl time.Duration) {
 	s.Helper()
-	s.write("workers/deployment.yaml", fmt.Sprintf(workerManifest, count, ttl))
+	s.write("workers/deployment.yaml", fmt.Sprintf(workerManifest, count, "-ttl="+ttl.String()))
 	s.write("workers/kustomization.yaml", "resources: [deployment.yaml]\ncomponents: [../deploy/kubernetes/sidecar]\n")
 	s.sh("k apply -k workers; k rollout status deployment worker --timeout 5m")
 	s.checkWorkers(count)
+}
+
+// labelWorkers starts workers that get their sidecars from an admission policy.
+func (s *site) labelWorkers(namespace string, count int, flags ...string) {
+	s.Helper()
+	s.workersIn = append(s.workersIn, namespace)
+	s.write("workers.yaml", fmt.Sprintf(workerManifest, count, strings.Join(append(flags, "-ttl="+updateTTL().String()), ", ")))
+	s.sh("kubectl -n " + namespace + " apply -f workers.yaml")
+}
+
+// awaitPolicy waits until the API server gives a labeled pod a sidecar of that role.
+func (s *site) awaitPolicy(namespace, role string) {
+	s.Helper()
+	s.until(fmt.Sprintf(`kubectl -n %s run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o jsonpath='%s' | grep -x %s`,
+		namespace, rolePath, role))
+}
+
+// rolePath selects the roles of pods' sidecars.
+const rolePath = `{..initContainers[0].env[?(@.name=="RAFTLOCK_ROLE")].value}`
+
+// wantRoles fails unless the workers' sidecars have these roles, in alphabetical order.
+func (s *site) wantRoles(namespace string, want ...string) {
+	s.Helper()
+	roles := strings.Fields(s.sh(fmt.Sprintf("kubectl -n %s get pods %s -o jsonpath='%s'", namespace, workers, rolePath)))
+	if slices.Sort(roles); !slices.Equal(roles, want) {
+		s.Fatalf("the sidecars in %s are %v, want %v", namespace, roles, want)
+	}
 }
 
 // checkWorkers waits until each worker has had another turn, and fails if one has ever lost a
@@ -52,7 +89,8 @@ func (s *site) checkWorkers(count int) (longestPause time.Duration) {
 	s.Helper()
 	now := time.Now()
 	s.await(patience, func() error {
-		logs, err := s.try("k logs -c app --tail -1 " + workers)
+		logs, err := s.try(fmt.Sprintf("for namespace in %s; do kubectl -n $namespace logs -c app --tail -1 %s; done",
+			cmp.Or(strings.Join(s.workersIn, " "), s.namespace), workers))
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,6 @@
 // Command worker is the application of the Kubernetes tests. It holds the lock "own/POD" for as
 // long as it lives, takes turns with other workers at the lock "turn", and logs both. It ignores
-// SIGTERM, so Kubernetes has to kill it.
+// SIGTERM, so Kubernetes has to kill it. Flags give the two locks other names.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"flag"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -19,29 +20,34 @@ import (
 
 const turnLength = 200 * time.Millisecond
 
+var (
+	ttl      = flag.Duration("ttl", 10*time.Second, "the session's TTL")
+	ownName  = flag.String("own", "own/POD", "the lock to hold; POD stands for the pod's name")
+	turnName = flag.String("turn", "turn", "the lock at which to take turns")
+)
+
 func main() {
-	ttl := flag.Duration("ttl", 10*time.Second, "the session's TTL")
 	flag.Parse()
 	signal.Ignore(syscall.SIGTERM)
 	pod, _ := os.Hostname()
 	log := json.NewEncoder(os.Stdout)
-	err := work(context.Background(), pod, *ttl, log)
+	err := work(context.Background(), pod, log)
 	_ = log.Encode(kubernetes.Record{Pod: pod, Problem: err.Error()})
 	time.Sleep(24 * time.Hour) // a restart would hide the log
 }
 
 // work returns only if something goes wrong.
-func work(ctx context.Context, pod string, ttl time.Duration, log *json.Encoder) error {
-	session, err := raftlock.NewSession(ctx, raftlock.WithTTL(ttl))
+func work(ctx context.Context, pod string, log *json.Encoder) error {
+	session, err := raftlock.NewSession(ctx, raftlock.WithTTL(*ttl))
 	if err != nil {
 		return err
 	}
-	own, err := session.Lock(ctx, "own/"+pod)
+	own, err := session.Lock(ctx, strings.ReplaceAll(*ownName, "POD", pod))
 	if err != nil {
 		return err
 	}
 	for own.Valid() {
-		turn, err := session.Lock(own.Context(), "turn")
+		turn, err := session.Lock(own.Context(), *turnName)
 		if err != nil {
 			return errors.Join(err, context.Cause(own.Context()))
 		}
