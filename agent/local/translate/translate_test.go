@@ -34,11 +34,13 @@ func TestEveryGoneHasAReason(t *testing.T) {
 	}
 }
 
-// limitTexts has a text for every limit of the state machine.
+// limitTexts has a text for every limit of the state machine. Only the leader knows a tenant's quota,
+// so its text is passed on.
 func TestEveryLimitIsExplained(t *testing.T) {
 	for n, name := range command.Limit_name {
-		if _, ok := limitTexts[command.Limit(n)]; !ok && n != 0 {
-			t.Errorf("%s has no text", name)
+		text := Detail(&command.Result{Limit: command.Limit(n), Detail: "the leader's"})
+		if want := n == 0 || command.Limit(n) == command.Limit_LIMIT_TENANT_MEMORY; (text == "the leader's") != want {
+			t.Errorf("%s has the text %q", name, text)
 		}
 	}
 }
