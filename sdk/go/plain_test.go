@@ -25,6 +25,7 @@ type clerk struct {
 	raftlockv1.UnimplementedRaftLockServer
 	answers  []error       // nil: granted
 	muted    chan struct{} // closed by the request that gets no answer
+	testEnd  <-chan struct{}
 	acquires []*raftlockv1.AcquireRequest
 	renews   []*raftlockv1.RenewRequest
 	releases []*raftlockv1.ReleaseRequest
@@ -35,43 +36,43 @@ var errMute = errors.New("no answer")
 
 var plainHeld = &raftlockv1.PlainLock{Lock: "a", Owner: "me", Token: 7, TtlNanos: 30e9, DeadlineNanos: 69e9, ExpiresUnixNanos: 1e9}
 
-func (c *clerk) answer(ctx context.Context) error {
+func (c *clerk) answer() error {
 	err := c.answers[0]
 	c.answers = c.answers[1:]
 	if err == errMute {
 		close(c.muted)
-		<-ctx.Done()
+		<-c.testEnd // the request's deadline may pass here first, and returning would be an answer
 	}
 	return err
 }
 
-func (c *clerk) Acquire(ctx context.Context, r *raftlockv1.AcquireRequest) (*raftlockv1.AcquireResponse, error) {
+func (c *clerk) Acquire(_ context.Context, r *raftlockv1.AcquireRequest) (*raftlockv1.AcquireResponse, error) {
 	c.acquires = append(c.acquires, r)
-	return &raftlockv1.AcquireResponse{Lock: plainHeld}, c.answer(ctx)
+	return &raftlockv1.AcquireResponse{Lock: plainHeld}, c.answer()
 }
 
-func (c *clerk) Renew(ctx context.Context, r *raftlockv1.RenewRequest) (*raftlockv1.RenewResponse, error) {
+func (c *clerk) Renew(_ context.Context, r *raftlockv1.RenewRequest) (*raftlockv1.RenewResponse, error) {
 	c.renews = append(c.renews, r)
-	return &raftlockv1.RenewResponse{Lock: plainHeld}, c.answer(ctx)
+	return &raftlockv1.RenewResponse{Lock: plainHeld}, c.answer()
 }
 
-func (c *clerk) Release(ctx context.Context, r *raftlockv1.ReleaseRequest) (*raftlockv1.ReleaseResponse, error) {
+func (c *clerk) Release(_ context.Context, r *raftlockv1.ReleaseRequest) (*raftlockv1.ReleaseResponse, error) {
 	c.releases = append(c.releases, r)
-	return &raftlockv1.ReleaseResponse{Lock: &raftlockv1.PlainLock{Lock: "a", Owner: "me", Token: 7, TtlNanos: 30e9}}, c.answer(ctx)
+	return &raftlockv1.ReleaseResponse{Lock: &raftlockv1.PlainLock{Lock: "a", Owner: "me", Token: 7, TtlNanos: 30e9}}, c.answer()
 }
 
 // Take answers plain requests for new kinds of locks.
-func (c *clerk) Take(ctx context.Context, r *raftlockv1.TakeRequest) (*raftlockv1.AcquireResponse, error) {
+func (c *clerk) Take(_ context.Context, r *raftlockv1.TakeRequest) (*raftlockv1.AcquireResponse, error) {
 	c.takes = append(c.takes, r)
 	l := proto.CloneOf(plainHeld)
 	l.Mode, l.Permit = r.Terms.Mode, 1
-	return &raftlockv1.AcquireResponse{Lock: l}, c.answer(ctx)
+	return &raftlockv1.AcquireResponse{Lock: l}, c.answer()
 }
 
 // attend starts a clerk and returns a client for it. The client's clock does not move.
 func attend(t *testing.T, answers ...error) (*clerk, *Client) {
 	t.Helper()
-	c := &clerk{answers: answers, muted: make(chan struct{})}
+	c := &clerk{answers: answers, muted: make(chan struct{}), testEnd: t.Context().Done()}
 	return c, attended(t, c)
 }
 
