@@ -34,7 +34,7 @@ func (t *table) print(to io.Writer, systems []system) error {
 		for _, s := range systems {
 			line += "\t"
 			if v := t.values[[2]string{row, s.name}]; len(v) > 0 {
-				line += fmt.Sprintf("%.3g (%.3g to %.3g)", median(v), slices.Min(v), slices.Max(v))
+				line += fmt.Sprintf("%.4g (%.4g to %.4g)", median(v), slices.Min(v), slices.Max(v))
 			}
 		}
 		_, _ = fmt.Fprintln(w, line)

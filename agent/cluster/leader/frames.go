@@ -90,11 +90,28 @@ func (d *downlink) answerBeats() {
 		case <-d.Done():
 			return
 		}
+		d.leader.gatherBeats()
 		number := d.lastBeat.Load()
 		if err := d.leader.leadership.Confirm(d.leader.ctx); err != nil {
 			continue // send no answer: the agent then looks for another leader
 		}
 		d.Send(&link.Down{Frame: &linkpb.Down_Beat{Beat: d.beatAnswer(number)}})
+	}
+}
+
+// From gatherFrom links on, heartbeats wait for the next multiple of gatherFor. Otherwise nearly each
+// has a confirm round of its own, and those take most of the voters' CPU time.
+const (
+	gatherFrom = 100
+	gatherFor  = 20 * time.Millisecond
+)
+
+func (l *Leader) gatherBeats() {
+	l.mu.Lock()
+	many := len(l.links) >= gatherFrom
+	l.mu.Unlock()
+	if many {
+		time.Sleep(gatherFor - l.clock()%gatherFor)
 	}
 }
 

@@ -1,8 +1,11 @@
 package leader
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
@@ -73,4 +76,39 @@ func TestKindsFromLinks(t *testing.T) {
 			t.Errorf("%s: known %t, allowed %t", kind.Name(), known, allowed)
 		}
 	}
+}
+
+// A few agents get their answers at once. Many get them together, so that they share confirm rounds.
+func TestHeartbeatsOfManyLinksAreGathered(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		var all []*sidecar
+		answered := func() (n int) {
+			synctest.Wait()
+			for _, s := range all {
+				n += len(s.frames(func(f *link.Down) bool { return f.GetBeat() != nil }))
+			}
+			return n
+		}
+		for i := range gatherFrom - 1 {
+			all = append(all, v.connect(tenant("shop"), fmt.Sprint("pod", i)))
+		}
+		beat := []*link.Up{{Frame: &linkpb.Up_Beat{Beat: &linkpb.Beat{Number: 1}}}}
+		if all[0].up <- beat; answered() != 1 {
+			t.Fatal("a heartbeat waits, although there are few links")
+		}
+
+		v.connect(tenant("shop"), "last")
+		time.Sleep(gatherFor - v.clock()%gatherFor)
+		for _, s := range all[1:5] {
+			time.Sleep(gatherFor / 5)
+			s.up <- beat
+		}
+		if n := answered() - 1; n != 0 {
+			t.Errorf("%d heartbeats were answered on their own", n)
+		}
+		time.Sleep(gatherFor / 5)
+		if n := answered() - 1; n != 4 {
+			t.Errorf("%d of 4 heartbeats were answered within %v", n, gatherFor)
+		}
+	})
 }
