@@ -64,9 +64,14 @@ func TestStoryPreferredAfterEachRestart(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			c.waitLeads(70*time.Second, c.Voters[:2]...)
 		}
-		leader, term, _ := c.settledLeader()
-		time.Sleep(70 * time.Second)
-		c.mustStillLead(leader, term)
+		for _, name := range []string{"v1", "v2"} { // neither hands over to the other
+			c.settledLeader()
+			_, err := c.transferLeader(c.Forwarders[0], name)
+			c.must("transfer-leader", err)
+			leader, term, _ := c.settledLeader()
+			time.Sleep(70 * time.Second)
+			c.mustStillLead(leader, term)
+		}
 	}, "v1", "v2")
 }
 
