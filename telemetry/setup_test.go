@@ -438,3 +438,17 @@ func TestComplaintsAreFew(t *testing.T) {
 		}
 	})
 }
+
+// RaftLockAllHostsDrain takes the lowest value of all that report one.
+func TestTenantsDoNotReportDraining(t *testing.T) {
+	clean(t, nil)
+	tel := setUp(t, Config{})
+	stop, err := tel.Instruments().Observe(func() State { return State{Role: Tenant} })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	if text := scrape(t, tel, ""); strings.Contains(text, `problem="draining"`) || !strings.Contains(text, `problem="other"`) {
+		t.Errorf("the scrape has:\n%s", text)
+	}
+}

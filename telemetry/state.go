@@ -121,6 +121,9 @@ func (o stateGauges) observe(to metric.Observer, s State) {
 	}
 	to.ObserveInt64(o.serving, oneIf(s.Serving))
 	for _, problem := range problems {
+		if problem == ProblemDraining && s.Role == Tenant {
+			continue // it cannot be drained, and its 0 would silence RaftLockAllHostsDrain
+		}
 		to.ObserveInt64(o.problem, oneIf(s.Problems[problem]), labelled(problemNow, problem))
 	}
 	for voter, missing := range s.Missing {
