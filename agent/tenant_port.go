@@ -27,8 +27,8 @@ const (
 	// versionWait is how long a cluster that is too old for tenants counts as having no leader. A new
 	// cluster raises its version meanwhile, so its first applications are not denied.
 	versionWait = 5 * time.Second
-	// Strangers can send any number of wrong tokens, so only so many each second are audited.
-	strangersAudited, strangersAuditedBurst = 1, 20
+	// Anyone who reaches the port can send wrong tokens, so their audit events are rate-limited.
+	deniedAuditsPerSecond, deniedAuditsBurst = 1, 20
 )
 
 // TenantPort is what an agent needs to serve tenants' sidecars.
@@ -42,18 +42,21 @@ type TenantPort struct {
 
 // logins is what the calls of ServeTenant share.
 type logins struct {
-	strangers *rate.Limiter
-	// firstTooOld returns the time of its first call.
+	// deniedAudits limits the audit events for refused tokens.
+	deniedAudits *rate.Limiter
+	// firstTooOld returns when a login first found the cluster version too old.
 	firstTooOld func() time.Time
-	// looking is a lock, so that only one call polls or asks the leader. It guards the rest.
-	looking chan struct{}
+	// lookup is a lock, so that only one call polls or asks the leader. It guards the rest.
+	lookup  chan struct{}
 	asked   route.Leader
-	address string // where the leader asked has its tenants' port
+	address string // of the tenants' port of asked
 }
 
 func newLogins() logins {
 	return logins{
-		strangers: rate.NewLimiter(strangersAudited, strangersAuditedBurst), firstTooOld: sync.OnceValue(time.Now), looking: make(chan struct{}, 1),
+		deniedAudits: rate.NewLimiter(deniedAuditsPerSecond, deniedAuditsBurst),
+		firstTooOld:  sync.OnceValue(time.Now),
+		lookup:       make(chan struct{}, 1),
 	}
 }
 
@@ -68,7 +71,7 @@ func (a *Agent) ServeTenant(ctx context.Context, l *linkpb.Login, welcome func(*
 	defer end()
 	login, stop, err := a.cfg.Tenants.Registry.Admit(ctx, l.Token, end)
 	if err != nil {
-		if record := a.tenantAudit(); record != nil && a.logins.strangers.Allow() {
+		if record := a.tenantAudit(); record != nil && a.logins.deniedAudits.Allow() {
 			record(leader.TenantEvent{What: "refuse", Detail: fmt.Sprintf("a sidecar that calls itself %q: %v", l.Hello.GetAgent(), err)})
 		}
 		refuse(w, linkpb.Welcome_REFUSAL_DENIED, "%v", err)
@@ -83,7 +86,6 @@ func (a *Agent) ServeTenant(ctx context.Context, l *linkpb.Login, welcome func(*
 	}
 }
 
-// refuse sets w's refusal.
 func refuse(w *linkpb.Welcome, refusal linkpb.Welcome_Refusal, format string, args ...any) {
 	w.Refusal, w.Tenant.Detail = refusal, fmt.Sprintf(format, args...)
 }
@@ -131,8 +133,8 @@ func (a *Agent) awaitLeader(ctx context.Context) (leading *leader.Leader, other 
 	defer cancel()
 	s := &a.logins
 	select {
-	case s.looking <- struct{}{}:
-		defer func() { <-s.looking }()
+	case s.lookup <- struct{}{}:
+		defer func() { <-s.lookup }()
 	case <-waiting.Done():
 		return nil, route.Leader{}, ""
 	}

@@ -73,7 +73,7 @@ func tenantPortProblems(members []*linkpb.RaftServer, leaderID string) (problems
 	if i < 0 || members[i].Vitals == nil {
 		return nil
 	}
-	leaders := members[i].Vitals.TenantPort
+	leaderPort := members[i].Vitals.TenantPort
 	var portless []string
 	anyPort := false
 	for _, m := range members {
@@ -88,10 +88,10 @@ func tenantPortProblems(members []*linkpb.RaftServer, leaderID string) (problems
 		if p.Problem != "" {
 			problems = append(problems, m.Name+": "+p.Problem)
 		}
-		if leaders != nil && p.Digest != leaders.Digest {
+		if leaderPort != nil && p.Digest != leaderPort.Digest {
 			problems = append(problems, fmt.Sprintf("the tenants file of %s differs from the leader's: copy the same file to all hosts", m.Name))
 		}
-		if leaders != nil && p.Pin != leaders.Pin {
+		if leaderPort != nil && p.Pin != leaderPort.Pin {
 			problems = append(problems, fmt.Sprintf("the --tenants-cert of %s differs from the leader's: sidecars need its pin too, %s", m.Name, p.Pin))
 		}
 	}

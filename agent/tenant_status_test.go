@@ -17,12 +17,12 @@ func TestTenantPortProblems(t *testing.T) {
 		other  *linkpb.RaftServer
 		want   string
 	}{
-		"no tenants":     {nil, member("b", nil), ""},
-		"the same":       {usual, member("b", usual), ""},
-		"it is down":     {usual, &linkpb.RaftServer{Name: "b", Unlinked: true}, ""},
-		"older program":  {usual, &linkpb.RaftServer{Name: "b", Software: "0.3.0"}, "no --tenants-file on b:"},
-		"another pin":    {usual, member("b", &linkpb.TenantPort{Digest: "d", Pin: "q"}), "the --tenants-cert of b differs"},
-		"a file is void": {usual, member("b", &linkpb.TenantPort{Digest: "d", Pin: "p", Problem: "a mistake"}), "b: a mistake"},
+		"no tenants":    {nil, member("b", nil), ""},
+		"the same":      {usual, member("b", usual), ""},
+		"it is down":    {usual, &linkpb.RaftServer{Name: "b", Unlinked: true}, ""},
+		"older program": {usual, &linkpb.RaftServer{Name: "b", Software: "0.3.0"}, "no --tenants-file on b:"},
+		"another pin":   {usual, member("b", &linkpb.TenantPort{Digest: "d", Pin: "q"}), "the --tenants-cert of b differs"},
+		"invalid file":  {usual, member("b", &linkpb.TenantPort{Digest: "d", Pin: "p", Problem: "a mistake"}), "b: a mistake"},
 	} {
 		got := strings.Join(tenantPortProblems([]*linkpb.RaftServer{member("a", c.leader), c.other}, "a"), "\n")
 		if !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {

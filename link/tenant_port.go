@@ -20,7 +20,7 @@ const (
 	LoginTimeout = time.Minute
 	// loginsMax is the maximum number of connections that have no Welcome yet.
 	loginsMax = 2048
-	// acceptsPerSecond limits the CPU time that strangers can make a server spend on handshakes.
+	// acceptsPerSecond limits the CPU time that a server spends on unauthenticated handshakes.
 	acceptsPerSecond = 1000
 )
 

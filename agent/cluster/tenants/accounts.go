@@ -33,7 +33,7 @@ var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.ES256, jose.ES384, j
 
 // AccountsConfig is what NewAccounts needs. All fields are required.
 type AccountsConfig struct {
-	// Audience is what a token has to be issued for.
+	// Audience is the audience that tokens must have.
 	Audience string
 	// Get returns a document of the Kubernetes API server.
 	Get   func(ctx context.Context, path string) ([]byte, error)

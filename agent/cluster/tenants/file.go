@@ -28,7 +28,7 @@ func Hash(token string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([
 func namespaceKey(namespace string) string { return "the namespace " + namespace }
 
 var (
-	// label is a name as Kubernetes allows it for a namespace.
+	// label matches a valid Kubernetes namespace name.
 	label     = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 	tokenHash = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 	size      = regexp.MustCompile(`^(\d{1,6}) ?([KMG])iB?$`)
@@ -90,7 +90,7 @@ func (f *file) tenant(name, entry *yaml.Node) {
 		"quotas": func(n *yaml.Node) { f.quotas(n, &t.Quotas) },
 	})
 	for _, other := range f.tenants {
-		f.checkApart(name, t, other)
+		f.checkOverlap(name, t, other)
 	}
 	f.tenants = append(f.tenants, t)
 }
@@ -126,9 +126,9 @@ func (f *file) prefixes(n *yaml.Node) (prefixes []string) {
 	return prefixes
 }
 
-// checkApart fails if a prefix of one tenant lies within a prefix of the other: they would share locks
+// checkOverlap fails if a prefix of one tenant lies within a prefix of the other: they would share locks
 // by accident.
-func (f *file) checkApart(at *yaml.Node, t, other *Tenant) {
+func (f *file) checkOverlap(at *yaml.Node, t, other *Tenant) {
 	for _, p := range t.Prefixes {
 		for _, q := range other.Prefixes {
 			if p != q && p != "" && q != "" && (strings.HasPrefix(p, q) || strings.HasPrefix(q, p)) {

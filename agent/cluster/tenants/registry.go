@@ -141,7 +141,7 @@ func (r *Registry) Warning() string {
 	return fmt.Sprintf("the tenants' memory quotas add up to %s, but the agent has only %s", typed.Size(sum), typed.Size(r.cfg.Memory))
 }
 
-// Problem says what an operator should mend, or returns "".
+// Problem says what an operator should fix, or returns "".
 func (r *Registry) Problem() string {
 	r.mu.Lock()
 	invalid := r.invalid

@@ -31,7 +31,7 @@ type Login struct {
 	Tenant *Tenant
 	// Pod is the pod that the token was issued for, or empty for a token from the tenants file.
 	Pod string
-	// Credential tells an operator which token and certificate are in use. It is no secret.
+	// Credential tells an operator which token and certificate are in use. It is not secret.
 	Credential string
 	// Expires is zero for a token that does not expire.
 	Expires time.Time
