@@ -211,7 +211,7 @@ var tenantMethods = []string{"ForceRelease", "FindHolds", "ForceReleaseHolds", "
 // RegisterTenantAdmin registers the service for the administrator's socket of a tenant's sidecar. It
 // denies all requests but tenantMethods.
 func (s *API) RegisterTenantAdmin(to grpc.ServiceRegistrar) {
-	denied := refused(api.Reason_REASON_DENIED, "a tenant's sidecar cannot administer the cluster: ask its operator, who can do this on a server")
+	denied := refused(api.Reason_REASON_DENIED, "a tenant's sidecar cannot administer the cluster; ask its operator, who can do this on a server")
 	service := api.Admin_ServiceDesc
 	service.Methods, service.Streams = slices.Clone(service.Methods), slices.Clone(service.Streams)
 	for i, m := range service.Methods {
