@@ -48,7 +48,7 @@ variables and file as for a start.`,
 			if err != nil {
 				return err
 			}
-			read := slices.DeleteFunc([]string{path, f.opt.PolicyFile}, func(file string) bool { return file == "" })
+			read := slices.DeleteFunc([]string{path, f.opt.PolicyFile, f.opt.TenantPort.File}, func(file string) bool { return file == "" })
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", cmp.Or(strings.Join(read, ": ok\n"), "no file was read; flags and variables"))
 			return asFailure(err)
 		},
