@@ -90,8 +90,8 @@ var others = []string{
 	"append", "groups", // usermod
 	"global",                                // git config
 	"now", "since", "strict", "build", "rm", // systemctl, journalctl, mypy, docker
-	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", // kubectl
-	"set", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
+	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl
+	"set", "set-json", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
 	"without-lock", "without-guard", // examples
 }
 
