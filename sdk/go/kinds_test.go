@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -287,6 +288,34 @@ func TestUndoneGrantsKeepNoMinimumTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The answer to the reconcile still lists the lock that Close has dropped. It is no stray grant: the
+// work was done, and a cancel would end the minimum time.
+func TestCloseWhileReconcilingKeepsTheMinimumTime(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		l := granted(t)(s.Lock(t.Context(), "a", WithHoldAtLeast(time.Hour)))
+		var list *raftlockv1.Reconcile
+		f.with(func() {
+			f.deaf = true
+			f.onRequest = func(m *raftlockv1.SessionRequest) { list = cmp.Or(list, m.GetReconcile()) }
+		})
+		f.breakStream()
+		time.Sleep(time.Second)
+		time.AfterFunc(time.Second, func() {
+			f.with(func() {
+				f.deaf = false
+				f.reconcile(f.stream, list)
+			})
+		})
+		l.StartUnlock()
+		if err := s.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if kinds := f.sent(); !slices.Equal(kinds, []string{"open", "take", "resume", "reconcile", "end"}) {
+			t.Errorf("sent %v", kinds)
+		}
+	})
 }
 
 func TestAskedFor(t *testing.T) {

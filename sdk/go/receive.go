@@ -133,9 +133,10 @@ func (s *Session) updateLock(st *raftlockv1.Standing, now time.Duration) {
 }
 
 // giveBackStray releases a lock or a wait that the cluster reports and this session does not have.
+// Close drops the locks before the cluster does. Cancelling those would end their minimum times.
 func (s *Session) giveBackStray(st *raftlockv1.Standing) {
 	alive := st.GetState() == raftlockv1.Standing_STATE_WAITING || st.GetState() == raftlockv1.Standing_STATE_HELD
-	if alive && st.GetSeq() <= s.lastSeq {
+	if alive && st.GetSeq() <= s.lastSeq && !s.closing {
 		s.startGiveBack(&giveBack{seq: st.GetSeq()})
 	}
 }
