@@ -15,6 +15,8 @@ type contacts struct {
 	// begun is when this server first sent something as the leader of the term.
 	begun time.Time
 	with  map[raft.ServerID]contact
+	// unanswered has the appends on their way, without heartbeats, and the server that each is for.
+	unanswered map[*raft.AppendEntriesRequest]raft.ServerID
 }
 
 // contact is one follower's last answer time and replicated index.
@@ -26,13 +28,24 @@ type contact struct {
 	has      uint64 // see Contact
 }
 
-// sends is called before each AppendEntries. The first call in a new term resets all contacts.
-func (c *contacts) sends(term uint64) {
+// sends is called before each AppendEntries, and ended after it. The first call in a new term resets
+// all contacts.
+func (c *contacts) sends(id raft.ServerID, q *raft.AppendEntriesRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if term > c.term {
-		c.term, c.begun, c.with = term, time.Now(), make(map[raft.ServerID]contact)
+	if q.Term > c.term {
+		c.term, c.begun, c.with = q.Term, time.Now(), make(map[raft.ServerID]contact)
+		c.unanswered = make(map[*raft.AppendEntriesRequest]raft.ServerID)
 	}
+	if q.Term == c.term && q.PrevLogEntry > 0 {
+		c.unanswered[q] = id
+	}
+}
+
+func (c *contacts) ended(q *raft.AppendEntriesRequest) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.unanswered, q)
 }
 
 // joined resets the time since a server's last answer, because it has become a member or has a new
@@ -65,6 +78,11 @@ func (c *contacts) of(id raft.ServerID) contact {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if x, ok := c.with[id]; ok {
+		for q, to := range c.unanswered {
+			if to == id {
+				x.has = min(x.has, q.PrevLogEntry)
+			}
+		}
 		return x
 	}
 	return contact{last: c.begun}
@@ -79,7 +97,8 @@ type Contact struct {
 	// member.
 	Silence time.Duration
 	// Has is the index up to which the server has the leader's log. It is 0 until the server has
-	// acknowledged entries in this leadership.
+	// acknowledged entries in this leadership. An answer does not count while an earlier append has
+	// none, because raft's replication to the server waits for that.
 	Has uint64
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -375,5 +376,29 @@ func TestFarFollowerCatchesUpWithoutNewEntries(t *testing.T) {
 		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("caught up after %v", took)
 		}
+	})
+}
+
+// One append hangs, and the later ones of its pipeline are answered. raft's replication waits for it,
+// so the follower must not look caught up: repeated transfers to it would block all commits.
+func TestFollowerLagsWhileAnAppendHangs(t *testing.T) {
+	fly(t, farTrip, func(t *testing.T, x *flying) {
+		to := x.followers(x.m)[0]
+		var lost atomic.Bool
+		x.net.Change(func() {
+			x.net.Timeout = 10 * time.Second
+			x.net.Allow = func(_, addr raft.ServerAddress, request any) bool {
+				q, ok := request.(*raft.AppendEntriesRequest)
+				return !ok || addr != to.addr || rafttest.IsHeartbeat(q) || lost.Swap(true)
+			}
+		})
+		until(t, "an append is lost", lost.Load)
+		propose(t, x.l, acquire("x"))
+		time.Sleep(time.Second)
+		last := x.m.node.LastIndex()
+		if has := x.l.Contact(to.id).Has; has == last || to.node.LastIndex() != last {
+			t.Errorf("of %d entries, the follower has %d, and the leader counts %d", last, to.node.LastIndex(), has)
+		}
+		until(t, "caught up", func() bool { return x.l.Contact(to.id).Has == last })
 	})
 }

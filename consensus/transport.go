@@ -20,7 +20,8 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raf
 	if t.node.mustBeSilent(q.Term) {
 		return ErrClosed
 	}
-	t.node.contacts.sends(q.Term)
+	t.node.contacts.sends(id, q)
+	defer t.node.contacts.ended(q)
 	err := t.preVoting.AppendEntries(id, to, q, a)
 	if err == nil {
 		t.node.contacts.answered(id, q, a)
