@@ -164,6 +164,7 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	}
 	switch why, detail := refusalOf(a); {
 	case detail != "":
+		s.unreached = 0
 		if s.refused++; s.refused >= failuresToReport {
 			s.tell(why, detail)
 		}
@@ -171,6 +172,8 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	case w == nil:
 		if s.unreached++; s.unreached >= len(s.cfg.Join) {
 			detail = "cannot reach the servers: " + a.err.Error()
+		} else if s.refused > 0 {
+			break // one dead server does not outweigh a refusal by the others
 		}
 		s.noteNoQuorum(detail)
 	case w.Tenant.GetNoQuorum():

@@ -228,3 +228,16 @@ func TestTenantSaysWhyItIsRefused(t *testing.T) {
 	s := &servers{}
 	withSidecar(t, "stranger", s, func(t *testing.T) { s.after(t, 0, "", api.Reason_REASON_DENIED, 4) })
 }
+
+// A server that is down does not hide what the others say, until they are down too.
+func TestRefusalBesideADeadServer(t *testing.T) {
+	denied := &linkpb.Welcome{Refusal: linkpb.Welcome_REFUSAL_DENIED, Tenant: &linkpb.TenantWelcome{}}
+	s := &servers{refuse: map[string]*linkpb.Welcome{"a": denied, "b": denied}, down: map[string]bool{"c": true}}
+	withSidecar(t, "a b c", s, func(t *testing.T) {
+		for seconds := range 60 {
+			s.after(t, time.Second, "", api.Reason_REASON_DENIED, 10+seconds)
+		}
+		s.change(func() { s.down = map[string]bool{"a": true, "b": true, "c": true} })
+		s.after(t, 15*time.Second, "", api.Reason_REASON_NO_QUORUM, 200)
+	})
+}
