@@ -73,7 +73,7 @@ func (l *Leader) enrol(d *downlink, pod string, w *linkpb.TenantWelcome) linkpb.
 	case old != nil && old.hello.Link >= d.hello.Link: // the sidecar only asks who leads
 		return linkpb.Welcome_REFUSAL_OLD_LINK
 	case len(a.links) >= quota && !replaces:
-		w.Detail = fmt.Sprintf("tenant %s has used up its quota \"sidecars\": %d are connected; stop some, or ask for a higher quota", a.tenant.Name, quota)
+		w.Detail = fmt.Sprintf("tenant %s has used up its quota \"sidecars\", which is %d; stop some, or ask for a higher quota", a.tenant.Name, quota)
 		return linkpb.Welcome_REFUSAL_QUOTA
 	case !a.logins.AllowN(a.now(), 1):
 		w.Detail = fmt.Sprintf("the sidecars of tenant %s connect more often than its quota \"sidecars\" of %d allows", a.tenant.Name, quota)
