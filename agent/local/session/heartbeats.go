@@ -16,8 +16,21 @@ type beat struct {
 	except map[ID]struct{}
 }
 
-func (h *Host) shortestTTL() time.Duration {
-	shortest := idleTTL
+// tenantTTLMax is the longest TTL that makes a tenant's heartbeats rarer.
+const tenantTTLMax = 3 * idleTTL
+
+// beatInterval returns the time between two heartbeats. A host's heartbeats also tell the leader how
+// it is, so long TTLs make only a tenant's rarer. There may be thousands of those.
+func (h *Host) beatInterval() time.Duration {
+	if h.cfg.Tenant && len(h.sessions) > 0 {
+		return h.shortestTTLUpTo(tenantTTLMax) / beatFraction
+	}
+	return h.shortestTTL() / beatFraction
+}
+
+func (h *Host) shortestTTL() time.Duration { return h.shortestTTLUpTo(idleTTL) }
+
+func (h *Host) shortestTTLUpTo(shortest time.Duration) time.Duration {
 	for _, s := range h.sessions {
 		shortest = min(shortest, max(s.lease.ttl, ttlMin))
 	}

@@ -51,6 +51,8 @@ const (
 
 // Config configures a Host. All fields are required unless it says otherwise.
 type Config struct {
+	// Tenant is true in a tenant's sidecar. See beatInterval.
+	Tenant bool
 	// Agent is this agent's name. Incarnation is the random id of this run.
 	Agent       string
 	Incarnation uint64
@@ -248,8 +250,7 @@ func (h *Host) Tick() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.readClock()
-	shortest := h.shortestTTL()
-	next := shortest / beatFraction
+	next := h.shortestTTL() / beatFraction
 	for _, s := range h.sessions {
 		s.lease.expire(now)
 		next = min(next, max(s.lease.soonest-now, time.Millisecond))
@@ -260,12 +261,13 @@ func (h *Host) Tick() time.Duration {
 		s.acknowledge()
 	}
 	// Recompute the heartbeat interval on every tick: a new session may have a shorter TTL.
-	if h.up != nil && (h.beatSoon || now >= h.beatSent+shortest/beatFraction) {
+	every := h.beatInterval()
+	if h.up != nil && (h.beatSoon || now >= h.beatSent+every) {
 		h.sendBeat(now)
 		h.beatSent = now
 	}
 	if h.up != nil {
-		next = min(next, max(h.beatSent+shortest/beatFraction-now, time.Millisecond))
+		next = min(next, max(h.beatSent+every-now, time.Millisecond))
 	}
 	return next
 }

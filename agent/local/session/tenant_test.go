@@ -2,6 +2,7 @@ package session
 
 import (
 	"testing"
+	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -123,4 +124,34 @@ func TestAnEarlyOpenGetsTheSidecarsName(t *testing.T) {
 			t.Errorf("got %v", open)
 		}
 	})
+}
+
+func TestLongTTLsMakeATenantsHeartbeatsRarer(t *testing.T) {
+	for _, c := range []struct {
+		tenant bool
+		ttls   []time.Duration
+		every  time.Duration
+	}{
+		{true, nil, idleTTL / 9},
+		{true, []time.Duration{27 * time.Second}, 3 * time.Second},
+		{true, []time.Duration{time.Hour}, tenantTTLMax / 9},
+		{true, []time.Duration{time.Hour, 9 * time.Second}, time.Second},
+		{false, []time.Duration{time.Hour}, idleTTL / 9},
+	} {
+		holdersSide(t, func(t *testing.T, s *side) {
+			s.h.cfg.Tenant = c.tenant
+			for i, ttl := range c.ttls {
+				a := s.connect(&app{id: ID{byte(1 + i)}, exited: make(chan struct{})})
+				a.open(1, ttl)
+				s.attached(a, s.proposal(), uint64(1+i))
+			}
+			s.confirmed(s.beat())
+			for beats, pause := range []time.Duration{c.every - 1, 1} {
+				s.pass(pause)
+				if s.h.Tick(); len(s.frames()) != beats {
+					t.Errorf("%+v: want %d heartbeats after another %v", c, beats, pause)
+				}
+			}
+		})
+	}
 }

@@ -92,7 +92,7 @@ func New(cfg Config) (*Sidecar, error) {
 	s.sessions = session.New(session.Config{
 		Agent: cfg.Name, Incarnation: s.Incarnation(), Clock: cfg.Clock, Log: cfg.Log, Wake: s.wake,
 		Admit: cfg.Admit, Limits: cfg.Limits, Policy: cfg.Policy, Tracer: tracer, Metrics: cfg.Metrics, Audit: cfg.Audit,
-		CheckName: func(lock string) string { return s.Prefix().Check(lock) },
+		CheckName: func(lock string) string { return s.Prefix().Check(lock) }, Tenant: true,
 	})
 	s.plain = plain.New(plain.Config{
 		Incarnation: s.Incarnation(), Clock: cfg.Clock, Log: cfg.Log, Tracer: tracer, Metrics: cfg.Metrics, Reach: s.Reach,
