@@ -138,7 +138,7 @@ func TestQuotaOfSidecars(t *testing.T) {
 		few := tenant("shop")
 		few.Quotas.Sidecars = 2
 		a, b := v.connect(few, "a"), v.connect(few, "b")
-		if w := v.connect(few, "c").welcome; w.Refusal != linkpb.Welcome_REFUSAL_QUOTA || !strings.Contains(w.Tenant.Detail, `"sidecars": 2`) {
+		if w := v.connect(few, "c").welcome; w.Refusal != linkpb.Welcome_REFUSAL_QUOTA || !strings.Contains(w.Tenant.Detail, `"sidecars", which is 2`) {
 			t.Errorf("the third sidecar: %v", w)
 		}
 		again := func(number uint64) *linkpb.Welcome {
