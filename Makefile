@@ -104,7 +104,7 @@ trace: ## one trace of a contended acquire, on real processes: printed, and as O
 TEST = GO='$(GO)' MAKE='$(MAKE)' AT_ONCE=$(AT_ONCE) TEST_TIMEOUT=$(TEST_TIMEOUT) SEARCHES='$(SEARCHES)' tools/test.sh
 
 .PHONY: test
-test: build ## test every package, in at most five minutes on two cores after compiling
+test: build ## test every package, in about six minutes on two cores after the build
 	@$(TEST) short
 
 .PHONY: test-all
