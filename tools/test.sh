@@ -19,13 +19,15 @@ export PYTHONWARNINGS='ignore:This process:DeprecationWarning'
 
 # "make verify" vets. -count=1, because Go's cache does not know which programs a test starts.
 go_flags=(-vet=off -count=1 -timeout "$TEST_TIMEOUT")
+# This long test limits a pause in real time, so it runs last, when the CPUs are free.
+alone='^TestPlannedRestartsPauseLittle$'
 pytest=(-m pytest -rfE -p no:cacheprovider sdk/python/tests)
 if [[ $form == short ]]; then
 	# These two simulations are long even with -short, which "make race" runs them with.
 	go_flags+=(-short -skip "$SEARCHES|^(TestLife|TestFrames)\$")
 	pytest+=(-m 'not slow')
 else
-	go_flags+=(-skip "$SEARCHES")
+	go_flags+=(-skip "$SEARCHES|$alone")
 fi
 
 # part NAME COMMAND...: runs the command, prints one line for each package, and keeps the rest.
@@ -73,6 +75,7 @@ part simulated nice -n 5 "$GO" test "${go_flags[@]}" "${virtual[@]}" >&3 | {
 	part go "$GO" test "${go_flags[@]}" -p "$AT_ONCE" "${real[@]}"
 	part schemas "$GO" -C deploy/schematest test "${go_flags[@]}" ./...
 }
+[[ $form == short ]] || part alone "$GO" test -vet=off -count=1 -timeout "$TEST_TIMEOUT" -run "$alone" ./sim/processes
 
 # Names each failed test with its package. A package that fails without naming a test is named alone.
 failures() {

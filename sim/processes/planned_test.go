@@ -21,8 +21,7 @@ const plannedPause = 1500 * time.Millisecond
 // All agents are restarted, one right after the other. Meanwhile an application at each
 // agent locks and unlocks in a loop. No call may fail, and no application may wait for
 // long, whether or not its own agent is the one that restarts, and whichever agent leads.
-// A busy machine causes pauses too, and for minutes while other packages are tested. So the best
-// round counts, and more follow while none is good. A fault of the agents would spoil them all.
+// The best of several rounds counts, because a busy machine causes pauses too.
 func TestPlannedRestartsPauseLittle(t *testing.T) {
 	needs.Long(t)
 	c := formed(t, plan{agents: 5, expect: 5})
@@ -37,9 +36,8 @@ func TestPlannedRestartsPauseLittle(t *testing.T) {
 		all.Go(func() { p.run(stop, t, a) })
 	}
 	pass(time.Second)
-	const roundsMax = 20
 	var longest []time.Duration
-	for len(longest) < max(trials(t, 3), 1) || len(longest) < roundsMax && slices.Min(longest) > plannedPause {
+	for range trials(t, 3) {
 		for _, p := range paces {
 			p.pause()
 		}
