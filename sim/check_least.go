@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
@@ -39,6 +40,13 @@ func (c *leastCheck) see(at time.Duration, o any) string {
 		}
 		if k := cmd.GetSetMinimum(); k != nil {
 			c.begun[r.Standings[0].Token] = begunHold{at, time.Duration(k.LeastNanos)}
+		}
+		// An owner that asks again can add a minimum time to its hold.
+		least := command.TermsOf(cmd).GetLeastNanos()
+		for _, event := range e.outcome.Events[i] {
+			if event.Kind == fsm.EventTimed && event.LeastNanos == least {
+				c.begun[event.Token] = begunHold{at, time.Duration(least)}
+			}
 		}
 		k, _ := command.ElapseOf(cmd)
 		if k == nil || c.off {

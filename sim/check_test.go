@@ -258,6 +258,19 @@ func TestCheckers(t *testing.T) {
 			s.commit(nil, &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: "x", Token: 1, Tenths: 3}}})
 			s.commit(nil, &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: "x", Token: 1, Tenths: 4}}})
 		}, "checker least: 4 tenths of the minimum time of x, 1m0s, are over after 20s"},
+		{"an owner adds a minimum time, and the lock stays taken", func(s *teller) {
+			s.hold("x", "ann", nil)
+			s.take("x", "ann", &command.Terms{LeastNanos: uint64(time.Minute)}, nil)
+			s.release("x", "ann", 1, nil)
+			s.census(s.a)
+		}, ""},
+		{"an added minimum time is over too early", func(s *teller) {
+			s.hold("x", "ann", nil)
+			time.Sleep(10 * time.Second)
+			s.take("x", "ann", &command.Terms{LeastNanos: uint64(time.Minute)}, nil)
+			time.Sleep(20 * time.Second)
+			s.commit(nil, &command.Command{Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: "x", Token: 1, Tenths: 4}}})
+		}, "checker least: 4 tenths of the minimum time of x, 1m0s, are over after 20s"},
 		{"a plain lock expires too early", func(s *teller) {
 			s.hold("x", "ann", nil)
 			time.Sleep(600 * time.Millisecond)

@@ -253,6 +253,10 @@ func (m *model) take(c *command.Command, r *command.Result, events []fsm.Event) 
 		if known.token != st.Token {
 			return fmt.Sprintf("has token %d, and is told %d", known.token, st.Token)
 		}
+		// An owner that asks again can add a minimum time to its hold.
+		if known.seq == 0 && known.token != 0 && known.least == 0 {
+			known.least = x.least
+		}
 	case x.seq != 0 && m.sessions[x.session].over[x.seq]:
 		return fmt.Sprintf("sequence %d was over, and is %v again", x.seq, st.State)
 	case st.State == command.Standing_STATE_HELD && !grantedLater(events, x.session):
