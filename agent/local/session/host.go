@@ -22,7 +22,8 @@ type ID = [16]byte
 
 // Divisors that turn a TTL into an interval. beatFraction (heartbeat interval) and silenceFraction
 // (leader timeout) apply to the shortest TTL of all sessions, capped at idleTTL: a TTL of 9 s gives
-// a heartbeat every second. vouchFraction (process timeout) applies to the session's own TTL.
+// a heartbeat every second (but see beatInterval). vouchFraction (process timeout) applies to the
+// session's own TTL.
 const (
 	beatFraction    = 9
 	silenceFraction = 3
