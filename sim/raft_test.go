@@ -286,6 +286,8 @@ func TestBareRaft(t *testing.T) {
 			t.Errorf("no run met %s", kind)
 		}
 	}
+	// These counts show only that the runs did something; settle has compared the replicas of each.
+	// They are sums, because the faults of one run may rightly leave it without a majority for long.
 	if applied < 300 {
 		t.Errorf("only %d entries were applied", applied)
 	}

@@ -42,8 +42,12 @@ func stopHolder(c *cluster, name string, ttl time.Duration) time.Duration {
 	if second.Token <= first.Token {
 		t.Errorf("token %d after %d", second.Token, first.Token)
 	}
-	// The promise allows for a commit, and slack is too short for one that waits for an election.
-	if limit := 135*ttl/100 + slack; took > limit && statusOf(t, r.voters[0]).Term == term {
+	limit := 135*ttl/100 + slack
+	// A busy machine may cause an election. The new leader starts the lease again.
+	if statusOf(t, r.voters[0]).Term != term {
+		limit += readTime + ttl
+	}
+	if took > limit {
 		t.Errorf("granted %s after the stop; %s is the limit", took, limit)
 	}
 	holder.proc.signal(t, unix.SIGCONT)
