@@ -109,6 +109,7 @@ boot() {
 }
 
 token() { within raftlock get --json kept | sed -n '/"token": /{s/[^0-9]//gp;q}'; }
+is_held() { [[ $(token) == [1-9]* ]]; } # "get" also succeeds for a free lock
 
 # install_package VERSION, remove_package: as administrators do.
 install_package() {
@@ -142,7 +143,7 @@ for kind in deb rpm; do
 	until_true 'the agent serves' within raftlock status --want serving
 
 	within systemd-run --unit=holder raftlock run --ttl 8s kept -- sleep 600
-	until_true 'the lock is held' within raftlock get --json kept
+	until_true 'the lock is held' is_held
 	before=$(token) pid=$(within systemctl show --value --property=MainPID raftlock.service)
 	within systemd-run --unit=waiter raftlock run kept -- touch /stolen
 
