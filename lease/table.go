@@ -139,6 +139,13 @@ func (t *Table) ChangeTTL(id ID, ttl, now time.Duration) bool {
 	return true
 }
 
+// Restart restarts a session's lease at now, unless its end is being proposed.
+func (t *Table) Restart(id ID, now time.Duration) {
+	if s := t.sessions[id]; s != nil && !s.ending {
+		t.ChangeTTL(id, s.ttl, now)
+	}
+}
+
 // Remove removes a session that the log has ended, and its revoked holds.
 func (t *Table) Remove(id ID) {
 	t.holds.removeSession(id)

@@ -221,6 +221,10 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 		switch {
 		case c.GetOpen() != nil || c.GetResume() != nil:
 			f.Confirmed = l.leases.Confirm(fsm.ID(c.Session), r.Attachment, d.hello.Incarnation)
+			// A repeat has no event, but its agent may take it for the first sending.
+			if f.Confirmed {
+				l.leases.Restart(fsm.ID(c.Session), l.clock())
+			}
 		case command.PageOf(c) != nil:
 			f.Confirmed = l.leases.Confirm(fsm.ID(c.Session), c.Attachment, d.hello.Incarnation)
 		}

@@ -170,7 +170,7 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	s.attaching = nil
 	s.attachment = r.Attachment
 	s.noteListedProcesses(r.Processes)
-	s.lease.attached(time.Duration(r.TtlNanos), s.host.beatNo)
+	s.lease.attached(time.Duration(r.TtlNanos), f.Confirmed, s.host.beatNo)
 	s.logAttached(a.GetOpen() != nil)
 	if a.GetOpen() != nil {
 		s.lease.opened(now)

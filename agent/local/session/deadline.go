@@ -5,7 +5,7 @@ package session
 // changes a deadline, or the TTL from which it is computed. It keeps these rules:
 //
 //  1. The deadline counts from the first sending of the message that renewed the lease (renew,
-//     attachSent).
+//     attachSent). An open or resume counts only if the leader has confirmed it (attached).
 //  2. Holds whose deadline has passed are lost before any deadline moves (expire), and stay lost.
 //  3. A heartbeat counts only if it was sent after the leader confirmed the session on this link
 //     (confirm, suspend).
@@ -15,6 +15,10 @@ package session
 //     that are sent after its answer (noteTTL).
 //  6. A hold from before this agent's restart lasts until the deadline that its application was
 //     given then (resume, adopt).
+//
+// The caller has three duties. It calls revoke for every revoked hold of a reconcile before confirm
+// and reconciled. It never reports a revoked hold. And it keeps a TTL change in entries from lower
+// until the answer, but drops it before noteTTL.
 
 import (
 	"math"
@@ -158,8 +162,8 @@ func (l *holderLease) resume(ttl, told, now time.Duration) {
 	l.suspend()
 }
 
-// attachSent notes that an open or resume is sent. A retry does not renew the lease on the leader,
-// so only the first sending counts.
+// attachSent notes that an open or resume is sent. Only the first sending counts, because the answer
+// may be to that one, and a leader before 0.4.0 does not renew the lease for a repeat.
 func (l *holderLease) attachSent(seq uint64, now time.Duration) {
 	if l.attachSeq != seq {
 		l.attachSeq, l.attachFirst = seq, now
@@ -167,13 +171,16 @@ func (l *holderLease) attachSent(seq uint64, now time.Duration) {
 }
 
 // attached notes the answer to an open or resume. The deadline moves only in opened or reconciled.
-func (l *holderLease) attached(ttl time.Duration, lastBeat uint64) {
+func (l *holderLease) attached(ttl time.Duration, confirmed bool, lastBeat uint64) {
 	l.noteTTL(ttl, lastBeat)
 	// A larger TTL takes effect at once, because heartbeats sent earlier can no longer extend the
 	// deadline. The answer to the application must include it: the SDK needs the largest TTL from
 	// which any of its deadlines was computed.
 	l.useNextTTL()
 	l.attachDeadline = lease.HolderDeadline(l.attachFirst, l.ttl)
+	if !confirmed {
+		l.attachDeadline = 0 // the leader may be ending the session
+	}
 }
 
 // opened follows attached for an open. A new session has no hold that could be revoked.
@@ -246,12 +253,14 @@ func (l *holderLease) lower(ttl, now time.Duration) bool {
 	if l.nextTTL > ttl {
 		l.nextTTL = 0 // drop the pending increase; this request's answer sets the TTL
 	}
+	// After a restart, earlierDeadline may come from a TTL above l.ttl.
+	v := lease.HolderDeadline(now, ttl)
+	l.earlierDeadline = min(l.earlierDeadline, v)
+	l.soonest = min(l.soonest, v)
 	if ttl >= l.ttl {
 		return false
 	}
-	v := lease.HolderDeadline(now, ttl)
 	l.deadline, l.attachDeadline = min(l.deadline, v), min(l.attachDeadline, v)
-	l.soonest = min(l.soonest, v)
 	for _, e := range l.entries {
 		e.frozenDeadline = min(e.frozenDeadline, v) // a new leader computes the end of a revoked hold from the new TTL
 	}

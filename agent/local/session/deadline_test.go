@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // leaseRig is a holderLease without a session. It records what the listener is told.
@@ -32,7 +35,7 @@ func newLeaseRig() *leaseRig {
 func (r *leaseRig) resumeAt(now, told time.Duration) {
 	r.resume(10*time.Second, told, now)
 	r.attachSent(3, now)
-	r.attached(10*time.Second, 1)
+	r.attached(10*time.Second, true, 1)
 }
 
 // Each case starts with a session that was opened at time 0 with a TTL of 10 s, and confirmed after
@@ -86,7 +89,7 @@ func TestHolderLease(t *testing.T) {
 			r := newLeaseRig()
 			r.open(10 * s)
 			r.attachSent(1, 0)
-			r.attached(10*s, 1)
+			r.attached(10*s, true, 1)
 			r.opened(0)
 			r.confirm(1)
 			r.report(r.hold)
@@ -118,4 +121,31 @@ func TestHolderLeaseAfterARestart(t *testing.T) {
 	if r.expire(time.Minute); !r.hold.lost {
 		t.Error("the hold outlived the earlier deadline")
 	}
+}
+
+func TestSmallerTTLAfterARestart(t *testing.T) {
+	// 20 s is above the TTL that a restarted agent assumes until the cluster answers.
+	for _, ttl := range []time.Duration{time.Second, 20 * time.Second} {
+		r := newLeaseRig()
+		r.resume(time.Minute, 58*time.Second, 0)
+		r.adopt(r.hold)
+		r.expire(time.Second / 2)
+		r.lower(ttl, time.Second)
+		if r.expire(time.Second + ttl); !r.hold.lost {
+			t.Errorf("a hold lasts until %v after a TTL of %v was requested at 1s", r.deadlineOf(r.hold), ttl)
+		}
+	}
+}
+
+// The leader may be ending the session whose open is repeated. It then does not restart the lease.
+func TestUnconfirmedOpenGivesNoDeadline(t *testing.T) {
+	holdersSide(t, func(t *testing.T, s *side) {
+		a := s.connect(nil)
+		a.open(1, usualTTL)
+		s.down(&link.Down{Frame: &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{Id: s.proposal().Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED,
+			Result: &command.Result{Code: command.Code_CODE_OK, Attachment: 1, Incarnation: s.h.cfg.Incarnation, TtlNanos: uint64(usualTTL)}}}})
+		if r := a.attached(); r.GetReason() != api.Reason_REASON_OK || time.Duration(r.DeadlineNanos) > s.now() {
+			t.Errorf("told %v", r)
+		}
+	})
 }
