@@ -31,9 +31,9 @@ done
 install -D -m 0644 deploy/systemd/raftlock.sysusers.conf "$root$prefix/lib/sysusers.d/raftlock.conf"
 mkdir -p "$root/etc/raftlock" # for what the agent is told; its mode stays as it is
 
-# The pages that the unit's Documentation= refers to.
+# The pages that the unit's Documentation= refers to, and the files for Prometheus and Grafana.
 install -d "$root$prefix/share/doc/raftlock"
-install -m 0644 docs/*.{md,svg,png,yaml} "$root$prefix/share/doc/raftlock"
+install -m 0644 docs/*.{md,svg,png,yaml} deploy/observe/{alerts.yaml,dashboard.json} "$root$prefix/share/doc/raftlock"
 
 # complete SHELL FILE: install the completion script that the CLI generates.
 complete() {
