@@ -133,7 +133,7 @@ portable-test: ## run the code for macOS on Linux, and vet what only a Mac can r
 
 # A socket's path is too long in the temporary directory of macOS.
 .PHONY: macos-test
-macos-test: programs ## run the tests of portable-test on a Mac
+macos-test: programs ## run tests/portable on a Mac
 	TMPDIR=/tmp $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
 
 .PHONY: vulncheck
