@@ -56,7 +56,7 @@ func TestInstallScript(t *testing.T) {
 	if p, err := os.Stat(filepath.Join(to, page)); err != nil || !p.Mode().IsRegular() {
 		t.Errorf("the documentation of the service, %q: %v", page, err)
 	}
-	for _, name := range shown(t) {
+	for _, name := range append(shown(t), "alerts.yaml", "dashboard.json") {
 		if _, err := os.Stat(filepath.Join(to, "usr/share/doc/raftlock", name)); err != nil {
 			t.Errorf("a page shows %s: %v", name, err)
 		}
