@@ -8,6 +8,10 @@
 // revocation. It ends a session when the last of its processes exits. It does not resume
 // sessions, never forgets anything, and trusts its clients.
 //
+// Tests that need only a working agent use a real one (tests/devagent). This one is for what a real
+// agent cannot be made to do: give scripted answers, leave single requests unanswered, and list
+// the requests that it got.
+//
 // It has the goroutines of its gRPC server, and one for each process that it watches.
 // Close waits for them.
 package fakeagent
@@ -79,7 +83,7 @@ type lock struct {
 }
 
 type claim struct {
-	s        *session // nil for StrangerTakes, and for a lock without a session
+	s        *session // nil for OtherTakes, and for a lock without a session
 	seq      uint64
 	token    uint64
 	priority int32
@@ -197,15 +201,15 @@ func (a *Agent) IgnoreJoins(of func(pid int) bool) {
 	a.deafTo = of
 }
 
-// StrangerTakes makes somebody else take the lock, or wait for it if it is held.
-func (a *Agent) StrangerTakes(name string) {
+// OtherTakes makes somebody else take the lock, or wait for it if it is held.
+func (a *Agent) OtherTakes(name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.take(&claim{}, name, false)
 }
 
-// StrangerLeaves releases the lock if a stranger holds it.
-func (a *Agent) StrangerLeaves(name string) {
+// OtherLeaves releases the lock if somebody else holds it.
+func (a *Agent) OtherLeaves(name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if l := a.lock(name); l.holder != nil && l.holder.s == nil {

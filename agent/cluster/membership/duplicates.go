@@ -85,39 +85,39 @@ func NewDuplicates(cfg DuplicatesConfig) *Duplicates {
 }
 
 // Address returns where another agent with this server id was seen recently, or "".
-func (t *Duplicates) Address() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if time.Since(t.seen) > duplicateAge {
+func (d *Duplicates) Address() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if time.Since(d.seen) > duplicateAge {
 		return ""
 	}
-	return t.address
+	return d.address
 }
 
 // Heard handles another agent's check for duplicates, and records that agent if it has this
 // server id.
-func (t *Duplicates) Heard(other *linkpb.Twin) {
-	if other != nil && other.ServerId == t.cfg.ServerID && other.Incarnation != t.cfg.Incarnation {
-		t.note(other.Address)
+func (d *Duplicates) Heard(other *linkpb.Twin) {
+	if other != nil && other.ServerId == d.cfg.ServerID && other.Incarnation != d.cfg.Incarnation {
+		d.note(other.Address)
 	}
 }
 
 // note records the address of a duplicate agent, and logs it at most once per duplicateLogInterval.
-func (t *Duplicates) note(address string) {
-	t.mu.Lock()
-	t.address, t.seen = address, time.Now()
-	t.mu.Unlock()
-	t.logged.Do(func() {
-		t.cfg.Log.Error("two agents run on copies of one data directory: stop one of them, and start it with an empty --data-dir and the other one in --join",
-			key.Node, t.cfg.ServerID, "this", t.cfg.Address, "other", address)
+func (d *Duplicates) note(address string) {
+	d.mu.Lock()
+	d.address, d.seen = address, time.Now()
+	d.mu.Unlock()
+	d.logged.Do(func() {
+		d.cfg.Log.Error("two agents run on copies of one data directory: stop one of them, and start it with an empty --data-dir and the other one in --join",
+			key.Node, d.cfg.ServerID, "this", d.cfg.Address, "other", address)
 	})
 }
 
 // AwaitNone blocks until no other agent answers as this server, or ctx ends. members is as for
 // Look.
-func (t *Duplicates) AwaitNone(ctx context.Context, members []Member) error {
+func (d *Duplicates) AwaitNone(ctx context.Context, members []Member) error {
 	for {
-		if t.Look(ctx, members) == "" {
+		if d.Look(ctx, members) == "" {
 			return ctx.Err()
 		}
 		select {
@@ -130,32 +130,32 @@ func (t *Duplicates) AwaitNone(ctx context.Context, members []Member) error {
 
 // Look returns the address of another agent that answers as this server. It is empty if
 // there is none. members are members of Raft, with their present or earlier addresses.
-func (t *Duplicates) Look(ctx context.Context, members []Member) string {
+func (d *Duplicates) Look(ctx context.Context, members []Member) string {
 	if len(members) > 1 {
-		t.awaitView(ctx)
+		d.awaitView(ctx)
 	}
 	// Ignore a duplicate that runs no Raft server: it was copied before this agent became a member,
 	// and must not block a voter.
-	if address, _ := t.find(ctx, t.cfg.Gossip.Claims(t.cfg.ServerID), true); address != "" {
+	if address, _ := d.find(ctx, d.cfg.Gossip.Claims(d.cfg.ServerID), true); address != "" {
 		return address
 	}
 	var places []string
 	for _, m := range members {
-		if m.ServerID == t.cfg.ServerID {
+		if m.ServerID == d.cfg.ServerID {
 			places = append(places, m.Address)
 		}
 	}
-	address, _ := t.find(ctx, places, false)
+	address, _ := d.find(ctx, places, false)
 	return address
 }
 
 // awaitView waits until gossip shows another agent, but not longer than viewTimeout.
-func (t *Duplicates) awaitView(ctx context.Context) {
+func (d *Duplicates) awaitView(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	for {
-		changed := t.cfg.Gossip.Changed()
-		if slices.ContainsFunc(t.cfg.Gossip.Members(), func(m Member) bool { return m.Name != t.cfg.Name }) {
+		changed := d.cfg.Gossip.Changed()
+		if slices.ContainsFunc(d.cfg.Gossip.Members(), func(m Member) bool { return m.Name != d.cfg.Name }) {
 			return
 		}
 		select {
@@ -169,20 +169,20 @@ func (t *Duplicates) awaitView(ctx context.Context) {
 // find returns the address and incarnation of the first other agent in places that answers as
 // this server. If raft is true, that agent must also run a Raft server. Asking directly rules
 // out stale entries for an earlier run of this agent.
-func (t *Duplicates) find(ctx context.Context, places []string, raft bool) (address string, incarnation uint64) {
+func (d *Duplicates) find(ctx context.Context, places []string, raft bool) (address string, incarnation uint64) {
 	slices.Sort(places)
 	for _, place := range slices.Compact(places) {
-		if place == t.cfg.Address {
+		if place == d.cfg.Address {
 			continue
 		}
 		asked, cancel := context.WithTimeout(ctx, duplicateTimeout)
-		r, err := t.cfg.Network.Ask(asked, place, &linkpb.Question{From: t.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{
-			Twin: &linkpb.Twin{ServerId: t.cfg.ServerID, Incarnation: t.cfg.Incarnation, Address: t.cfg.Address},
+		r, err := d.cfg.Network.Ask(asked, place, &linkpb.Question{From: d.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{
+			Twin: &linkpb.Twin{ServerId: d.cfg.ServerID, Incarnation: d.cfg.Incarnation, Address: d.cfg.Address},
 		}}})
 		cancel()
 		// The same incarnation means that this agent has reached itself at another address.
-		if err == nil && r.ServerId == t.cfg.ServerID && r.Incarnation != t.cfg.Incarnation {
-			t.note(place)
+		if err == nil && r.ServerId == d.cfg.ServerID && r.Incarnation != d.cfg.Incarnation {
+			d.note(place)
 			if raft && !r.GetTerm().GetMember() {
 				continue
 			}
@@ -195,28 +195,28 @@ func (t *Duplicates) find(ctx context.Context, places []string, raft bool) (addr
 // Watch looks for agents with this server id that the check at startup missed: behind a network
 // partition, or new agents cloned from one image. It returns an error if this agent must stop,
 // and nil when ctx ends.
-func (t *Duplicates) Watch(ctx context.Context) error {
+func (d *Duplicates) Watch(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-chore.After(duplicateInterval):
 		}
-		claims := t.cfg.Gossip.Claims(t.cfg.ServerID)
+		claims := d.cfg.Gossip.Claims(d.cfg.ServerID)
 		if len(claims) == 0 {
 			continue
 		}
-		votes := t.cfg.Votes()
-		address, incarnation := t.find(ctx, claims, votes)
+		votes := d.cfg.Votes()
+		address, incarnation := d.find(ctx, claims, votes)
 		if address == "" {
 			continue
 		}
-		if shared, err := shareServerID(t.cfg.Store, t.cfg.ServerID); err != nil || shared {
+		if shared, err := shareServerID(d.cfg.Store, d.cfg.ServerID); err != nil || shared {
 			return errors.Join(fmt.Errorf("%w (%s)", ErrSharedID, address), err)
 		}
 		// A forwarder with the same id does no harm, because it does not vote. Of two voters,
 		// one has to stop: the one with the higher incarnation.
-		if votes && t.cfg.Incarnation > incarnation {
+		if votes && d.cfg.Incarnation > incarnation {
 			return fmt.Errorf("%w, at %s: stop one of them, and start it with an empty --data-dir and the other one in --join", ErrDuplicate, address)
 		}
 	}

@@ -90,7 +90,7 @@ func (s *servers) login(ctx context.Context, at string, number uint64) (link.UpC
 	switch {
 	case down || s.down[at] || takes == link.LoginTimeout || ctx.Err() != nil:
 		return nil, nil, errors.New("no connection")
-	case at == "stranger":
+	case at == "foreign":
 		return nil, nil, fmt.Errorf("%w: wrong pin", ErrCredentials)
 	case s.refuse[at] != nil:
 		w = s.refuse[at]
@@ -226,7 +226,7 @@ func TestTenantSaysWhyItIsRefused(t *testing.T) {
 		})
 	}
 	s := &servers{}
-	withSidecar(t, "stranger", s, func(t *testing.T) { s.after(t, 0, "", api.Reason_REASON_DENIED, 4) })
+	withSidecar(t, "foreign", s, func(t *testing.T) { s.after(t, 0, "", api.Reason_REASON_DENIED, 4) })
 }
 
 // A server that is down does not hide what the others say, until they are down too.

@@ -24,7 +24,7 @@ func completed(args ...string) string {
 func TestCompletionOffersLocks(t *testing.T) {
 	a, socket := startAgent(t)
 	for _, name := range []string{"backup/db1", "backup/db2", "other"} {
-		a.StrangerTakes(name)
+		a.OtherTakes(name)
 	}
 	for _, verb := range []string{"get", "ls", "run", "acquire", "renew", "release", "admin force-release"} {
 		words := append(strings.Fields(verb), "--socket", socket)
@@ -40,7 +40,7 @@ func TestCompletionOffersLocks(t *testing.T) {
 func TestCompletionIsBounded(t *testing.T) {
 	a, socket := startAgent(t)
 	for i := range completionsMax + 5 {
-		a.StrangerTakes(fmt.Sprintf("n%04d", i))
+		a.OtherTakes(fmt.Sprintf("n%04d", i))
 	}
 	if out := completed("get", "--socket", socket, ""); strings.Count(out, "n0") != completionsMax {
 		t.Errorf("%d names", strings.Count(out, "n0"))

@@ -64,7 +64,7 @@ func TestNothingOutlivesAnInnerLock(t *testing.T) {
 			t.Parallel()
 			a, socket := startAgent(t)
 			p := hide(t, socket, script)
-			a.StrangerTakes("b")
+			a.OtherTakes("b")
 			send(t, map[string]int{"runner": p.cmd.Process.Pid, "warden": wardenOf(t, p)}[victim], syscall.SIGKILL)
 			last := p.lastTick(fakeagent.Clock() + slack)
 			await(t, a, "grant b 3")

@@ -173,7 +173,7 @@ func TestHoldFails(t *testing.T) {
 	if events := a.Events(); len(events) > 0 {
 		t.Errorf("something was done: %q", events)
 	}
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	for flags, want := range map[string]int{"": 75, "-E 9 -q": 9} {
 		code, out, errs := typed(append([]string{"hold", "--socket", socket, "--pid", self, "a"}, strings.Fields(flags)...)...)
 		if code != want || out != "" || (errs == "") != strings.Contains(flags, "-q") {
@@ -189,7 +189,7 @@ func TestHoldFails(t *testing.T) {
 func TestHoldForAProcessThatEndsMeanwhile(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	work := script(t, socket, "echo ready; exec sleep 60")
 	work.line()
 	p := start(t, socket, "hold", "--pid", fmt.Sprint(work.cmd.Process.Pid), "--wait", "1h", "a")

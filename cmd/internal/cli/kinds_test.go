@@ -56,7 +56,7 @@ func TestRunInEveryWay(t *testing.T) {
 func TestRunForALeastTimeDoesNotWait(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "run", "--hold-at-least", "5m", "a", "--", "echo", "started")
 	if out := p.rest(); out != "" {
 		t.Errorf("started: %q", out)
@@ -65,7 +65,7 @@ func TestRunForALeastTimeDoesNotWait(t *testing.T) {
 	p.says("lock is held")
 	p = start(t, socket, "run", "--hold-at-least", "5m", "--wait", "1m", "a", "--", "true")
 	await(t, a, "wait a")
-	a.StrangerLeaves("a")
+	a.OtherLeaves("a")
 	p.exits(0)
 }
 
@@ -337,7 +337,7 @@ func TestWatchFails(t *testing.T) {
 
 func TestAsk(t *testing.T) {
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	const s, none, gone = "s", "", "gone"
 	for name, sessions := range map[string][]string{"a": {none}, "one": {s}, "many": {s, s, s}, "mixed": {none, s, none, gone}} {
 		l := &raftlockv1.LockInfo{Name: name, Held: true, Holders: uint64(len(sessions))}
@@ -350,7 +350,7 @@ func TestAsk(t *testing.T) {
 		}
 		l.Holder = l.HeldBy[0]
 		a.SetLock(l)
-		a.StrangerTakes(name)
+		a.OtherTakes(name)
 	}
 	for _, c := range []struct {
 		args           []string
@@ -378,7 +378,7 @@ func TestAsk(t *testing.T) {
 // With --within, the command waits until the holders have given the lock up.
 func TestAskWithin(t *testing.T) {
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	change := func(what raftlockv1.Change_What, index uint64) *raftlockv1.WatchResponse {
 		return &raftlockv1.WatchResponse{Changes: []*raftlockv1.Change{{
 			What: what, Lock: "a", Holder: &raftlockv1.Holder{Owner: "ann", Token: 7}, Position: &raftlockv1.Position{Index: index, Number: 1},
@@ -412,7 +412,7 @@ func TestAskWithin(t *testing.T) {
 // If several hold a lock, the administrator hears how many would lose it.
 func TestForceReleaseOfSeveral(t *testing.T) {
 	a, socket := startAgent(t)
-	a.StrangerTakes("readers")
+	a.OtherTakes("readers")
 	a.SetLock(&raftlockv1.LockInfo{Name: "readers", Held: true, Holders: 50})
 	a.SetLock(&raftlockv1.LockInfo{Name: "kept", Held: true, KeptNanos: 1})
 	if _, out, errs := typed("admin", "force-release", "kept", "--admin-socket", socket); out != "kept: free now; nobody was using it\n" {
@@ -478,7 +478,7 @@ func TestRunInsideARunOfTheSameLock(t *testing.T) {
 			l.Holder = l.HeldBy[0]
 			a.SetLock(l)
 			if c.taken {
-				a.StrangerTakes("a")
+				a.OtherTakes("a")
 			}
 			p := startWith(t, []string{fmt.Sprintf("RAFTLOCK_RUNS=%d/7", login)}, append(append([]string{"--socket", socket, "run"}, strings.Fields(c.flags)...), "a", "--", "true")...)
 			p.exits(c.want)
@@ -501,7 +501,7 @@ func TestRunForAPermitInsideARunGivesUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, socket := startAgent(t)
-			a.StrangerTakes("a")
+			a.OtherTakes("a")
 			holders := []*raftlockv1.Holder{{Owner: "ann", Token: 7}, {Owner: "ben", Token: 8, Permit: 1}}
 			lock := &raftlockv1.LockInfo{Name: "a", Held: true, Mode: raftlockv1.Mode_MODE_PERMIT, Holders: 2, HeldBy: holders, Holder: holders[0]}
 			behind := proto.CloneOf(lock)
@@ -544,7 +544,7 @@ func TestRunIsAsked(t *testing.T) {
 func TestKeptLockIsNotHeld(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	ann := &raftlockv1.Holder{Owner: "ann", Token: 7, Process: raftlockv1.Process_PROCESS_GONE}
 	a.SetLock(&raftlockv1.LockInfo{Name: "a", Held: true, Holder: ann, HeldBy: []*raftlockv1.Holder{ann}, KeptNanos: uint64(290 * time.Second)})
 	p := start(t, socket, "run", "--try", "a", "--", "true")

@@ -98,14 +98,14 @@ func TestPlainCommandsAsJSON(t *testing.T) {
 
 func TestAcquireAsksForAll(t *testing.T) {
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	first := start(t, socket, "acquire", "a", "--owner", "low", "--wait", "1m")
 	await(t, a, "wait a")
 	second := start(t, socket, "acquire", "a", "--owner", "high", "--wait", "1m", "--priority", "5", "--metadata", "job=7", "--metadata", "by=me", "--ttl", "7s")
 	if err := a.Await(patient(t), func(events []string) bool { return strings.Count(strings.Join(events, " "), "wait a") == 2 }); err != nil {
 		t.Fatal(err)
 	}
-	a.StrangerLeaves("a")
+	a.OtherLeaves("a")
 	second.exits(0)
 	code, out, errs := typed("get", "a", "--json", "--socket", socket)
 	var info raftlock.LockInfo
@@ -125,7 +125,7 @@ func TestAcquireAsksForAll(t *testing.T) {
 // If the command stops waiting, it leaves the queue.
 func TestInterruptedAcquireLeavesTheQueue(t *testing.T) {
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "acquire", "a", "--owner", "me", "--wait", "1m")
 	await(t, a, "wait a")
 	p.signal(syscall.SIGTERM)

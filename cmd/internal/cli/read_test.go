@@ -25,8 +25,8 @@ func typed(args ...string) (code int, stdout, stderr string) {
 
 func TestGet(t *testing.T) {
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
+	a.OtherTakes("a")
 	for _, c := range []struct {
 		name string
 		args []string
@@ -55,9 +55,9 @@ func TestGet(t *testing.T) {
 func TestLs(t *testing.T) {
 	a, socket := startAgent(t)
 	for _, name := range []string{"a/1", "a/2", "a/3", "b"} {
-		a.StrangerTakes(name)
+		a.OtherTakes(name)
 	}
-	a.StrangerTakes("a/2")
+	a.OtherTakes("a/2")
 	for _, c := range []struct {
 		name string
 		args []string
@@ -234,7 +234,7 @@ func TestReadingFindsNoAgent(t *testing.T) {
 func TestAdmin(t *testing.T) {
 	a, socket := startAgent(t)
 	for _, name := range []string{"a", "a", "b"} {
-		a.StrangerTakes(name)
+		a.OtherTakes(name)
 	}
 	for _, c := range []struct {
 		name string
@@ -288,7 +288,7 @@ func TestAdmin(t *testing.T) {
 // the agent's policy decides.
 func TestForceReleaseByUsers(t *testing.T) {
 	a, applications := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	if err := errors.Join(os.Chmod(filepath.Dir(applications), 0o711), os.Chmod(applications, 0o777)); err != nil {
 		t.Fatal(err)
 	}

@@ -100,7 +100,7 @@ func TestHiddenProcessesAreStopped(t *testing.T) {
 				a, socket := startAgent(t)
 				p := underHidepid(t, socket, "run", "--stop-timeout", "50ms", "a", "--", "sh", "-c", script)
 				worker := p.hiddenWorker(t)
-				a.StrangerTakes("a")
+				a.OtherTakes("a")
 				c.stop(t, p, a)
 				await(t, a, "grant a 2")
 				if isRunning(worker) {
@@ -164,7 +164,7 @@ func TestHoldForAHiddenProcess(t *testing.T) {
 		return
 	}
 	p.exits(0)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	owner.signal(syscall.SIGTERM)
 	await(t, a, "grant a 3")
 }

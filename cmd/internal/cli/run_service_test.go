@@ -110,7 +110,7 @@ func TestRunReapsOrphans(t *testing.T) {
 			t.Parallel()
 			a, socket := startAgent(t)
 			if event == "wait a" {
-				a.StrangerTakes("a")
+				a.OtherTakes("a")
 			}
 			p := unshared(t, []string{inPath(t)}, "--pid", "--kill-child", "--mount-proc", "raftlock", "--socket", socket, "run", "a", "--", "sleep", "60")
 			await(t, a, event)

@@ -77,7 +77,7 @@ func tail(events []string) []string { return events[max(0, len(events)-2):] }
 func TestRunEnvironment(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("other")
+	a.OtherTakes("other")
 	p := start(t, socket, "run", "a b", "--", "sh", "-c",
 		`echo "$RAFTLOCK_TOKEN/$RAFTLOCK_LOCK/$RAFTLOCK_SOCKET"; env; cat /proc/$$/cmdline`)
 	if got, want := p.line(), "2/a b/"+socket; got != want {
@@ -190,10 +190,10 @@ func awaitState(t *testing.T, pid, state string) {
 func TestRunWaitsItsTurn(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "run", "a", "--", "sh", "-c", "echo $RAFTLOCK_TOKEN")
 	await(t, a, "wait a")
-	a.StrangerLeaves("a")
+	a.OtherLeaves("a")
 	if got := p.line(); got != "2" {
 		t.Errorf("token %s", got)
 	}
@@ -213,7 +213,7 @@ func TestRunIsNotAcquired(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			a, socket := startAgent(t)
-			a.StrangerTakes("a")
+			a.OtherTakes("a")
 			p := start(t, socket, c.args...)
 			if out := p.rest(); out != "" {
 				t.Errorf("started: %q", out)
@@ -241,7 +241,7 @@ func TestRunFindsNoAgent(t *testing.T) {
 func TestRunInterruptedWhileWaiting(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "run", "a", "--", "echo", "started")
 	await(t, a, "wait a")
 	p.signal(syscall.SIGTERM)

@@ -102,7 +102,7 @@ func TestRunExitStatusesForScripts(t *testing.T) {
 			t.Parallel()
 			a, socket := startAgent(t)
 			if c.held {
-				a.StrangerTakes("a")
+				a.OtherTakes("a")
 			}
 			if c.lose != 0 {
 				a.LoseReach(c.lose)
@@ -118,7 +118,7 @@ func TestRunExitStatusesForScripts(t *testing.T) {
 
 func TestAcquireExitStatusesForScripts(t *testing.T) {
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	for _, c := range []struct {
 		flags string
 		want  int

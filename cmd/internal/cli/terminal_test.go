@@ -106,7 +106,7 @@ const (
 func TestRunTellsAPersonWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	tt := typeIn(t, socket, `
 set +m; trap : INT # or the shell would end with the command
 raftlock run a -- true
@@ -121,7 +121,7 @@ func TestCtrlCEndsAScriptThatWaits(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"run a -- true", "hold --pid $$ --wait 1m a", "acquire --owner me --wait 1m a"} {
 		a, socket := startAgent(t)
-		a.StrangerTakes("a")
+		a.OtherTakes("a")
 		tt := typeIn(t, socket, `
 set +m; trap : INT
 (raftlock `+command+`; exit 0)

@@ -130,9 +130,9 @@ func TestTopWithoutTerminal(t *testing.T) {
 	if code, out, errs := typed("top", "--socket", socket); code != 0 || !strings.HasSuffix(out, "\nvoters:     n1\n\nno lock is held\n") || errs != "" {
 		t.Errorf("%d, %q, %q", code, out, errs)
 	}
-	a.StrangerTakes("jobs/a")
-	a.StrangerTakes("jobs/a")
-	a.StrangerTakes("other")
+	a.OtherTakes("jobs/a")
+	a.OtherTakes("jobs/a")
+	a.OtherTakes("other")
 	if code, out, errs := typed("top", "jobs/", "--socket", socket); code != 0 || !strings.HasSuffix(out, "\n\nLOCK    HELD BY           FOR  WAITING\njobs/a  stranger on fake  -    1\n") {
 		t.Errorf("%d, %q, %q", code, out, errs)
 	}
@@ -149,7 +149,7 @@ func TestTopAtATerminal(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
 	a.SetStatus(&raftlockv1.StatusResponse{Agent: "n1", ClusterId: "c", Nodes: []*raftlockv1.Node{{Name: "n1"}}})
-	a.StrangerTakes("\x1b[2Jevil")
+	a.OtherTakes("\x1b[2Jevil")
 	a.SetChanges(watched()...)
 	tt := typeIn(t, socket, `
 before=$(stty -g)

@@ -62,7 +62,7 @@ func TestRunTellsAnObstacleThatLasts(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			a, socket := startAgent(t)
-			a.StrangerTakes("a")
+			a.OtherTakes("a")
 			p := start(t, socket, "run", "a", "--", "true")
 			await(t, a, "wait a")
 			c.spoil(a)
@@ -143,7 +143,7 @@ func TestRunWaitsForNothing(t *testing.T) {
 	a, socket := startAgent(t)
 	start(t, socket, "run", "--wait", "0", "a", "--", "true").exits(0)
 	start(t, socket, "run", "--try", "--timeout", "0", "a", "--", "true").exits(0)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "run", "--wait", "0", "a", "--", "true")
 	p.exits(75)
 	p.says(`lock is held by "stranger"`)
@@ -153,13 +153,13 @@ func TestRunWaitsForNothing(t *testing.T) {
 func TestRunWaitsOnAfterASuspension(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "run", "a", "--", "true")
 	await(t, a, "wait a")
 	warden := helperOf(t, p, "__warden")
 	halt(t, warden)
 	a.EndSessions()
-	a.StrangerLeaves("a")
+	a.OtherLeaves("a")
 	send(t, warden, syscall.SIGCONT)
 	p.exits(0)
 }
@@ -171,7 +171,7 @@ func TestRunWithATinyWait(t *testing.T) {
 	for _, wait := range []string{"1ns", "1ms"} {
 		start(t, socket, "run", "--wait", wait, "a", "--", "true").exits(0)
 	}
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "run", "--wait", "1ms", "-E", "9", "a", "--", "true")
 	p.exits(9)
 	p.says("still held after 1ms")

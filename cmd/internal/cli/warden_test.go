@@ -120,7 +120,7 @@ func TestNothingOutlivesTheLock(t *testing.T) {
 				a, socket := startAgent(t)
 				p := hide(t, socket, script, "--stop-timeout", "50ms")
 				warden := wardenOf(t, p)
-				a.StrangerTakes("a")
+				a.OtherTakes("a")
 				c.stop(t, victims{a, p.cmd.Process.Pid, warden})
 				last := p.lastTick(fakeagent.Clock() + slack)
 				p.exits(c.want)
@@ -205,7 +205,7 @@ func TestRunThatCannotJoin(t *testing.T) {
 func TestRunKilledWhileWaiting(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
-	a.StrangerTakes("a")
+	a.OtherTakes("a")
 	p := start(t, socket, "run", "a", "--", "echo", "started")
 	await(t, a, "wait a")
 	p.signal(syscall.SIGKILL)
