@@ -81,6 +81,12 @@ func (c *leaseCheck) see(at time.Duration, o any) string {
 		c.excused[o.token] = true
 	case *committed:
 		c.wrote[o.index] = at - time.Since(time.Unix(0, o.entry.GetWallNanos()))
+		for i, x := range o.entry.GetCommands() {
+			// The liar may use the id of a session that has ended.
+			if !o.outcome.Void && fsm.TenantOf(x.GetOpen().GetIdentity()) != "" && o.outcome.Results[i].Code == command.Code_CODE_OK {
+				delete(c.owners, fsm.ID(x.Session))
+			}
+		}
 		for _, x := range o.changes {
 			if x.became != held {
 				continue

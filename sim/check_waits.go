@@ -127,6 +127,9 @@ func (c *waitsCheck) abandoned(at time.Duration, o census) string {
 	}
 	since := make(map[fsm.ID]time.Duration)
 	for _, s := range o.sessions {
+		if fsm.TenantOf(s.Identity) != "" { // the only tenant is a liar, which has no callers
+			continue
+		}
 		callers := c.plain[s.ID]
 		silent := false // the process cannot cancel its waits now, or could not until just now
 		if by := c.beliefs.owners[s.ID]; by != nil {
