@@ -1,13 +1,17 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/fsm"
@@ -52,6 +56,55 @@ func TestSchedulesWithALiar(t *testing.T) {
 	}
 }
 
+// TestModelFollowsALiar applies a liar's commands for its own locks straight to the state, and compares
+// that with the model after each. This finds in seconds what schedules meet once in hundreds.
+func TestModelFollowsALiar(t *testing.T) {
+	first := setting(t, "RAFTLOCK_SEED", 1)
+	for seed := first; seed < first+200*setting(t, "RAFTLOCK_LIARS", 1); seed++ {
+		state, model, acked := fsm.New(), newModel(), newAckedCheck()
+		var history []any
+		apply := func(c *command.Command) *command.Result {
+			e := &committed{index: state.Index() + 1, term: 1, entry: &command.Entry{Format: command.FormatEntry, Term: 1, Commands: []*command.Command{c}}}
+			data, err := proto.Marshal(e.entry)
+			if err != nil {
+				t.Fatal(err)
+			}
+			e.outcome = state.Apply(e.index, e.term, data)
+			r := e.outcome.Results[0]
+			history = append(history, c, " => ", r, "\n")
+			if wrong := cmp.Or(model.follow(e), acked.see(0, e), acked.see(0, censusOf(state, &Host{Name: "the state"}, true))); wrong != "" {
+				t.Fatalf("seed %d: %s, after\n%s", seed, wrong, fmt.Sprint(history...))
+			}
+			return r
+		}
+		apply(&command.Command{Kind: &command.Command_Establish{Establish: &command.Establish{ClusterId: "c"}}})
+		apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionNewest}}})
+		frames := liar.New(seed, liar.Known{
+			Agent: &command.Agent{Name: "liar/a", Incarnation: 1}, Own: liar.Session{ID: fsm.ID{1}},
+			Locks: []string{"liar/x", "liar/y"}, Owners: []string{"o", "p"}, TTLMax: uint64(time.Second),
+		})
+		for range 300 {
+			c := frames.Next().GetPropose().GetCommand()
+			if _, exists := state.Session(frames.Own.ID); !exists {
+				c = opening(frames.Known)
+			}
+			// The leader would refuse other sessions, and commands that name neither a session nor a lock.
+			if c == nil || len(c.Session) == 0 && !strings.Contains(c.String(), "liar/") || len(c.Session) > 0 && fsm.ID(c.Session) != frames.Own.ID {
+				continue
+			}
+			apply(c)
+			own, _ := state.Session(frames.Own.ID)
+			frames.Own.Attachment = own.Attachment
+		}
+	}
+}
+
+// opening returns the command that opens the liar's own session.
+func opening(k liar.Known) *command.Command {
+	return &command.Command{Session: k.Own.ID[:], Seq: 1, Kind: &command.Command_Open{Open: &command.Open{
+		SecretHash: make([]byte, command.SecretHashBytes), Agent: k.Agent, TtlNanos: k.TTLMax, Identity: "uid:1@liar/a"}}}
+}
+
 // liarConn is the leader's end of the liar's links, one at a time.
 type liarConn struct {
 	next    func() *link.Up
@@ -91,8 +144,7 @@ func (l *liarConn) lie(ctx context.Context, c *Cluster, seed uint64) {
 			return frames.Next()
 		}
 		opened = true
-		return &link.Up{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Command: &command.Command{Session: secret, Seq: 1, Kind: &command.Command_Open{Open: &command.Open{
-			SecretHash: make([]byte, command.SecretHashBytes), Agent: known.Agent, TtlNanos: known.TTLMax, Identity: "uid:1@liar/a"}}}}}}
+		return &link.Up{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Command: opening(known)}}}
 	}
 	l.ended, l.end = context.WithTimeout(ctx, 2*time.Second)
 	defer l.end()

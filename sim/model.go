@@ -136,7 +136,10 @@ func (m *model) command(c *command.Command, r *command.Result, events []fsm.Even
 			m.sessions[e.Session].attachment = e.Attachment
 		}
 	}
-	if len(c.Session) > 0 && m.sessions[fsm.ID(c.Session)] != nil {
+	// A repeated open acknowledges nothing, nor does a caller who may not use the session.
+	unheard := []command.Code{command.Code_CODE_WRONG_SECRET, command.Code_CODE_WRONG_PROCESS, command.Code_CODE_SUPERSEDED}
+	heard := (c.GetOpen() == nil || len(events) > 0) && !slices.Contains(unheard, r.Code)
+	if heard && len(c.Session) > 0 && m.sessions[fsm.ID(c.Session)] != nil {
 		m.sessions[fsm.ID(c.Session)].acknowledge(c)
 	}
 	m.give(c, r)
