@@ -267,18 +267,24 @@ func TestReadsDoNotHoldUpCommands(t *testing.T) {
 				shop.ok(c)
 			}
 			time.Sleep(time.Second)
-			var last *sidecar
+			asked := map[*sidecar]uint64{}
 			for i := range 50 {
-				last = v.connect(slow, fmt.Sprint(i))
-				last.postQuery(read(begin))
+				s := v.connect(slow, fmt.Sprint(i))
+				asked[s] = s.postQuery(read(begin))
 			}
 			time.Sleep(200 * time.Millisecond)
 			start := time.Now()
 			if shop.ok(shop.plain("shop/y")); time.Since(start) > time.Second/2 {
 				t.Errorf("%s: the command took %v", name, time.Since(start))
 			}
-			if !last.ask(read(begin)).GetOk() || time.Since(start) < time.Second {
-				t.Errorf("%s: 3 MB of answers have failed, or took only %v", name, time.Since(start))
+			for s, id := range asked { // they are answered in any order
+				if a := s.answer(id); !a.GetOk() {
+					t.Fatalf("%s: %s got %v", name, s.name(), a)
+				}
+			}
+			// Bytes are paid for after they are sent, so it is the next read that must wait for them all.
+			if !shop.ask(read(begin)).GetOk() || time.Since(start) < time.Second {
+				t.Errorf("%s: after 3 MB of answers, the next has failed, or came after only %v", name, time.Since(start))
 			}
 		})
 	}
