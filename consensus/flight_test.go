@@ -385,8 +385,9 @@ func TestFollowerLagsWhileAnAppendHangs(t *testing.T) {
 	fly(t, farTrip, func(t *testing.T, x *flying) {
 		to := x.followers(x.m)[0]
 		var lost atomic.Bool
+		x.net.Change(func() { x.net.Timeout = 10 * time.Second })
+		time.Sleep(farTrip) // an append that is on its way still has the short timeout
 		x.net.Change(func() {
-			x.net.Timeout = 10 * time.Second
 			x.net.Allow = func(_, addr raft.ServerAddress, request any) bool {
 				q, ok := request.(*raft.AppendEntriesRequest)
 				return !ok || addr != to.addr || rafttest.IsHeartbeat(q) || lost.Swap(true)
