@@ -316,7 +316,7 @@ func (o Options) validateFounding(bad complain) {
 	for i, name := range o.Initial {
 		bad(name == "" || slices.Contains(o.Initial[:i], name), "--initial has the duplicate or empty name %q: name each agent once", name)
 	}
-	bad(o.Role == RoleForwarder && slices.Contains(o.Initial, o.Name), "--initial lists this agent (%s) as a voter, but --role forwarder never votes: remove --role forwarder, or, if the cluster is already founded, --initial", o.Name)
+	bad(o.Role == RoleForwarder && slices.Contains(o.Initial, o.Name), "--initial lists this agent (%s) as a voter, but --role forwarder never votes: remove --initial if the cluster is already founded, and --role forwarder otherwise", o.Name)
 	bad(o.Role == RoleForwarder && o.PreferLeader, "--prefer-leader is for agents that may vote, but --role forwarder never votes: remove one of the two flags")
 	bad(o.Role == RoleForwarder && len(o.Join) == 0, "--role forwarder needs --join: give the gossip address of another agent")
 }
