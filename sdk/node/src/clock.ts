@@ -64,7 +64,11 @@ function readUptime(now: number): number | undefined {
   } catch {
     // The wall clock stands in until the file can be read again.
   }
-  if (file !== undefined) fs.close(file, () => {});
+  try {
+    if (file !== undefined) fs.closeSync(file); // fs.close would wait for the application's thread pool
+  } catch {
+    // It was only read.
+  }
   file = undefined;
   nextOpen = now + REOPEN_MS;
   return undefined;

@@ -11,7 +11,7 @@ function newHost(t: TestContext, uptime: 'works' | 'missing') {
   t.mock.method(Date, 'now', () => Math.floor(1.7e12 + host.monotonic + host.asleep + host.wallShift));
   delete require.cache[path];
   host.clock = require(path).clock;
-  t.mock.method(fs, 'close', () => {});
+  const closes = t.mock.method(fs, 'closeSync', () => {}).mock;
   t.mock.method(fs, 'openSync', () => (host.uptime === 'missing' ? assert.fail('ENOENT') : -1));
   t.mock.method(fs, 'readSync', (_: number, buffer: Buffer) => {
     assert.notEqual(host.uptime, 'missing');
@@ -26,7 +26,7 @@ function newHost(t: TestContext, uptime: 'works' | 'missing') {
     assert.ok(step >= Math.max(ms - 10, 0) && step <= ms + 11, `the clock advanced by ${step} ms, not ${ms}`);
     last += step;
   };
-  return { host, expect };
+  return { host, expect, closes };
 }
 
 for (const uptime of ['works', 'missing'] as const) {
@@ -50,10 +50,11 @@ for (const uptime of ['works', 'missing'] as const) {
 
 for (const broken of ['missing', '', 'garbage']) {
   test(`the clock goes on while /proc/uptime is "${broken}", and then uses it again`, (t) => {
-    const { host, expect } = newHost(t, 'works');
+    const { host, expect, closes } = newHost(t, 'works');
     host.uptime = broken;
     host.asleep += 5000;
     expect(5000);
+    assert.equal(closes.callCount(), 1);
     host.uptime = 'works';
     host.monotonic += 2000;
     expect(2000);
