@@ -11,13 +11,23 @@ export class RaftLockError extends Error {
   }
 }
 
-/** Remembers the stack of the application's call, for an error that a timer or the socket finds later. */
+/**
+ * Remembers the stack of the application's call, for an error that a timer or the socket finds later.
+ *
+ * Until a stack is formatted, it keeps the closures of its callers. These may refer to an earlier lock, and that to the
+ * one before it. So a request that has ended must not keep such a stack.
+ */
 export class CallSite {
-  readonly #here: { stack?: string } = {};
+  #here: { stack?: string } = {};
 
   /** The stack begins at the caller of this function or class. */
   constructor(callee: object) {
     Error.captureStackTrace(this.#here, callee as () => void);
+  }
+
+  /** Drops the stack. Later errors have only their message. */
+  forget(): void {
+    this.#here = {};
   }
 
   error(reason: string, message: string): RaftLockError {
@@ -30,5 +40,6 @@ export class CallSite {
 /** Throws an error that was made earlier, with the stack of the call that gets it. */
 export function rethrow(error: RaftLockError): never {
   Error.captureStackTrace(error, rethrow);
+  error.stack = String(error.stack); // see CallSite
   throw error;
 }

@@ -25,7 +25,9 @@ export class Lock implements AsyncDisposable {
     this.#session = session;
     this.#hold = hold;
     this.#trace = trace;
-    dropped.register(this, [session, hold]);
+    // The registry keeps the hold, whose listeners and errors can refer to this handle. Neither would ever be collected.
+    dropped.register(this, [session, hold], hold);
+    void hold.gone.then(() => dropped.unregister(hold));
   }
 
   /** @internal */

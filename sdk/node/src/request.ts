@@ -1,4 +1,4 @@
-import { CallSite, RaftLockError } from './error.js';
+import { CallSite, type RaftLockError } from './error.js';
 import type { TraceContext } from './trace.js';
 
 /** One call for a lock, and then its hold. One without a name only waits for the session, and ends with OK. */
@@ -45,7 +45,9 @@ export class Request {
 
   end(reason: string, what: string): void {
     if (this.error) return;
+    if (reason === 'RELEASED') this.#site.forget(); // to format a stack takes longer than all else in an unlock
     this.error = this.#failure(reason, what);
+    this.#site.forget();
     this.markDecided();
     abortSoon(this.over, this.error);
   }
@@ -55,9 +57,7 @@ export class Request {
   }
 
   #failure(reason: string, what: string): RaftLockError {
-    const message = this.describe(what);
-    // To format a stack takes longer than all else in an unlock.
-    return reason === 'RELEASED' ? new RaftLockError(reason, message) : this.#site.error(reason, message);
+    return this.#site.error(reason, this.describe(what));
   }
 }
 

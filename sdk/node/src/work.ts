@@ -1,5 +1,5 @@
 // Runs the application's work under a lock, as docs/work.md describes it.
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { callAs, callers, forgetCaller } from './callers.js';
 import { RaftLockError } from './error.js';
 import { Lock } from './lock.js';
 import type { Request } from './request.js';
@@ -11,6 +11,7 @@ const OVERDUE_MS = 10_000;
 
 /** One call of the work. */
 class Run {
+  readonly id = Symbol();
   returned = false;
   /** Keeps the process alive until the work returns or is overdue, or the client is closed. */
   timer = setInterval(() => {}, PATIENCE_MS);
@@ -31,7 +32,6 @@ class Run {
 /** The work that runs under one client's locks. */
 export class Works {
   readonly #running = new Set<Run>();
-  readonly #current = new AsyncLocalStorage<Run>();
   #closing = false;
 
   constructor(private readonly warnings: Warnings) {}
@@ -41,7 +41,8 @@ export class Works {
   }
 
   get isCaller(): boolean {
-    return this.#current.getStore()?.returned === false;
+    const ids = callers();
+    return [...this.#running].some((run) => ids.includes(run.id));
   }
 
   /** Runs the work of withLock, and then unlocks. The work's own error wins over that of a loss. */
@@ -76,7 +77,6 @@ export class Works {
       return result;
     } finally {
       this.#running.delete(run);
-      if (this.isIdle) this.#current.disable(); // before Node.js 24, it slows down every promise
       run.markFinished();
     }
   }
@@ -88,12 +88,12 @@ export class Works {
     await Promise.resolve(); // the work's listeners may call close too
     for (const run of runs) run.tell(run.hold.describe(CLOSED));
     await within(graceMs, Promise.all(runs.map((run) => run.finished)));
-    for (const { hold, timer, returned } of runs) {
+    for (const { id, hold, timer, returned } of runs) {
+      forgetCaller(id);
       clearTimeout(timer);
       const late = `the work did not return within the grace of ${graceMs} ms, and goes on without the lock`;
       if (!returned) this.warnings.emit('grace', hold.describe(late));
     }
-    this.#current.disable();
   }
 
   async #supervise<T>(run: Run, stops: Signal[], work: () => Promise<T>): Promise<T> {
@@ -112,9 +112,10 @@ export class Works {
       }),
     ];
     try {
-      return await this.#current.run(run, work);
+      return await callAs(run.id, work);
     } finally {
       run.returned = true;
+      forgetCaller(run.id);
       clearTimeout(run.timer);
       for (const forget of listeners) forget();
     }
