@@ -60,10 +60,12 @@ func (l *Leader) admitRelease(c *command.Command, s *fsm.State, touched bool) *c
 	if !renewed && !s.Shares(p.Lock, p.Token) {
 		return nil
 	}
+	// The hold that the release means may have expired before the sending. Then only a grant follows.
+	taken, _ := l.changes.Taken(id, sent.GetSince())
 	switch freed, known := l.changes.Freed(id, sent.GetSince()); {
 	case freed && sent.Again:
 		return &command.Result{Code: command.Code_CODE_STALE_TOKEN, Detail: "the hold has ended, and the owner may have taken the lock again"}
-	case renewed, freed, touched, !known:
+	case renewed, taken, freed, touched, !known:
 		return &command.Result{Code: command.Code_CODE_SUPERSEDED, Detail: "the owner may have taken the lock again since the release was sent"}
 	}
 	return nil

@@ -105,3 +105,35 @@ func TestLateReleaseSparesARenewedHold(t *testing.T) {
 		}
 	})
 }
+
+// An owner's share has expired before it sends its release. It gives up on that, and shares the lock again.
+// The token is the same, because another sharer has stayed.
+func TestLateReleaseSparesANewShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVoter(t)
+		l := v.start()
+		defer v.stop()
+		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: 2}}})
+		token := v.share("o")
+		time.Sleep(40 * time.Second)
+		v.share("other")
+		time.Sleep(40 * time.Second)
+		release := func(since uint64, again bool) command.Code {
+			c := &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}}
+			l.noteRelease(&linkpb.Propose{Command: c, Since: &since, Again: again})
+			return v.apply(c).Code
+		}
+		before := v.changes.Index()
+		if again := v.share("o"); again != token {
+			t.Fatalf("tokens %d and %d", token, again)
+		}
+		for _, again := range []bool{false, true} {
+			if code := release(before, again); code != command.Code_CODE_SUPERSEDED {
+				t.Errorf("a release from before the grant got %v (sent again: %v)", code, again)
+			}
+		}
+		if code := release(v.changes.Index(), false); code != command.Code_CODE_OK {
+			t.Errorf("a release from after the grant got %v", code)
+		}
+	})
+}

@@ -46,6 +46,12 @@ func (r *Replica) Freed(session fsm.ID, after uint64) (freed, known bool) {
 	return r.log.has(Position{Index: after + 1}, ended)
 }
 
+// Taken is like Freed, and reports whether the session was granted a lock.
+func (r *Replica) Taken(session fsm.ID, after uint64) (taken, known bool) {
+	granted := func(c fsm.Change) bool { return c.Kind == fsm.ChangeTaken && c.Session == session }
+	return r.log.has(Position{Index: after + 1}, granted)
+}
+
 // Restored is called when the state was replaced by a snapshot that has all entries up to
 // index.
 func (r *Replica) Restored(index uint64) {
