@@ -14,6 +14,7 @@ func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 	if !ok {
 		return
 	}
+	delete(h.up.deciding, sending{p.session, p.attachment, p.repeated})
 	// A session that was forgotten may be back under its id. It must not get this answer, because
 	// it would count its deadline from its own, later sending.
 	s := p.session

@@ -35,13 +35,16 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 		return
 	}
 	key := repeatedKey{kind: repeatConvert, seq: hold}
-	if other := s.repeated[key]; other != nil && !sameChange(other, c) {
+	other := s.repeated[key]
+	if other != nil && !sameChange(other, c) {
 		refuse(api.Reason_REASON_HELD, "another change of this lock is in progress; wait for its answer")
 		return
 	}
-	if why, detail := s.claimMinimum(e, c); why != api.Reason_REASON_OK {
-		refuse(why, detail)
-		return
+	if other == nil { // it is too late to refuse a change that is on its way
+		if why, detail := s.claimMinimum(e, c); why != api.Reason_REASON_OK {
+			refuse(why, detail)
+			return
+		}
 	}
 	e.convertSeq, e.outcome, e.newMinimum = number, nil, c.GetSetMinimum()
 	s.repeatUntilApplied(key, c)

@@ -128,8 +128,10 @@ type linkState struct {
 	// unknownHere has sessions that this agent has dropped, but that the leader may still associate
 	// with this link. Heartbeats must exclude them, or the leader would keep renewing them.
 	unknownHere map[ID]struct{}
-	full        bool // inFlightMax was reached; retries and reconciles are deferred
-	noPages     bool // the cluster version does not support paged reconciles
+	// deciding has the conversions and joins that are unanswered on this link. See proposeRepeated.
+	deciding map[sending]struct{}
+	full     bool // inFlightMax was reached; retries and reconciles are deferred
+	noPages  bool // the cluster version does not support paged reconciles
 }
 
 // pending is one proposal that was sent on the current link.
@@ -196,7 +198,7 @@ func (h *Host) Close() {
 func (h *Host) LinkUp(l *uplink.Link) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.up = &linkState{Requests: uplink.RequestsOn[pending](l), unknownHere: make(map[ID]struct{})}
+	h.up = &linkState{Requests: uplink.RequestsOn[pending](l), unknownHere: make(map[ID]struct{}), deciding: make(map[sending]struct{})}
 	h.beats, h.heard = nil, 0
 	h.beatSoon = true
 	for _, s := range h.sessions {

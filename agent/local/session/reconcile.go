@@ -200,7 +200,11 @@ func (s *session) updateNamed(st *command.Standing, out *api.Reconciled, now tim
 	}
 	if st.State == command.Standing_STATE_UNSEEN {
 		if e.cmd != nil {
-			s.sendRequest(e)
+			// It may have been sent after this reconcile. A refusal at a limit is not remembered, so
+			// a second copy could be applied after the first was refused.
+			if e.sentOn != s.host.up {
+				s.sendRequest(e)
+			}
 			return
 		}
 		out.Unseen = append(out.Unseen, st.Seq)

@@ -54,7 +54,25 @@ func (s *session) sendRepeated(keys []repeatedKey) bool {
 	return true
 }
 
+// sending identifies a retried command under one attachment. A resume voids the copies that were
+// sent before it and are not applied yet.
+type sending struct {
+	session    *session
+	attachment uint64
+	key        repeatedKey
+}
+
+// proposeRepeated sends a retried command. A conversion or join has only one copy in flight: the
+// cluster does not remember its refusal, and could apply a second copy after the application was
+// told of it. Copies on earlier links are applied before this one, or never.
 func (s *session) proposeRepeated(k repeatedKey) {
+	if k.kind == repeatConvert || k.kind == repeatJoin {
+		this := sending{s, s.attachment, k}
+		if _, inFlight := s.host.up.deciding[this]; inFlight {
+			return
+		}
+		s.host.up.deciding[this] = struct{}{}
+	}
 	c := s.repeated[k]
 	p := pending{what: proposeRepeated, repeated: k, command: c}
 	if e := s.releases[k]; e != nil {
