@@ -1,4 +1,4 @@
-package raftlock
+package raftlock_test
 
 import (
 	"encoding/json"

@@ -58,8 +58,8 @@ func TestContention(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var working sync.WaitGroup
 	for i, w := range workers {
-		w.agent = c.agents[i%len(c.agents)]
-		working.Go(func() { w.run(ctx, c.dir) })
+		w.agent = c.Hosts[i%len(c.Hosts)]
+		working.Go(func() { w.run(ctx, c.Dir) })
 	}
 	stop := func() { cancel(); working.Wait() }
 	defer stop()
@@ -97,9 +97,9 @@ func TestContention(t *testing.T) {
 		case 2:
 			down = shortTTL * 3 / 2 // the holder loses the lock to another worker
 		}
-		victim.process.Kill()
+		victim.Kill()
 		sleep(ctx, down)
-		if err := victim.start(); err != nil {
+		if err := victim.Start(ctx); err != nil {
 			t.Fatal(err)
 		}
 		close(holder.done)
@@ -131,7 +131,7 @@ func (w *worker) run(ctx context.Context, dir string) {
 			w.err = err
 			return
 		}
-		_, err = d.ask(ctx, "ok", "open", w.agent.socket, shortTTL.Milliseconds())
+		_, err = d.ask(ctx, "ok", "open", w.agent.Socket, shortTTL.Milliseconds())
 		for err == nil {
 			err = w.holdOnce(ctx, d)
 		}

@@ -71,12 +71,12 @@ func conform(ctx context.Context, command []string, only, bin string) (passed bo
 		return false, err
 	}
 	fmt.Println("Starting three agents.")
-	c, err := startCluster(ctx, bin, false)
+	voters, err := devagent.NewCluster(ctx, clusterConfig(bin))
 	if err != nil {
 		return false, err
 	}
-	defer c.stop()
-	passed = runAll(ctx, os.Stdout, c, command, chosen)
+	defer voters.Close()
+	passed = runAll(ctx, os.Stdout, &cluster{Cluster: voters}, command, chosen)
 	return passed, context.Cause(ctx)
 }
 

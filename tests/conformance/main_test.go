@@ -100,12 +100,13 @@ func pageDriver(t testing.TB, dir string) []string {
 func newCluster(t testing.TB) *cluster { return newClusterOf(t, bin, false) }
 
 func newClusterOf(t testing.TB, bin string, withTenant bool) *cluster {
-	c, err := startCluster(t.Context(), bin, withTenant)
-	if err != nil {
-		t.Fatal(err)
+	config := clusterConfig(bin)
+	if !withTenant {
+		return &cluster{Cluster: devagent.StartCluster(t, config)}
 	}
-	t.Cleanup(c.stop)
-	return c
+	config.Tenants = devagent.Shop()
+	c := devagent.StartCluster(t, config)
+	return &cluster{Cluster: c, tenant: c.AddSidecar(t, "shop", "pod")}
 }
 
 // ask sends a command, and returns the rest of an answer that begins with want.

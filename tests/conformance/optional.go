@@ -115,7 +115,7 @@ func asked(t *trial) {
 		t.fail(noDuty, "the client says that somebody has asked for its lock, and nobody has")
 	}
 	t.call(func(ctx context.Context) error {
-		_, err := t.agent.client.AskRelease(ctx, t.name, "conformance test")
+		_, err := t.agent.Client.AskRelease(ctx, t.name, "conformance test")
 		return err
 	})
 	t.await(noDuty, "the client does not tell the application that somebody has asked for its lock", wasAsked)

@@ -167,7 +167,7 @@ func revocation(t *trial) {
 	t.lock(t.name, 0)
 	t.proxy.stall("gone")
 	t.call(func(ctx context.Context) error {
-		_, err := t.agent.client.ForceRelease(ctx, t.name, "conformance test")
+		_, err := t.agent.Client.ForceRelease(ctx, t.name, "conformance test")
 		return err
 	})
 	t.rivalLocks(t.name)
@@ -303,7 +303,7 @@ func fork(t *trial) {
 		return
 	}
 	t.wantLost(t.valid(t.name), dutyFork, "that belongs to its parent")
-	t.startOpen(t.agent.socket)
+	t.startOpen(t.agent.Socket)
 	t.answer(dutyFork, "the child opened no session", "ok")
 	t.startLock(t.name+"-child", 0)
 	t.answer(dutyFork, "the child did not get a free lock", "held")
@@ -317,12 +317,12 @@ func fork(t *trial) {
 // outage kills an agent while the client holds one lock and waits for another. There is no
 // proxy, so the agent has to recognize the client's own process.
 func outage(t *trial, victim *agent) {
-	t.open(t.agent.socket)
+	t.open(t.agent.Socket)
 	token := t.lock(t.name, 0)
 	other := t.waitBehindRival(t.name + "-other")
-	victim.process.Kill()
+	victim.Kill()
 	sleep(t.ctx, time.Second) // the client finds no agent, or no leader
-	t.must(victim.start())
+	t.must(victim.Start(t.ctx))
 	t.call(other.Unlock)
 	t.answer(dutyResume, "a wait did not survive", "held")
 	if !t.valid(t.name) || t.info(t.name).Token != token {

@@ -63,7 +63,7 @@ func BenchmarkKilledHolder(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	waiter, err := raftlock.NewSession(ctx, raftlock.WithSocket(leader.socket))
+	waiter, err := raftlock.NewSession(ctx, raftlock.WithSocket(leader.Socket))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func BenchmarkKilledHolder(b *testing.B) {
 			killed := make(chan time.Time, 1)
 			go func() {
 				poll(ctx, func() bool {
-					info, err := leader.client.Get(ctx, client)
+					info, err := leader.Client.Get(ctx, client)
 					return err == nil && info.Waiters == 1
 				})
 				killed <- time.Now()
@@ -100,12 +100,12 @@ func BenchmarkKilledHolder(b *testing.B) {
 }
 
 func openDriver(b *testing.B, c *cluster, client string, at *agent) *driver {
-	d, err := startDriver(driverOf(b, client), c.dir)
+	d, err := startDriver(driverOf(b, client), c.Dir)
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(d.stop)
-	timed(b, d, "ok", "open", at.socket, (10 * time.Second).Milliseconds())
+	timed(b, d, "ok", "open", at.Socket, (10 * time.Second).Milliseconds())
 	return d
 }
 

@@ -72,14 +72,14 @@ func (t *trial) play(c *cluster, command []string, story func(*trial)) {
 	t.leader, t.agent, err = c.roles(t.ctx)
 	t.must(err)
 	t.call(func(ctx context.Context) (err error) {
-		t.rival, err = raftlock.NewSession(ctx, raftlock.WithSocket(t.agent.socket), raftlock.WithTTL(longTTL))
+		t.rival, err = raftlock.NewSession(ctx, raftlock.WithSocket(t.agent.Socket), raftlock.WithTTL(longTTL))
 		return err
 	})
 	defer func() { _ = t.within(patience, t.rival.Close) }()
-	t.proxy, err = startProxy(filepath.Join(c.dir, t.name+".sock"), t.agent.socket)
+	t.proxy, err = startProxy(filepath.Join(c.Dir, t.name+".sock"), t.agent.Socket)
 	t.must(err)
 	defer t.proxy.stop()
-	t.driver, err = startDriver(command, c.dir)
+	t.driver, err = startDriver(command, c.Dir)
 	t.must(err)
 	defer t.driver.stop()
 	story(t)
@@ -193,7 +193,7 @@ func (t *trial) wantLost(valid bool, d duty, when string) {
 
 func (t *trial) info(name string) (info raftlock.LockInfo) {
 	t.call(func(ctx context.Context) (err error) {
-		info, err = t.agent.client.Get(ctx, name)
+		info, err = t.agent.Client.Get(ctx, name)
 		return err
 	})
 	return info

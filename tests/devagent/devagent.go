@@ -2,6 +2,12 @@
 // and an agent on one host ("make run"). With it, the tests of the examples and of the
 // documentation can type the same commands that the documentation tells people to type.
 //
+// Tests that need several agents use StartCluster. Its agents can be killed, restarted and paused:
+//
+//	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 3})
+//	c.Leader(t).Restart(t)
+//	c.AwaitReady(t)
+//
 // Agents of different tests never meet, because each has its own directory and address.
 // Nothing is left behind: an agent ends with its test. If the process of the tests ends
 // in any other way, even by a crash, the agent is killed too.

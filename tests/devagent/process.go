@@ -36,3 +36,15 @@ func (p *Process) Kill() {
 	p.kill.Do(func() { p.Signal(syscall.SIGKILL) })
 	<-p.ended
 }
+
+// PID returns the id of the command's own process.
+func (p *Process) PID() int { return p.pid }
+
+func (p *Process) exited() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
+	}
+}

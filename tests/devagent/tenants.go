@@ -23,8 +23,13 @@ const TenantsPort = ":17953"
 // Tenants are the files for a cluster with tenants, in one directory.
 type Tenants struct{ dir, pin string }
 
-// NewTenants writes a key, a certificate, and a tenants file with the tenant shop. It also has the
-// prefix x/, because a client's test uses a name that begins with /x/.
+// Shop returns the entry of the tenant shop, which the clients' tests use. It also has the prefix x/,
+// because one of them uses a name that begins with /x/.
+func Shop() map[string]string {
+	return map[string]string{"shop": "locks: [shop/, x/], quotas: {memory: 256MiB, requests-per-second: 100000}"}
+}
+
+// NewTenants writes a key, a certificate, and a tenants file with the entry of Shop.
 func NewTenants(dir string) (Tenants, error) {
 	public, private, _ := ed25519.GenerateKey(nil) // crypto/rand does not fail
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
@@ -38,7 +43,7 @@ func NewTenants(dir string) (Tenants, error) {
 		t.write("tenants.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}))),
 		t.write("tenants.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))),
 		t.write("cluster.key", "rlk1:"+base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(public, crc32.ChecksumIEEE(public)))),
-		t.Set(map[string]string{"shop": "locks: [shop/, x/], quotas: {memory: 256MiB, requests-per-second: 100000}"}),
+		t.Set(Shop()),
 	)
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,31 +53,12 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T) (c cluster) {
-	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	tenants, err := devagent.NewTenants(dir)
-	must(t, err)
-	must(t, tenants.Set(map[string]string{"shop": "locks: [shop/]", "bank": "locks: [bank/]"}))
-	start := func(name string, flags ...string) (socket string) {
-		path := filepath.Join(dir, name)
-		cmd := exec.Command(filepath.Join(bin, "raftlock-sidecar"),
-			append(flags, "--config=", "--name", name, "--data-dir", path, "--socket", path+".sock", "--admin-socket", path+".admin")...)
-		cmd.Env = []string{}
-		devagent.Run(t, cmd)
-		return path + ".sock"
+	agents := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 3, Tenants: map[string]string{"shop": "locks: [shop/]", "bank": "locks: [bank/]"}})
+	for _, voter := range agents.Hosts {
+		c.voters = append(c.voters, voter.Socket)
 	}
-	addresses := []string{devagent.OwnAddress(), devagent.OwnAddress(), devagent.OwnAddress()}
-	for i, address := range addresses {
-		c.voters = append(c.voters, start(fmt.Sprint("n", i), append(tenants.ServerFlags(address),
-			"--bind", address, "--gossip-port", "17946", "--peer-port", "17950", "--join", strings.Join(addresses, ","), "--expect", "3")...))
-	}
-	c.shop, c.bank = start("shop", tenants.SidecarFlags("shop", addresses...)...), start("bank", tenants.SidecarFlags("bank", addresses...)...)
-	for _, socket := range append([]string{c.shop, c.bank}, c.voters...) {
-		await(t, socket, func() bool {
-			return exec.Command(filepath.Join(bin, "raftlock"), "--socket", socket, "run", "--shared", "--wait", "5s", "ready", "--", "true").Run() == nil
-		})
-	}
+	c.shop, c.bank = agents.AddSidecar(t, "shop", "shop").Socket, agents.AddSidecar(t, "bank", "bank").Socket
+	agents.AwaitReady(t)
 	return c
 }
 

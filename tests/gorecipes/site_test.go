@@ -75,20 +75,16 @@ type site struct {
 	*testing.T
 	dir, program string
 	env          []string
-	agentOfA     *devagent.Process
+	agents       map[string]*devagent.Member
 }
 
 func newSite(t *testing.T, program string, env []string) *site {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	s := &site{T: t, dir: dir, program: program, env: env}
+	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1})
+	s := &site{T: t, dir: c.Dir, program: program, env: env}
+	s.agents = map[string]*devagent.Member{"a": c.AddHost(t, "--role", "forwarder"), "b": c.Hosts[0]}
 	must(t, os.WriteFile(s.path("journal"), nil, 0o600))
-	voter := devagent.OwnAddress()
-	s.startAgent("b", "--bind", voter)
-	s.agentOfA = s.startAgent("a", "--bind", devagent.OwnAddress(), "--join", voter, "--role", "forwarder")
-	s.raftlock("a", "run", "--wait", bound.String(), "ready", "--", "true")
+	c.AwaitReady(t)
 	return s
 }
 
@@ -107,20 +103,13 @@ func (s *site) logTo(name string, cmd *exec.Cmd) {
 	})
 }
 
-func (s *site) startAgent(host string, flags ...string) *devagent.Process {
-	cmd := exec.Command(filepath.Join(bin, "raftlock-sidecar"), append(flags, "--name", host, "--expect", "1",
-		"--data-dir", s.path(host), "--socket", s.path(host+".sock"), "--admin-socket", s.path(host+"-admin.sock"))...)
-	s.logTo(host+"-agent.log", cmd)
-	agent, err := devagent.Spawn(cmd)
-	must(s.T, err)
-	s.Cleanup(agent.Kill)
-	s.until("an agent listens", func() bool { _, err := os.Stat(s.path(host + ".sock")); return err == nil })
-	return agent
-}
-
+// command returns a command on a host. A host without an agent gets a socket that does not exist.
 func (s *site) command(host, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(s.Context(), program, args...)
-	cmd.Env = append(os.Environ(), "RAFTLOCK_SOCKET="+s.path(host+".sock"), "RAFTLOCK_ADMIN_SOCKET="+s.path(host+"-admin.sock"))
+	cmd.Env = append(os.Environ(), "RAFTLOCK_SOCKET="+s.path(host+".sock"))
+	if agent, ok := s.agents[host]; ok {
+		cmd.Env = agent.Env()
+	}
 	return cmd
 }
 
@@ -155,9 +144,9 @@ func (s *site) exits(replica *exec.Cmd, status int) {
 
 // outage freezes the agent of a for 15 s.
 func (s *site) outage() {
-	s.agentOfA.Signal(syscall.SIGSTOP)
+	s.agents["a"].Pause()
 	time.Sleep(15 * time.Second)
-	s.agentOfA.Signal(syscall.SIGCONT)
+	s.agents["a"].Resume()
 }
 
 func (s *site) until(what string, done func() bool) {

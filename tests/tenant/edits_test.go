@@ -19,9 +19,9 @@ func TestSortedPrefixesChangeNoName(t *testing.T) {
 	c := startCluster(t, 1, map[string]string{"shop": "locks: [shop/, migrations/]"})
 	server, old := c.servers[0], c.sidecar("shop", "old")
 	old.lock("report", longTTL)
-	server.process.Kill() // the next leader learns the prefix from the sidecar
-	must(t, c.tenants.Set(map[string]string{"shop": "locks: [migrations/, shop/]"}))
-	server.run()
+	server.Kill() // the next leader learns the prefix from the sidecar
+	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [migrations/, shop/]"}))
+	server.Restart(t)
 	server.awaitOutlook(`shop from "shop/" to "migrations/"`)
 	server.awaitOutlook(`list "shop/" first again`)
 	c.sidecar("shop", "new").expect(exitLater, "is held by", "run", "--try", "report", "--", "true")
@@ -40,9 +40,9 @@ func TestLeftoversAreReportedAndCanBeReleased(t *testing.T) {
 		_, err := waiter.Lock(t.Context(), "/jobs/weekly")
 		waited <- err
 	}()
-	await(t, "the wait", func() bool { info, _ := server.Get(limited(t), "jobs/weekly"); return info.Waiters == 1 })
+	await(t, "the wait", func() bool { info, _ := server.Client.Get(limited(t), "jobs/weekly"); return info.Waiters == 1 })
 
-	must(t, c.tenants.Set(map[string]string{"shop": "", "bank": "locks: [bank/, jobs/]"}))
+	must(t, c.Tenants.Set(map[string]string{"shop": "", "bank": "locks: [bank/, jobs/]"}))
 	await(t, "the end of the wait", func() bool { return len(waited) > 0 })
 	if err := <-waited; !errors.Is(err, raftlock.ErrCancelled) || !moved.Valid() {
 		t.Errorf("the wait ended with %v; the hold is valid: %t", err, moved.Valid())

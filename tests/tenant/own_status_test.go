@@ -30,7 +30,7 @@ func TestATeamCanWatchItself(t *testing.T) {
 	shop.expect(0, "", "release", large, "--owner", large)
 	shop.expect(0, "healthy: +yes", "status")
 
-	must(t, c.tenants.Set(map[string]string{"shop": "locks: [store/]"}))
+	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [store/]"}))
 	c.servers[0].awaitOutlook(`the sidecar shop/a uses the prefix "shop/"`)
 	await(t, "the new link", func() bool {
 		s := shop.status()

@@ -26,15 +26,15 @@ func TestFilesThatCannotBeLoadedReachStatusAndGauges(t *testing.T) {
 	_, err := devagent.NewTenants(next)
 	must(t, err)
 	c.sidecar("shop", "web").lock("report", longTTL)
-	install := func(name string) { must(t, os.Rename(filepath.Join(next, name), filepath.Join(c.dir, name))) }
+	install := func(name string) { must(t, os.Rename(filepath.Join(next, name), filepath.Join(c.Dir, name))) }
 
-	must(t, c.tenants.Set(map[string]string{"shop": "lock: [shop/]"}))
+	must(t, c.Tenants.Set(map[string]string{"shop": "lock: [shop/]"}))
 	install("tenants.crt")
 	await(t, "both gauges", func() bool { return server.hasProblem("tenants_file") && server.hasProblem("tenants_certificate") })
-	server.expect(1, `(?s)degraded: tenants: s0: .*unknown key "lock".*could not start again.*does not match`, "status")
+	server.expect(1, `(?s)degraded: tenants: host1: .*unknown key "lock".*could not start again.*does not match`, "status")
 	server.expect(0, "", "status", "--want", "serving")
 
-	must(t, c.tenants.Set(map[string]string{"shop": ""}))
+	must(t, c.Tenants.Set(map[string]string{"shop": ""}))
 	install("tenants.key")
 	await(t, "the repair", func() bool { return !server.hasProblem("tenants_file") && !server.hasProblem("tenants_certificate") })
 	server.expect(0, "(?s)healthy:  yes.*sidecars of shop lack the pin", "status")

@@ -44,7 +44,7 @@ func TestTenantsMeetOnlyUnderSharedNames(t *testing.T) {
 	shop.expect(exitDenied, `bank/report`, "acquire", "/bank/report", "--owner", "o")
 	shop.expect(exitUsage, `write "report"`, "run", "/shop/report", "--", "true")
 	shop.expect(exitDenied, `cannot administer`, "admin", "voters", "3")
-	shop.expect(exitDenied, `cannot administer`, "snapshot", "save", filepath.Join(c.dir, "backup"))
+	shop.expect(exitDenied, `cannot administer`, "snapshot", "save", filepath.Join(c.Dir, "backup"))
 	shop.expect(0, `(?s)healthy: +yes.*shop/a, tenant.*"shop/\*", "both/\*".*2 of 500 sidecars`, "status")
 	shop.expect(0, `^NAME[^\n]*\nshop/a +tenant [^\n]*\n$`, "members")
 
@@ -67,10 +67,10 @@ func TestTenantsMeetOnlyUnderSharedNames(t *testing.T) {
 
 func TestAPodIsToldWhyItIsRefused(t *testing.T) {
 	c := startCluster(t, 1, map[string]string{"shop": "quotas: {sidecars: 1, memory: 64KiB}", "slow": "quotas: {requests-per-second: 5}"})
-	token := filepath.Join(c.dir, "guess.token")
+	token := filepath.Join(c.Dir, "guess.token")
 	must(t, os.WriteFile(token, []byte("guess"), 0o600))
 	guess := c.sidecar("guess", "guess")
-	flags := c.tenants.SidecarFlags("shop", c.addresses...)
+	flags := c.Tenants.SidecarFlags("shop", c.Addresses...)
 	flags[len(flags)-1] = "sha256:" + strings.Repeat("0", 64)
 	for cause, a := range map[string]*agent{"token": guess, "--server-pin": c.start("pin", flags...)} {
 		a.expect(exitDenied, cause, "run", "x", "--", "true")
@@ -78,7 +78,7 @@ func TestAPodIsToldWhyItIsRefused(t *testing.T) {
 		a.expect(exitDenied, "ask the cluster's operator\n$", "admin", "force-release", "x")
 		a.expect(1, "healthy: +no: .*"+cause, "status")
 	}
-	must(t, os.Link(filepath.Join(c.dir, "shop.token"), token+".new"))
+	must(t, os.Link(filepath.Join(c.Dir, "shop.token"), token+".new"))
 	must(t, os.Rename(token+".new", token))
 	await(t, "the new token", func() bool { return guess.status().HasQuorum })
 	c.sidecar("shop", "second").expect(exitLater, `quota "sidecars"`, "get", "x")
@@ -107,29 +107,29 @@ func holder(a *agent, lock string) *devagent.Process {
 	p, err := devagent.Spawn(a.Command("raftlock", "run", "--ttl", longTTL.String(), lock, "--", "sleep", "600"))
 	must(a.t, err)
 	a.t.Cleanup(p.Kill)
-	await(a.t, "the holder", func() bool { info, _ := a.Get(limited(a.t), lock); return info.Held })
+	await(a.t, "the holder", func() bool { info, _ := a.Client.Get(limited(a.t), lock); return info.Held })
 	return p
 }
 
 func TestLocksOutliveLeadersAndSidecarsButNotProcesses(t *testing.T) {
 	needs.Long(t)
 	c := startCluster(t, 3, map[string]string{"shop": ""})
-	direct, balanced := c.sidecar("shop", "direct"), c.start("balanced", c.tenants.SidecarFlags("shop", c.balance())...)
+	direct, balanced := c.sidecar("shop", "direct"), c.start("balanced", c.Tenants.SidecarFlags("shop", c.balance())...)
 	locks := map[string]*raftlock.Lock{"a": direct.lock("a", longTTL), "b": balanced.lock("b", longTTL)}
 
-	c.leader().process.Kill()
+	c.Leader(t).Kill()
 	holder(balanced, "dies").Kill()
 	direct.lock("dies", longTTL)
 
 	orphan := holder(direct, "orphan")
-	direct.process.Kill()
+	direct.Kill()
 	orphan.Kill()
-	direct.run()
+	direct.Restart(t)
 	balanced.lock("orphan", longTTL)
 
 	for name, l := range locks {
 		token, lost := l.Token()
-		info, err := direct.Get(limited(t), name)
+		info, err := direct.Client.Get(limited(t), name)
 		if lost != nil || err != nil || info.Token != token {
 			t.Errorf("%s: %v, %v, %+v", name, lost, err, info)
 		}
@@ -142,7 +142,7 @@ func TestTheHoldsOfARemovedTenantExpire(t *testing.T) {
 	c := startCluster(t, 1, map[string]string{"shop": "", "bank": ""})
 	shop := c.sidecar("shop", "a")
 	held := shop.lock("x", 5*time.Second)
-	must(t, c.tenants.Set(map[string]string{"bank": ""}))
+	must(t, c.Tenants.Set(map[string]string{"bank": ""}))
 	if c.servers[0].lock("shop/x", longTTL); held.Valid() {
 		t.Error("two holders")
 	}
@@ -159,30 +159,26 @@ func TestASidecarFollowsARecoveryAndNeverReturns(t *testing.T) {
 	must(t, held.Unlock(limited(t)))
 	old := shop.status().ClusterID
 
-	c.servers[1].process.Kill()
-	c.servers[2].process.Kill()
+	c.servers[1].Kill()
+	c.servers[2].Kill()
 	await(t, "NO_QUORUM", func() bool { return shop.status().Reach == "NO_QUORUM" })
 	// The command is refused until the others count as lost. Then it waits for the agent's restart.
 	recovery, err := devagent.Spawn(exec.Command("sh", "-c", `until "$0"/raftlock admin recover --yes --now --admin-socket "$1"; do sleep 1; done`, bin, c.servers[0].AdminSocket))
 	must(t, err)
 	t.Cleanup(recovery.Kill)
-	await(t, "the agent's exit", func() bool {
-		log, _ := os.ReadFile(c.servers[0].Socket + ".log")
-		return strings.Contains(string(log), "start the agent again")
-	})
+	await(t, "the agent's exit", func() bool { return strings.Contains(c.servers[0].Log(), "start the agent again") })
 	recovery.Kill()
-	c.servers[0].process.Kill()
-	c.servers[0].run()
+	c.servers[0].Restart(t)
 	await(t, "the new cluster", func() bool { s := shop.status(); return s.HasQuorum && s.ClusterID != old })
 	if after, _ := shop.lock("after", longTTL).Token(); after <= before {
 		t.Errorf("token %d after %d", after, before)
 	}
 
 	for _, a := range []*agent{c.servers[0], shop} {
-		a.process.Kill()
+		a.Kill()
 	}
 	for _, a := range slices.Concat(c.servers[1:], []*agent{shop}) {
-		a.run()
+		a.Restart(t)
 	}
 	await(t, "the old cluster's refusal", func() bool { return strings.Contains(shop.status().Doing, old+":") })
 }

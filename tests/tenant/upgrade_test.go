@@ -20,10 +20,9 @@ func TestATenantKeepsItsLockThroughAnUpgradeAndARollback(t *testing.T) {
 	held := shop.lock("report", time.Minute)
 	for _, programs := range []string{bin, released} {
 		for _, a := range append(c.servers, shop) {
-			a.process.Kill()
 			a.Bin = programs
-			a.run()
-			await(t, a.name+" to be healthy", func() bool { return a.Command("raftlock", "status").Run() == nil })
+			a.Restart(t)
+			await(t, a.Name+" to be healthy", func() bool { return a.Command("raftlock", "status").Run() == nil })
 			must(t, shop.lock("other", time.Minute).Unlock(limited(t)))
 		}
 	}
