@@ -65,8 +65,8 @@ type pool struct {
 // Forget does what a NAT or a firewall does when it forgets the connections of a host: they fall
 // silent in both directions, and nobody is notified. New connections work at once.
 //
-// As with the real transports, a link breaks after BreakAfter, Raft's messages wait for
-// raftReplacesAfter, and questions are lost until one has timed out or BreakAfter has passed.
+// Without ClusterConfig.TCP, it imitates the real transports: a link breaks after BreakAfter, Raft's messages
+// wait for raftReplacesAfter, and questions are lost until one has timed out or BreakAfter has passed.
 func (n *Net) Forget(h *Host) {
 	n.change("forget the connections of "+h.Name, func() {
 		for _, s := range n.w.streams {
@@ -82,6 +82,7 @@ func (n *Net) Forget(h *Host) {
 			}
 		}
 		n.forgottenAt = n.w.Now()
+		h.forgets++
 	})
 }
 

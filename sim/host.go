@@ -49,6 +49,7 @@ type Host struct {
 	gate      chan struct{} // non-nil while paused, closed by Resume
 	holdUntil time.Duration
 	cpuDelay  time.Duration // see SetCPUDelay
+	forgets   int           // counts the calls of Net.Forget
 	silent    bool          // powered off: the host does not even refuse connections
 	lost      bool          // see Lose
 }

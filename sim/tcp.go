@@ -14,7 +14,8 @@ import (
 )
 
 // This file simulates TCP connections with TLS, for ClusterConfig.TCP. A new connection costs one round
-// trip for each handshake. Of the faults, only delays, cuts and crashes apply. Bandwidth has no limit.
+// trip for each handshake. Of the faults, only delays, cuts, crashes and Forget apply.
+// Bandwidth has no limit.
 
 // retransmitAfter is how often bytes that a cut has stopped are sent again.
 const retransmitAfter = 200 * time.Millisecond
@@ -64,12 +65,12 @@ func (i *incarnation) dialTCP(ctx context.Context, addr string) (net.Conn, error
 	}
 	w.mu.Lock()
 	server := w.routes[addr].inc
-	listener := server.listener
+	listener, forgets := server.listener, forgetsBetween(i.host, server.host)
 	w.mu.Unlock()
 	if listener == nil {
 		return nil, syscall.ECONNRESET
 	}
-	here, there := newTCPConn(i), newTCPConn(server)
+	here, there := newTCPConn(i, forgets), newTCPConn(server, forgets)
 	here.peer, there.peer = there, here
 	context.AfterFunc(i.ctx, func() { _ = here.Close() })
 	context.AfterFunc(server.ctx, func() { _ = there.Close() })
@@ -97,6 +98,8 @@ type tcpConn struct {
 	inc  *incarnation
 	peer *tcpConn
 	wake chan struct{} // capacity 1: Read has to look again
+	// forgets is the value of forgetsBetween for as long as the connection works.
+	forgets int
 
 	mu       sync.Mutex // guards the rest
 	incoming []segment
@@ -110,7 +113,17 @@ type segment struct {
 	arrives time.Time
 }
 
-func newTCPConn(i *incarnation) *tcpConn { return &tcpConn{inc: i, wake: make(chan struct{}, 1)} }
+func newTCPConn(i *incarnation, forgets int) *tcpConn {
+	return &tcpConn{inc: i, wake: make(chan struct{}, 1), forgets: forgets}
+}
+
+// forgetsBetween returns how often the connections between two hosts were forgotten. The caller holds mu.
+func forgetsBetween(a, b *Host) int {
+	if a == b {
+		return 0
+	}
+	return a.forgets + b.forgets
+}
 
 func (c *tcpConn) change(f func()) {
 	c.mu.Lock()
@@ -126,7 +139,7 @@ func (c *tcpConn) send(bytes []byte) {
 	from := c.inc.host
 	from.w.mu.Lock()
 	delay, _ := from.w.Net.plan(from, c.peer.inc.host)
-	unsent := from.silent || c.inc.down && len(bytes) > 0
+	unsent := from.silent || c.inc.down && len(bytes) > 0 || c.forgets != forgetsBetween(from, c.peer.inc.host)
 	from.w.mu.Unlock()
 	if !unsent {
 		c.peer.change(func() { c.peer.incoming = append(c.peer.incoming, segment{bytes, time.Now().Add(delay)}) })
