@@ -19,14 +19,17 @@ import (
 //
 // The repair: if a message stays unanswered, and the server accepts a new connection promptly, the
 // older connections to it are closed. Their messages are sent again (fault_closed_connection.go). A
-// server that is too busy for the handshake keeps its connections. So does a snapshot.
+// server that is too busy for the handshake keeps its connections. So does a snapshot. Both time
+// limits allow for the round trip to the server.
 //
 // Tests: TestForgottenConnections, TestSlowServerGetsFewConnections.
 
 const (
 	// silentAfter is how long a message may stay unanswered before a new connection is tried, and how
-	// long that may take. It is below the leader's lease, so that the leader stays.
+	// long that may take, if the server is near. It is below the leader's lease, so that the leader stays.
 	silentAfter = 400 * time.Millisecond
+	// handshakeTrips is how many round trips a new connection takes, for TCP and TLS.
+	handshakeTrips = 2
 	// tryEvery is how often a new connection to one server is tried. After a replacement, the next
 	// try waits for messageTimeout.
 	tryEvery = 2 * time.Second
@@ -37,8 +40,9 @@ const (
 
 // connections knows the open connections to other servers, and replaces those that are silent.
 type connections struct {
-	stream namedStream // for the connections that only test a server
-	trying sync.WaitGroup
+	stream      knownStream                                                 // for the connections that test a server
+	renewSpares func(fresh *knownConn, timeout time.Duration) (wait func()) // see Transport.renewSpares
+	trying      sync.WaitGroup
 
 	mu      sync.Mutex // guards the rest
 	closed  bool
@@ -47,7 +51,9 @@ type connections struct {
 }
 
 func newConnections(stream Stream) *connections {
-	return &connections{stream: namedStream{stream}, open: make(map[*knownConn]struct{}), nextTry: make(map[raft.ServerAddress]time.Time)}
+	cs := &connections{open: make(map[*knownConn]struct{}), nextTry: make(map[raft.ServerAddress]time.Time)}
+	cs.stream = knownStream{namedStream{stream}, cs}
+	return cs
 }
 
 // knownConn is a connection that is listed in its owner until it is closed.
@@ -117,14 +123,15 @@ func (cs *connections) add(c *knownConn) (unused []*knownConn) {
 }
 
 // watch begins to watch a message that is about to be sent. Call answered when it has ended.
-func (cs *connections) watch(to raft.ServerAddress) (answered func()) {
+func (cs *connections) watch(to raft.ServerAddress, trip time.Duration) (answered func()) {
 	sent, done := time.Now(), make(chan struct{})
-	late := time.AfterFunc(silentAfter, func() {
+	// A message that needs a new connection takes four round trips, and must be done before the try is.
+	late := time.AfterFunc(max(silentAfter, trip*5/2), func() {
 		if !cs.beginTrying() {
 			return
 		}
 		defer cs.trying.Done()
-		for !cs.replace(to, sent, done) {
+		for !cs.replace(to, trip, sent, done) {
 			select {
 			case <-time.After(silentAfter):
 			case <-done:
@@ -149,24 +156,30 @@ func (cs *connections) beginTrying() bool {
 
 // replace closes the connections that are older than a message, if the server accepts a new one before
 // the message is done. It returns false if it is worth trying again.
-func (cs *connections) replace(to raft.ServerAddress, sent time.Time, done <-chan struct{}) bool {
+func (cs *connections) replace(to raft.ServerAddress, trip time.Duration, sent time.Time, done <-chan struct{}) bool {
 	old, due := cs.beginTry(to, sent)
 	if len(old) == 0 || !due {
 		return len(old) == 0
 	}
-	conn, err := cs.stream.Dial(to, silentAfter)
+	timeout := silentAfter + handshakeTrips*trip
+	conn, err := cs.stream.dialKnown(to, timeout)
 	if err != nil {
 		return false
 	}
-	_ = conn.Close()
 	select {
 	case <-done:
+		_ = conn.Close()
 		return true
 	default:
 	}
 	cs.mu.Lock()
 	cs.nextTry[to] = time.Now().Add(messageTimeout)
 	cs.mu.Unlock()
+	if trip > 0 {
+		defer cs.renewSpares(conn, timeout)()
+	} else {
+		_ = conn.Close()
+	}
 	for _, c := range old {
 		_ = c.Close()
 	}

@@ -27,6 +27,23 @@ func (t *Transport) KeepSpares(id raft.ServerID, at raft.ServerAddress) {
 	both.Wait()
 }
 
+// WatchQuestion treats a question that travels on another connection like one of Raft's messages: if it
+// stays unanswered, the connections to that server may be replaced (fault_silent_connection.go). A spare
+// cannot show by itself that a firewall has forgotten it.
+func (t *Transport) WatchQuestion(id raft.ServerID, at raft.ServerAddress) (ended func()) {
+	addr, _ := t.addressOf(id, at)
+	return t.conns.watch(serverAt(id, addr), t.tripTo(id))
+}
+
+// renewSpares is for a server whose connections are about to be closed, which often precedes an election.
+// It keeps a new connection for the vote, and begins to make those for appends.
+func (t *Transport) renewSpares(fresh *knownConn, timeout time.Duration) (wait func()) {
+	if !t.librarySpares.add(fresh) {
+		_ = fresh.Close()
+	}
+	return t.appendSpares.dialSpares(fresh.to, connectionsMax, timeout)
+}
+
 // spareStream is a stream whose Dial returns a spare if there is one.
 type spareStream struct {
 	knownStream
@@ -70,15 +87,19 @@ func (s *spareStream) fill(to raft.ServerAddress, want int) {
 		}
 	}
 	s.mu.Unlock()
+	s.dialSpares(to, want, messageTimeout)()
+}
+
+func (s *spareStream) dialSpares(to raft.ServerAddress, count int, timeout time.Duration) (wait func()) {
 	var dialling sync.WaitGroup
-	for range want {
+	for range count {
 		dialling.Go(func() {
-			if conn, err := s.dialKnown(to, messageTimeout); err == nil && !s.add(conn) {
+			if conn, err := s.dialKnown(to, timeout); err == nil && !s.add(conn) {
 				_ = conn.Close()
 			}
 		})
 	}
-	dialling.Wait()
+	return dialling.Wait
 }
 
 // add makes a connection a spare. It returns false after closeSpares.

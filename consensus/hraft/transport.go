@@ -31,6 +31,7 @@ type Transport struct {
 	receiver *receiver
 	conns    *connections
 	address  func(raft.ServerID) (string, bool)
+	tripTo   func(raft.ServerID) time.Duration
 
 	librarySpares, appendSpares *spareStream
 
@@ -58,13 +59,20 @@ func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok 
 		Timeout:         messageTimeout,
 		Logger:          newLogger(log),
 	})
-	return &Transport{
+	t := &Transport{
 		NetworkTransport: inner, address: address, conns: conns, wrong: make(map[raft.ServerID]bool),
 		librarySpares: library, appendSpares: appends,
 		appends:  &appendSender{stream: appends, peers: make(map[raft.ServerAddress]appendPeer)},
 		receiver: startReceiver(streams.Appends, inner.Consumer(), log),
+		tripTo:   func(raft.ServerID) time.Duration { return 0 },
 	}
+	conns.renewSpares = t.renewSpares
+	return t
 }
+
+// SetRoundTrips hands in the round trip to each server, which is 0 for a near one. Call it before the
+// first message is sent. tripTo must not block.
+func (t *Transport) SetRoundTrips(tripTo func(raft.ServerID) time.Duration) { t.tripTo = tripTo }
 
 // Consumer returns the channel from which raft takes the messages of other servers.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.receiver.messages }
@@ -118,7 +126,7 @@ func (t *Transport) addressOf(id raft.ServerID, configured raft.ServerAddress) (
 // exchange is reach for idempotent messages: it retries if a pooled connection was closed or is silent.
 func (t *Transport) exchange(id raft.ServerID, configured raft.ServerAddress, call func(raft.ServerAddress) error) error {
 	return t.reach(id, configured, func(to raft.ServerAddress) error {
-		defer t.conns.watch(to)()
+		defer t.conns.watch(to, t.tripTo(id))()
 		return onOpenConnection(func() error { return call(to) })
 	})
 }
