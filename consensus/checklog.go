@@ -30,7 +30,7 @@ func (n *Node) CheckLog(ctx context.Context, candidate LogEnd) LogStatus {
 		return LogSuspect // the node is closing
 	}
 	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
-	answers := n.askVoters(ctx, servers, n.verification.fewVoters.isOver(limit))
+	answers := n.askVoters(ctx, servers, n.farthest(), n.verification.fewVoters.isOver(limit))
 	voters, inReach, longerLog := 0, 0, false
 	for _, s := range servers {
 		if !s.Voter {
@@ -84,9 +84,9 @@ func (r *reasonToWait) isOver(limit time.Duration) bool {
 }
 
 // askVoters asks all other voters in parallel where their logs end. It waits a quarter of an
-// election timeout for all answers, or as long as the farthest voter needs. After that it waits only for
+// election timeout for all answers, or as long as this round trip needs. After that it waits only for
 // a majority (or, if hurry is set, no longer). The overall limit is one election timeout.
-func (n *Node) askVoters(ctx context.Context, servers []Server, hurry bool) map[ServerID]Voter {
+func (n *Node) askVoters(ctx context.Context, servers []Server, trip time.Duration, hurry bool) map[ServerID]Voter {
 	type answer struct {
 		ServerID
 		Voter
@@ -113,7 +113,7 @@ func (n *Node) askVoters(ctx context.Context, servers []Server, hurry bool) map[
 		})
 	}
 	out := make(map[ServerID]Voter)
-	allDue, passed := time.After(max(n.cfg.ElectionTimeout/4, n.farthest()*3/2)), false
+	allDue, passed := time.After(max(n.cfg.ElectionTimeout/4, trip*3/2)), false
 	for asked > 0 && !(passed && (hurry || len(out)+1 > voters/2)) {
 		select {
 		case a := <-answers:

@@ -147,7 +147,8 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 	if place < 0 {
 		return 0, false
 	}
-	answers := n.askVoters(ctx, servers, false)
+	trip := n.electionTrip(leader)
+	answers := n.askVoters(ctx, servers, trip, false)
 	proofs := 1 // this server counts too
 	for _, a := range answers {
 		if !silent || a.SilentIn == term {
@@ -165,6 +166,6 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 		}
 	}
 	limit := n.cfg.ElectionTimeout
-	perTurn := limit/turnsPerTimeout + tripsPerTurn*n.farthest()
+	perTurn := limit/turnsPerTimeout + tripsPerTurn*trip
 	return time.Duration(turn)*perTurn + time.Duration(place)*limit/placesPerTimeout, true
 }

@@ -25,6 +25,7 @@
 //   - A proposal waits in its Leadership's queue (leadership.go). lead (lead.go) takes a batch from
 //     the queue and commits it as one log entry (apply.go). This is called a round (round.go).
 //   - Leadership.Confirm asks the voters whether this node still leads (confirm.go).
+//   - Voters measure their round trips (peers.go), and timeouts allow for those (distance.go).
 //   - Rounds overlap if the voters are far apart (far.go).
 //   - A leader that cannot commit steps down (giveup.go).
 //   - If the leader's process dies, another voter starts an election at once (deadleader.go). If
@@ -35,7 +36,7 @@
 //     backup (verification.go, which names the other files about this).
 //
 // Goroutines: Node owns them all. Close ends them and waits for them, except for drain,
-// which ends by itself right after raft. Four run as long as the node:
+// which ends by itself right after raft. Six run as long as the node:
 //
 //   - drain reads raft's notifications, because raft's main loop blocks while they are
 //     unread.
@@ -43,11 +44,13 @@
 //     Leader.
 //   - noteApplied records once a second how far the log was applied.
 //   - replaceSilent starts an election if the leader has been silent for too long.
+//   - postponeElections adapts Raft's timer to the distance.
+//   - watchPeers keeps one more goroutine for each other voter, which measures the round trip to it.
 //
 // Others run for a short time: one that waits for a raft future, one that starts confirm rounds
 // while a caller waits for one, one for each round that overlaps others, one for each voter that is
 // being asked, and those that run a blocking call which needs a timeout. All remaining goroutines
-// belong to the library.
+// belong to package hraft or to the library.
 //
 // Among near voters, one round is in flight at a time, and among far ones up to four (flight.go).
 // Proposals that arrive meanwhile share the next round, which starts as soon as it may, unless all

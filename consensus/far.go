@@ -1,9 +1,6 @@
 package consensus
 
 import (
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/raftlock/raftlock/consensus/hraft"
@@ -20,34 +17,10 @@ const (
 	overlapMax = hraft.AppendsMax
 	// gapMin is the shortest time between the starts of two rounds that overlap.
 	gapMin = 5 * time.Millisecond
-	// tripsKept is how many confirm rounds in a row must be slow before the voters count as far.
-	tripsKept = 8
 )
 
-// distance measures the network's round trip to a majority of the voters. It uses confirm rounds,
-// because they wait for no disk. The fastest of them has waited least for a CPU.
-type distance struct {
-	least atomic.Int64 // of trips
-
-	mu    sync.Mutex // guards the rest
-	trips [tripsKept]time.Duration
-	next  int
-}
-
-// add records how long a successful confirm round took.
-func (d *distance) add(took time.Duration) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.trips[d.next] = took
-	d.next = (d.next + 1) % tripsKept
-	d.least.Store(int64(slices.Min(d.trips[:])))
-}
-
-// roundTrip returns 0 until tripsKept rounds are recorded.
-func (d *distance) roundTrip() time.Duration { return time.Duration(d.least.Load()) }
-
 // Far reports whether a majority of the voters is so far away that requests should not wait for
-// each other's round trips.
+// each other's round trips. It goes by the confirm rounds, which wait for no disk.
 func (l *Leadership) Far() bool { return l.distance.roundTrip() >= farFrom }
 
 // leadsFar reports whether this node leads voters that are far away.

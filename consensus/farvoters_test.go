@@ -13,6 +13,9 @@ import (
 // continents is the longest round trip that is supported.
 const continents = 300 * time.Millisecond
 
+// movedWithin is how soon the voters know that they are farther apart than before.
+const movedWithin = (tripsKept/2 + 2) * nearEvery
+
 // The leader and a near voter commit at least 2,000 entries a second. The far one is never a second behind.
 func TestFarVoterKeepsUp(t *testing.T) {
 	const perSecond, seconds = 2000, 4
@@ -43,7 +46,7 @@ func TestTransferToAFarVoterThatHasLagged(t *testing.T) {
 	for _, trip := range []time.Duration{2 * farFrom, continents} {
 		for range 5 {
 			fly(t, trip, func(t *testing.T, x *flying) {
-				time.Sleep(nearEvery) // the voters measure their distance
+				time.Sleep(movedWithin)
 				to := x.followers(x.m)[0]
 				x.net.Change(func() {
 					x.net.Allow = func(_, at raft.ServerAddress, request any) bool {
@@ -69,7 +72,7 @@ func TestTransferToAFarVoterThatHasLagged(t *testing.T) {
 // No early election can begin, because each voter is alone. Raft's own is postponed only for a while.
 func TestPostponedElectionBegins(t *testing.T) {
 	fly(t, continents, func(t *testing.T, x *flying) {
-		time.Sleep(2 * nearEvery)
+		time.Sleep(movedWithin)
 		followers := x.followers(x.m)
 		for _, f := range followers {
 			x.net.Cut(f.addr, x.addrs(f)...)
@@ -89,7 +92,7 @@ func TestPostponedElectionBegins(t *testing.T) {
 // adds half of one, because it delays a server's message to itself too.
 func TestFarElectionTakesFourRoundTrips(t *testing.T) {
 	fly(t, continents, func(t *testing.T, x *flying) {
-		time.Sleep(2 * nearEvery)
+		time.Sleep(movedWithin)
 		x.caughtUp()
 		began := time.Now()
 		x.dies(x.m)

@@ -175,7 +175,7 @@ const catchUpPause = 2 * time.Millisecond
 // here allows only for repeating the appends of one pipeline.
 func (l *Leadership) awaitCaughtUp(ctx context.Context, id ServerID) error {
 	n := l.node
-	late := time.After(n.cfg.ElectionTimeout + hraft.AppendsMax*n.farthest())
+	late := time.After(n.cfg.ElectionTimeout + hraft.AppendsMax*n.tripTo(id))
 	for last := n.LastIndex(); l.Contact(id).Has < last; {
 		select {
 		case <-time.After(catchUpPause):

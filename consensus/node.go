@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,13 +37,12 @@ type Node struct {
 	started atomic.Bool // true once the field raft is set; code that raft may call while it starts must check this
 
 	contacts     contacts
+	peers        peers
 	verification verification
 	// leaderDied is the last term in which this node started an early election to replace a dead or
 	// silent leader.
-	leaderDied   atomic.Uint64
-	foundEnded   atomic.Pointer[finding] // the last time that LeaderLost found a leader gone
-	farthestTrip atomic.Int64            // see farthest
-	stopWatching context.CancelFunc      // ends the questions of watchVoters
+	leaderDied atomic.Uint64
+	foundEnded atomic.Pointer[finding] // the last time that LeaderLost found a leader gone
 
 	fatalOnce sync.Once
 	stopping  atomic.Bool                // Fatal was called, and not for hraft.ErrTransferStuck
@@ -81,6 +79,7 @@ func Open(cfg Config) (*Node, error) {
 		cfg:       cfg,
 		log:       cfg.Log.With(key.Component, "consensus"),
 		timed:     timedEntries{all: make(map[*byte]*entryTimes)},
+		peers:     peers{known: make(map[ServerID]*peer)},
 		notify:    make(chan bool, 1),
 		changed:   make(chan struct{}, 1),
 		probes:    make(chan struct{}),
@@ -104,9 +103,7 @@ func Open(cfg Config) (*Node, error) {
 	n.spawn(n.noteApplied)
 	n.spawn(n.replaceSilent)
 	n.spawn(n.postponeElections)
-	watching, stop := context.WithCancel(context.Background())
-	n.stopWatching = stop
-	n.spawn(func() { n.watchVoters(watching) })
+	n.spawn(n.watchPeers)
 	go func() {
 		defer close(n.leadEnded)
 		n.lead()
@@ -117,6 +114,9 @@ func Open(cfg Config) (*Node, error) {
 // start repairs the stores and starts raft.
 func (n *Node) start() (err error) {
 	cfg := n.cfg.Config
+	if t, ok := cfg.Transport.(farTransport); ok {
+		t.SetRoundTrips(n.tripTo)
+	}
 	trans := transport{cfg.Transport.(preVoting), n}
 	cfg.Transport = trans
 	defer func() {
@@ -168,7 +168,6 @@ func (n *Node) close() error {
 	n.closed = true
 	n.mu.Unlock()
 	close(n.closing)
-	n.stopWatching()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
