@@ -330,9 +330,9 @@ async def _readable(rpc: Rpc, seconds: float) -> None:
     """Wait until the agent has sent something, or until the time is up."""
     loop, ready, fd = asyncio.get_running_loop(), asyncio.Event(), rpc.fileno()
     loop.add_reader(fd, ready.set)
+    timer = loop.call_later(seconds, ready.set)
     try:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await ready.wait()
+        await ready.wait()
     finally:
+        timer.cancel()
         loop.remove_reader(fd)

@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from raftlock._abort import Abort
+from raftlock._cancels import Cancels
 from raftlock._errors import RaftLockError
 from raftlock._event import Event
 from raftlock._lock import GRACE, BaseHandle, Lock, Steps, enter
@@ -158,12 +159,16 @@ class AsyncLock(BaseHandle):
         """Release the lock, as Lock.__exit__ does."""
         if self._forked():
             return
-        if self._block is not None and self._block.leave(kind):
+        if self._leave_block(kind):
             kind = None  # the lock's loss caused the cancellation, so raise LostError instead
         try:
             await self.release(timeout=self._grace())
         except RaftLockError as err:
             self._raise_or_log(kind, err)
+
+    def _leave_block(self, kind: type[BaseException] | None) -> bool:
+        block, self._block = self._block, None
+        return block is not None and block.leave(kind)
 
 
 class AsyncLocks(tuple[AsyncLock, ...]):
@@ -190,8 +195,8 @@ class AsyncLocks(tuple[AsyncLock, ...]):
 
     async def __aenter__(self) -> AsyncLocks:
         enter(self)
-        for lock in self:
-            lock._block = _Block(lock._lock.lost)
+        if self:  # a tuple has no attributes, so the first handle keeps the block of all
+            self[0]._block = _Block(*(lock._lock.lost for lock in self))
         return self
 
     async def __aexit__(
@@ -202,6 +207,8 @@ class AsyncLocks(tuple[AsyncLock, ...]):
     ) -> None:
         """Release all locks, each as AsyncLock.__aexit__ does."""
         try:
+            if self and self[0]._leave_block(kind):
+                kind = exc = trace = None
             start_releases(self)
             stack = contextlib.AsyncExitStack()
             for lock in self:
@@ -213,29 +220,31 @@ class AsyncLocks(tuple[AsyncLock, ...]):
 
 
 class _Block:
-    """Cancels the current task, as asyncio.timeout does, if the lock is lost during its async with block."""
+    """Cancels the current task, as asyncio.timeout does, if a lock is lost during its async with block."""
 
-    def __init__(self, lost: Event) -> None:
-        task = asyncio.current_task()
-        assert task is not None
-        self._task = task
-        self._cancelling = task.cancelling()
+    def __init__(self, *losses: Event) -> None:
+        self.cancels = Cancels()
         self._cancelled = self._left = False
-        self._lost = lost
+        self._losses = losses
         self._callback = _for_any_thread(self._cancel)
-        lost.tell(self._callback)
+        for lost in losses:
+            lost.tell(self._callback)
 
     def _cancel(self) -> None:
         if not self._left and not self._cancelled:
             self._cancelled = True
-            self._task.cancel()
+            self.cancels.task.cancel()
 
     def leave(self, kind: type[BaseException] | None) -> bool:
-        """End the block. Return True if it was cancelled, and solely because the lock was lost."""
+        """End the block. Return True if it was cancelled, and solely because a lock was lost."""
         self._left = True
-        self._lost.forget(self._callback)
-        only_loss = self._cancelled and self._task.uncancel() <= self._cancelling
-        return only_loss and kind is asyncio.CancelledError
+        for lost in self._losses:
+            lost.forget(self._callback)
+        del self._callback  # it refers to this block
+        if self._cancelled and self.cancels.internal:  # else the block has called uncancel itself
+            self.cancels.task.uncancel()
+        self.cancels.close()
+        return self._cancelled and kind is asyncio.CancelledError and not self.cancels.stopped()
 
 
 class AsyncEvent:
@@ -250,32 +259,44 @@ class AsyncEvent:
 
     async def wait(self) -> bool:
         """Wait until the event is set, and return True."""
-        is_set = asyncio.Event()
-        callback = _for_any_thread(is_set.set)
-        self._event.tell(callback)
-        try:
-            await is_set.wait()
-        finally:
-            self._event.forget(callback)
+        await _wait(self._event, None)
         return True
 
 
 def _for_any_thread(call: Callable[[], object]) -> Callable[[], None]:
-    """Return a thread-safe callback that schedules `call` on the current event loop."""
-    loop = asyncio.get_running_loop()
+    """Return a thread-safe callback that schedules `call` on the current event loop, in this context."""
+    loop, context = asyncio.get_running_loop(), copy_context()
 
     def callback() -> None:
-        with contextlib.suppress(RuntimeError):  # the loop is closed, so no task waits
-            loop.call_soon_threadsafe(call)
+        try:
+            loop.call_soon_threadsafe(call, context=context)
+        except RuntimeError:
+            pass  # the loop is closed, so no task waits
 
     return callback
 
 
 async def _wait(event: Event, timeout: float | None) -> bool:
-    """Wait until the event is set or the timeout has passed. Return whether the event is set."""
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(timeout):
-            await AsyncEvent(event).wait()
+    """Wait until the event is set or the timeout has passed. Return whether the event is set.
+
+    This avoids asyncio.timeout, which depends on the task's count of cancellations.
+    """
+    loop = asyncio.get_running_loop()
+    woken: asyncio.Future[None] = loop.create_future()
+
+    def wake() -> None:
+        if not woken.done():
+            woken.set_result(None)
+
+    timer = None if timeout is None else loop.call_later(timeout, wake)
+    callback = _for_any_thread(wake)
+    event.tell(callback)
+    try:
+        await woken
+    finally:
+        event.forget(callback)
+        if timer is not None:
+            timer.cancel()
     return event.is_set()
 
 

@@ -14,6 +14,7 @@ from typing import Any, NoReturn, TypeVar
 from raftlock._aio import AsyncClient
 from raftlock._aio_lock import Acquiring, AsyncLock, _Block, _wait
 from raftlock._campaigns import Campaigns, excused
+from raftlock._cancels import Cancels
 from raftlock._checks import check_name, check_text, ttl_nanos
 from raftlock._client import Client
 from raftlock._clock import boottime
@@ -282,14 +283,7 @@ class AsyncElection:
         """
         if not callable(work):
             raise TypeError(f"work must be an async function, got {work!r}")
-        metadata, task = _metadata(value), asyncio.current_task()
-        assert task is not None
-        cancelling = task.cancelling()
-        client = self._client._client
-
-        def stopped() -> bool:
-            return task.cancelling() > cancelling
-
+        metadata, client = _metadata(value), self._client._client
         with Campaigns(client, self._name) as campaigns:
             while True:
                 pause = time_left(CAMPAIGN_EVERY, boottime)
@@ -301,9 +295,11 @@ class AsyncElection:
                     campaigns.failed(err)
                 else:
                     try:
-                        self._work, self._term = Work(term._lock, client._sessions.works, stopped), term
-                        with campaigns.term(self._work):
-                            await _lead(self._work, term, work, stopped)
+                        with contextlib.closing(Cancels()) as cancels:
+                            self._work = Work(term._lock, client._sessions.works, cancels.stopped)
+                            self._term = term
+                            with campaigns.term(self._work):
+                                await _lead(self._work, term, work, cancels.stopped)
                     finally:
                         with contextlib.suppress(RaftLockError):  # the lock is lost, or the release goes on
                             await term.release()

@@ -278,10 +278,8 @@ class _Run:
     async def _step(self, start: Callable[[], Awaitable[Any]]) -> Any:
         """Await a part of the work. If the lock is lost or revoked, cancel it and raise LostError."""
         self._raise_if_told()
-        block, task = _Block(self.work.told), asyncio.current_task()
-        assert task is not None
-        cancelling = task.cancelling()
-        self.work.cancelled = lambda: task.cancelling() > cancelling
+        block = _Block(self.work.told)
+        self.work.cancelled = block.cancels.stopped
         try:
             with self.work.running():
                 result = await start()

@@ -1,0 +1,176 @@
+"""Code under a lock that disturbs its task's count of cancellations."""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable
+
+import pytest
+from conftest import Agent
+
+import raftlock
+
+Step = Callable[[], Awaitable[None]]
+
+
+async def failed_task_group() -> None:
+    async def fail() -> None:
+        raise KeyError
+
+    with contextlib.suppress(ExceptionGroup):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(fail())
+
+
+async def timeout_without_uncancel() -> None:
+    asyncio.get_running_loop().call_later(0, asyncio.current_task().cancel)
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.sleep(30)
+
+
+async def timeout() -> None:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(0):
+            await asyncio.sleep(30)
+
+
+async def several() -> None:
+    await timeout_without_uncancel()
+    asyncio.current_task().cancel()
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.sleep(30)
+    asyncio.current_task().uncancel()
+    await failed_task_group()
+
+
+async def lose(lock: raftlock.AsyncLock | raftlock.Lock) -> None:
+    lock.extend(0.001)
+    await asyncio.sleep(30)
+
+
+@pytest.fixture(params=[failed_task_group, timeout_without_uncancel, timeout, several])
+def disturb(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Step:
+    monkeypatch.setattr("raftlock._election.CAMPAIGN_EVERY", 0.001)
+    return request.param
+
+
+def run(agent: Agent, test: Callable[[raftlock.AsyncClient], Awaitable[None]]) -> None:
+    async def main() -> None:
+        async with raftlock.AsyncClient(agent.socket) as client:
+            try:
+                await test(client)
+            except asyncio.CancelledError:
+                pytest.fail("the task was cancelled")
+        assert asyncio.current_task().cancel.__self__ is asyncio.current_task()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("end", ["return", "loss", "error after a loss", "inner loss"])
+def test_a_leader_stays_in_its_election(agent: Agent, disturb: Step, end: str) -> None:
+    async def test(client: raftlock.AsyncClient) -> None:
+        terms = []
+
+        async def work(term: raftlock.AsyncLock) -> None:
+            terms.append(term)
+            if len(terms) == 2:
+                raise KeyError("the second term")
+            await disturb()
+            if end == "loss":
+                await lose(term)
+            elif end == "error after a loss":
+                with contextlib.suppress(asyncio.CancelledError):
+                    await lose(term)
+                raise OSError
+            elif end == "inner loss":
+                with pytest.raises(raftlock.LostError):
+                    async with client.lock("cancels/inner") as inner:
+                        await lose(inner)
+
+        with pytest.raises(KeyError, match="second term"):
+            await raftlock.AsyncElection(client, "cancels/stays").run(work)
+
+    run(agent, test)
+
+
+@pytest.mark.parametrize("lost", [False, True])
+@pytest.mark.parametrize("by", ["task", "callback", "child task"])
+def test_a_stop_that_the_work_swallows_ends_run(agent: Agent, disturb: Step, by: str, lost: bool) -> None:
+    async def test(client: raftlock.AsyncClient) -> None:
+        leads = asyncio.Event()
+
+        async def stop() -> None:
+            running.cancel()
+
+        async def work(term: raftlock.AsyncLock) -> None:
+            assert not leads.is_set(), "it leads again"
+            await disturb()
+            leads.set()
+            with contextlib.suppress(asyncio.CancelledError):
+                await (asyncio.create_task(stop()) if by == "child task" else asyncio.sleep(30))
+            await disturb()
+            if lost:
+                await lose(term)
+
+        running = asyncio.create_task(raftlock.AsyncElection(client, "cancels/stops").run(work))
+        cancel = running.cancel  # bound before the term, as for a signal handler
+        await asyncio.wait_for(leads.wait(), 30)
+        if by == "task":
+            await stop()
+        elif by == "callback":
+            asyncio.get_running_loop().call_soon(cancel)
+        with pytest.raises(asyncio.CancelledError):
+            await running
+
+    run(agent, test)
+
+
+def test_a_loss_raises_lost_error(agent: Agent, disturb: Step) -> None:
+    async def test(client: raftlock.AsyncClient) -> None:
+        async def one() -> None:
+            async with client.lock("cancels/one") as held:
+                await disturb()
+                await lose(held)
+
+        async def three() -> None:
+            async with client.lock_all(f"cancels/{n}" for n in range(3)) as held:
+                await disturb()
+                await lose(held[1])
+
+        @raftlock.scheduled("cancels/job", at_least=0, socket=agent.socket)
+        async def job() -> None:
+            await disturb()
+            await lose(raftlock.current_lock())
+
+        for block in (one, three, job):
+            with pytest.raises(raftlock.LostError):
+                await asyncio.create_task(block())
+
+    run(agent, test)
+
+
+def test_healthy_work_is_not_reported_as_overdue(
+    agent: Agent, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("raftlock._work.OVERDUE_AFTER", 0.1)
+
+    @raftlock.scheduled("cancels/healthy", at_least=0, socket=agent.socket)
+    async def job() -> None:
+        await timeout_without_uncancel()
+        await asyncio.sleep(1.3)  # the count is read once a second
+
+    asyncio.run(job())
+    assert "has not returned" not in caplog.text
+
+
+def test_timeouts_end_as_usual(agent: Agent, disturb: Step) -> None:
+    """Before Python 3.11.3, asyncio.timeout raises CancelledError in such a task."""
+
+    async def test(client: raftlock.AsyncClient) -> None:
+        await disturb()
+        async with client.lock("cancels/taken"):
+            with pytest.raises(raftlock.WaitTimeout):
+                await client.lock("cancels/taken", timeout=0.01)
+        async for change in client.watch(prefix="cancels/none", timeout=0.05):
+            assert change.what == "current"
+
+    run(agent, test)
