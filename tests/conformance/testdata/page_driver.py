@@ -35,6 +35,8 @@ for line in sys.stdin:
                     break
             case ["knows", _]:
                 answer = "yes"
+            case ["busy"]:
+                answer = "busy"  # threads share no pool
             case ["try", name]:
                 answer = take(name, {"try": True})
             case ["share", name, wait_ms]:
