@@ -93,7 +93,7 @@ def client(agent: Agent) -> Iterator[raftlock.Client]:
 @pytest.fixture
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Widen the SDK's limits of one second for an answer of the agent, which a busy host can miss."""
-    for limit in ("_lock.ONE_TRY", "_client.ONE_TRY", "_redis_base._UNDO_TIMEOUT"):
+    for limit in ("_lock.ONE_TRY", "_client.ONE_TRY", "_aio.ONE_TRY", "_redis_base._UNDO_TIMEOUT"):
         monkeypatch.setattr(f"raftlock.{limit}", 30.0)
 
 

@@ -76,11 +76,11 @@ def in_a_task(c, monkeypatch):
     async def wait(event, timeout):
         return c.session.wait(event, timeout)
 
-    async def at_once(call, *args):
-        return call(*args)
+    async def name_holder(_, *args):
+        return c._name_holder(*args)
 
     monkeypatch.setattr(_aio_lock, "_wait", wait)
-    monkeypatch.setattr(_aio.asyncio, "to_thread", at_once)
+    monkeypatch.setattr(_aio.AsyncClient, "_name_holder", name_holder)
     monkeypatch.setattr(_aio.asyncio, "current_task", threading.current_thread)
 
     def run(coroutine):

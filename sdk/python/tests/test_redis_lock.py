@@ -209,7 +209,7 @@ def test_an_answer_that_is_lost(client, monkeypatch):
 @pytest.mark.parametrize("blocking", [True, False])
 def test_no_agent(tmp_path, timeout, blocking, monkeypatch):
     """False would mean that somebody else holds the lock, so this is an error."""
-    monkeypatch.setattr(_redis_base, "_AGENT_TIMEOUT", 0.1)
+    monkeypatch.setattr(_redis_base, "AGENT_TIMEOUT", 0.1)
     with raftlock.Client(str(tmp_path / "none.sock")) as client, pytest.raises(raftlock.WaitTimeout):
         Lock(client, "redis/a", timeout=timeout).acquire(blocking=blocking, blocking_timeout=0.1)
 

@@ -6,23 +6,30 @@ import asyncio
 import contextlib
 import itertools
 import os
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
+from concurrent.futures import Future
 from datetime import timedelta
+from typing import TypeVar
 
 from raftlock._abort import Abort
-from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, in_own_thread, take_steps
+from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, take_steps
 from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._errors import WaitTimeout
-from raftlock._lock import GRACE
-from raftlock._plain import PlainLock
+from raftlock._lock import GRACE, Lock
+from raftlock._plain import PlainLock, check_plain, note_running_release
 from raftlock._reads import LockInfo, Status
 from raftlock._release_tracker import ReleaseTracker
 from raftlock._rpc import Rpc
+from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_options, make_terms
+from raftlock._threads import clean_up, in_own_thread, pool_for, to_its_end
+from raftlock._timeouts import ONE_TRY
 from raftlock._trace import ACQUIRE, request_span
 from raftlock._watch import Change
 from raftlock._work import DEFAULT_GRACE
+
+R = TypeVar("R")
 
 # AsyncClient.locks reads in a worker thread, and takes this many locks from it at a time.
 LIST_AT_ONCE = 100
@@ -153,13 +160,24 @@ class AsyncClient:
         timeout: float | timedelta | None = 10.0,
     ) -> PlainLock:
         """Renew a lock that was taken by acquire. See Client.renew."""
-        return await asyncio.to_thread(self._client.renew, name, owner, ttl=ttl, token=token, timeout=timeout)
+        return await self._call(
+            "renew", lambda left: self._client.renew(name, owner, ttl=ttl, token=token, timeout=left), timeout
+        )
 
     async def release(
         self, name: str, owner: str, *, token: int = 0, timeout: float | timedelta | None = 10.0
     ) -> PlainLock:
-        """Release a lock that was taken by acquire. See Client.release."""
-        return await asyncio.to_thread(self._client.release, name, owner, token=token, timeout=timeout)
+        """Release a lock that was taken by acquire. See Client.release.
+
+        If the task is cancelled, the release continues. Until it has ended, this process does not send an
+        acquire or a renewal of the lock for that owner: such a call waits, within its own timeout.
+        """
+        check_plain(name, owner, None)
+        release = self._submit(
+            "release", lambda left: self._client.release(name, owner, token=token, timeout=left), timeout
+        )
+        note_running_release(socket_path(self._client._socket), name, owner, release)
+        return await to_its_end(release)
 
     async def get(
         self,
@@ -170,7 +188,9 @@ class AsyncClient:
         timeout: float | timedelta | None = 10.0,
     ) -> LockInfo:
         """Read one lock, as Client.get does."""
-        return await asyncio.to_thread(self._client.get, name, stale=stale, people=people, timeout=timeout)
+        return await self._call(
+            "get", lambda left: self._client.get(name, stale=stale, people=people, timeout=left), timeout
+        )
 
     async def locks(
         self,
@@ -199,7 +219,9 @@ class AsyncClient:
             stale=stale,
             timeout=timeout,
         )
-        while some := await asyncio.to_thread(lambda: list(itertools.islice(found, LIST_AT_ONCE))):
+        while some := await self._call(
+            "locks", lambda _: list(itertools.islice(found, LIST_AT_ONCE)), timeout
+        ):
             for info in some:
                 yield info
 
@@ -231,13 +253,17 @@ class AsyncClient:
 
     async def check_token(self, name: str, token: int, *, timeout: float | timedelta | None = 10.0) -> bool:
         """Whether the lock is held with this token now. See Client.check_token."""
-        return await asyncio.to_thread(self._client.check_token, name, token, timeout=timeout)
+        return await self._call(
+            "check_token", lambda left: self._client.check_token(name, token, timeout=left), timeout
+        )
 
     async def ask_release(
         self, name: str, why: str = "", *, timeout: float | timedelta | None = 10.0
     ) -> bool:
         """Tell the holders of a lock that somebody wants it. See Client.ask_release."""
-        return await asyncio.to_thread(self._client.ask_release, name, why, timeout=timeout)
+        return await self._call(
+            "ask_release", lambda left: self._client.ask_release(name, why, timeout=left), timeout
+        )
 
     async def ask_release_within(self, name: str, within: float | timedelta, why: str = "") -> bool:
         """Ask the holders of a lock to release it, and wait for that. See Client.ask_release_within."""
@@ -255,22 +281,47 @@ class AsyncClient:
         self, name: str, why: str = "", *, timeout: float | timedelta | None = 10.0
     ) -> bool:
         """Take a lock away from its holders. See Client.force_release."""
-        return await asyncio.to_thread(self._client.force_release, name, why, timeout=timeout)
+        return await self._call(
+            "force_release", lambda left: self._client.force_release(name, why, timeout=left), timeout
+        )
 
     async def status(self, *, timeout: float | timedelta | None = 10.0) -> Status:
         """Read what the agent knows about itself and its cluster."""
-        return await asyncio.to_thread(self._client.status, timeout=timeout)
+        return await self._call("status", lambda left: self._client.status(timeout=left), timeout)
 
     async def close(self, *, timeout: float | timedelta = GRACE) -> None:
         """End the sessions, as Client.close does."""
         if self._client._start_close(timeout):
-            await asyncio.to_thread(self._client._finish_close, timeout)
+            await clean_up(lambda: self._client._finish_close(timeout))
 
     async def __aenter__(self) -> AsyncClient:
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+    def _submit(
+        self, kind: str, call: Callable[[float | None], R], timeout: float | timedelta | None
+    ) -> Future[R]:
+        """Start a blocking request in a thread. The call gets the seconds that are left of the timeout."""
+        return pool_for(self._client._socket, kind).submit_within(kind, call, timeout)
+
+    async def _call(
+        self, kind: str, call: Callable[[float | None], R], timeout: float | timedelta | None
+    ) -> R:
+        return await asyncio.wrap_future(self._submit(kind, call, timeout))
+
+    async def _name_holder(self, err: WaitTimeout, lock: Lock) -> None:
+        """Do what Client._name_holder does. If many waits time out at once, some errors name nobody."""
+        await take_steps(lock._leaving_queue())
+        pool = pool_for(self._client._socket, "holder")
+        holder = asyncio.wrap_future(pool.submit(lambda: self._client._held_by(lock)))
+        try:
+            await asyncio.wait([holder], timeout=ONE_TRY)
+            if holder.done():
+                err._set_detail(f"lock {lock.name!r} is held {holder.result()}")
+        finally:
+            holder.cancel()
 
     async def _acquire(
         self,
@@ -301,7 +352,7 @@ class AsyncClient:
         except BaseException as err:
             lock._undo()
             if isinstance(err, WaitTimeout) and err.queued:
-                await asyncio.to_thread(self._client._name_holder, err, lock)
+                await self._name_holder(err, lock)
             raise
 
     async def _acquire_all(
@@ -322,7 +373,7 @@ class AsyncClient:
         except BaseException as err:  # also a cancellation
             taking.give_back()
             if isinstance(err, WaitTimeout) and err.queued:
-                await asyncio.to_thread(self._client._name_holder, err, taking.last)
+                await self._name_holder(err, taking.last)
             raise
 
 

@@ -5,13 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine, Generator
-from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from raftlock._abort import Abort
 from raftlock._cancels import Cancels
 from raftlock._errors import RaftLockError
 from raftlock._event import Event
@@ -20,7 +18,6 @@ from raftlock._several import start_releases
 from raftlock._timeouts import is_timeout, time_limit
 from raftlock._trace import RELEASE, request_span
 
-R = TypeVar("R")
 H = TypeVar("H", "AsyncLock", "AsyncLocks")
 
 
@@ -306,20 +303,3 @@ async def take_steps(steps: Steps) -> None:
         event, seconds = next(steps)
         while True:
             event, seconds = steps.send(await _wait(event, seconds))
-
-
-async def in_own_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
-    """Run a blocking call in a new thread. In asyncio's small pool, waiters could starve a release.
-
-    If the task is cancelled, the call's Abort is set, and undo runs in the thread after the call.
-    """
-    thread, abort = ThreadPoolExecutor(1, "raftlock wait"), Abort()
-    try:
-        return await asyncio.wrap_future(thread.submit(copy_context().run, call, abort))
-    except asyncio.CancelledError:
-        abort.set()
-        if undo is not None:
-            thread.submit(undo)
-        raise
-    finally:
-        thread.shutdown(wait=False)

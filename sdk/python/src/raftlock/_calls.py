@@ -22,7 +22,7 @@ from raftlock._clock import SECOND, Clock, to_seconds
 from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._core.ttls import NEVER
 from raftlock._errors import ClosedError, InvalidError, RaftLockError, WaitTimeout
-from raftlock._plain import PlainLock, check_plain, note_grant, note_release, plain_lock
+from raftlock._plain import PlainLock, await_releases, check_plain, note_grant, note_release, plain_lock
 from raftlock._proto import admin_pb2, plain_pb2, read_pb2
 from raftlock._reads import LockInfo, Status, lock_info, status
 from raftlock._release_tracker import ReleaseTracker
@@ -101,7 +101,9 @@ class Calls:
             return acquire if terms is None else plain_pb2.TakeRequest(acquire=acquire, terms=terms)
 
         method = "Acquire" if terms is None else "Take"
-        return self._plain("acquire", method, name, request, end_time(timeout) + wait)
+        end = end_time(timeout) + wait
+        self._await_releases(name, owner, end)
+        return self._plain("acquire", method, name, request, end)
 
     def renew(
         self,
@@ -120,7 +122,9 @@ class Calls:
         request = plain_pb2.RenewRequest(
             lock=name, owner=owner, ttl_nanos=check_plain(name, owner, ttl), token=check_token(token)
         )
-        return self._plain("renew", "Renew", name, lambda: request, end_time(timeout))
+        end = end_time(timeout)
+        self._await_releases(name, owner, end)
+        return self._plain("renew", "Renew", name, lambda: request, end)
 
     def release(
         self, name: str, owner: str, *, token: int = 0, timeout: float | timedelta | None = 10.0
@@ -131,6 +135,10 @@ class Calls:
         by now belong to another process with the same owner name. Such a request is never retried: if the
         connection breaks, the call raises WaitTimeout, and `applied` is "unknown".
         Other errors are those of renew.
+
+        A release that got no answer may still be applied. With an agent newer than 0.5.0, it does not end a
+        hold that this process acquires or renews afterwards. In every other case, use a new owner name for
+        each acquisition (see docs/guarantees.md).
         """
         check_plain(name, owner, None)
         request = plain_pb2.ReleaseRequest(lock=name, owner=owner, token=check_token(token))
@@ -345,6 +353,9 @@ class Calls:
     def _read(self, doing: str, method: str, request: Any, answer: type[R], end: float) -> R:
         """Send a read, retrying on connection errors. Reads are idempotent."""
         return self._call(doing, method, lambda: request, answer, end, changes=False, repeat=True)
+
+    def _await_releases(self, name: str, owner: str, end: float) -> None:
+        await_releases(socket_path(self._socket), name, owner, max(end - time.monotonic(), ONE_TRY))
 
     def _plain(
         self, verb: str, method: str, name: str, request: Callable[[], Any], end: float, repeat: bool = True

@@ -43,8 +43,6 @@ from raftlock._work import DEFAULT_GRACE, Work
 DEFAULT_TTL = 10.0
 # The maximum number of sessions per client. Each distinct TTL needs its own session.
 SESSIONS_MAX = 16
-# How long, in seconds, a timed-out acquire waits for the cluster to confirm its cancellation.
-CANCEL_WAIT = 0.5
 
 
 class _Sessions:
@@ -390,10 +388,7 @@ class Client(Calls):
 
         First wait briefly for the cancellation, so that the request has left the queue on return.
         """
-        with lock._session.mutex:
-            cancel = lock._session.core.requests.give_backs.get(lock._hold.seq)
-        if cancel is not None:
-            lock._session.wait(cancel.done, CANCEL_WAIT)
+        lock._take_steps(lock._leaving_queue())
         err._set_detail(f"lock {lock.name!r} is held {self._held_by(lock)}")
 
     def _held_by(self, lock: Lock) -> str:

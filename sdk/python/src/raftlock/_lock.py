@@ -34,6 +34,8 @@ from raftlock._trace import RELEASE, Span, request_span
 
 # The default timeout of a handle's calls, and the longest wait at the end of a with block, in seconds.
 GRACE = 5.0
+# How long, in seconds, a timed-out acquire waits for the cluster to confirm its cancellation.
+CANCEL_WAIT = 0.5
 
 _ONE_BLOCK = "take the lock anew for each block, as in `with client.lock(name):`"
 
@@ -186,6 +188,13 @@ class BaseHandle:
         decided = yield from await_decision(self._session, self._hold, limit)
         if not decided and limit is not None and limit < ONE_TRY:
             yield self._hold.tried, ONE_TRY - limit
+
+    def _leaving_queue(self) -> Steps:
+        """Wait briefly until the cluster has confirmed _undo."""
+        with self._session.mutex:
+            cancel = self._session.core.requests.give_backs.get(self._hold.seq)
+        if cancel is not None:
+            yield cancel.done, CANCEL_WAIT
 
     def _renewing(self, ttl: float | timedelta | None, timeout: float | timedelta | None) -> Steps:
         """Change the session's TTL. See renew."""

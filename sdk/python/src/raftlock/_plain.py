@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import threading
+from concurrent import futures
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from weakref import WeakValueDictionary
@@ -9,7 +11,8 @@ from weakref import WeakValueDictionary
 from raftlock._checks import check_name, check_text, ttl_nanos
 from raftlock._clock import SECOND, boottime
 from raftlock._core.ttls import plain_deadline
-from raftlock._errors import InvalidError
+from raftlock._errors import InvalidError, WaitTimeout
+from raftlock._process import this_process
 from raftlock._proto import plain_pb2
 from raftlock._proto import session_pb2 as pb
 
@@ -27,6 +30,8 @@ class Grant:
 
 # The latest grant for each socket, name and owner, for as long as the program has a PlainLock of it.
 _grants: WeakValueDictionary[tuple[str, str, str], Grant] = WeakValueDictionary()
+# The releases that threads make for tasks, by process, socket, name and owner. They keep their set alive.
+_releases: WeakValueDictionary[tuple[object, ...], set[futures.Future[PlainLock]]] = WeakValueDictionary()
 
 
 @dataclass(frozen=True)
@@ -73,6 +78,26 @@ def note_release(socket: str, name: str, owner: str, token: int) -> None:
     if grant is not None and token in (0, grant.token):
         grant.released = True
         _grants.pop((socket, name, owner), None)
+
+
+def note_running_release(socket: str, name: str, owner: str, release: futures.Future[PlainLock]) -> None:
+    """Note a release that goes on even if its caller leaves."""
+    running = _releases.setdefault((this_process(), socket, name, owner), set())
+    running.add(release)
+    release.add_done_callback(running.discard)
+
+
+def await_releases(socket: str, name: str, owner: str, seconds: float) -> None:
+    """Wait until those releases have ended, or raise WaitTimeout. Call this before an acquire or a renewal.
+
+    An owner that still holds the lock gets the same token again, so a release that was overtaken would end
+    the hold that the owner has just been promised.
+    """
+    running = _releases.get((this_process(), socket, name, owner))
+    if running and futures.wait(running.copy(), min(seconds, threading.TIMEOUT_MAX)).not_done:
+        raise WaitTimeout(
+            f"an earlier release of {name!r} by {owner!r} has no answer yet from the agent at {socket}"
+        )
 
 
 def plain_lock(m: plain_pb2.PlainLock, asked: int, now: int) -> PlainLock:

@@ -49,7 +49,7 @@ except ImportError:
         """The lock was held, and is not held any more."""
 
 
-__all__ = ["Attempt", "BaseLock", "LockError", "LockNotOwnedError", "Time"]
+__all__ = ["AGENT_TIMEOUT", "Attempt", "BaseLock", "LockError", "LockNotOwnedError", "Time"]
 
 Time = float | timedelta
 C = TypeVar("C", Client, AsyncClient)
@@ -59,7 +59,7 @@ _WAIT_MAX = 24 * 3600.0
 # The agent raises the TTL of a waiting sessionless request to at least this many seconds.
 _WAIT_TTL_MIN = 1.0
 # The timeout for reaching an agent and a leader. It does not cover the wait for the lock.
-_AGENT_TIMEOUT = 10.0
+AGENT_TIMEOUT = 10.0
 # The timeout for releasing a lock that a failed acquire may have taken.
 _UNDO_TIMEOUT = 1.0
 # Errors that mean that somebody else may hold the lock now.
@@ -129,7 +129,7 @@ class Attempt:
         """Take the lock in a session. Return the result of client.lock or client.try_lock."""
         if self._blocking:
             return client.lock(self._name, timeout=self._limit, metadata=self._metadata)
-        return client.try_lock(self._name, timeout=_AGENT_TIMEOUT, metadata=self._metadata)
+        return client.try_lock(self._name, timeout=AGENT_TIMEOUT, metadata=self._metadata)
 
     def take_plain(self, client: Client, abort: Abort | None = None) -> PlainLock:
         for request in self._requests():
@@ -147,7 +147,7 @@ class Attempt:
     def _requests(self) -> Iterator[dict[str, Any]]:
         """Yield the arguments for each acquire attempt, until blocking_timeout is used up."""
         request = {"name": self._name, "owner": self._owner, "ttl": self.ttl, "metadata": self._metadata}
-        request["timeout"] = _AGENT_TIMEOUT
+        request["timeout"] = AGENT_TIMEOUT
         limit = self._limit if self._blocking else 0.0
         if limit == 0 or self.ttl < _WAIT_TTL_MIN:
             yield request

@@ -25,6 +25,7 @@ from raftlock._errors import HeldError, InvalidError, LostError, RaftLockError
 from raftlock._lock import Lock
 from raftlock._log import log
 from raftlock._terms import HOLD_AT_LEAST_MAX, maximum_nanos
+from raftlock._threads import clean_up
 from raftlock._timeouts import time_limit
 from raftlock._work import Work
 
@@ -227,7 +228,7 @@ class _Run:
             # such as database clients.
             if isinstance(result, _WORK):
                 return self.follow(result)
-        await asyncio.to_thread(self.end)
+        await clean_up(self.end)
         return result
 
     def _future_done(self, future: asyncio.Future[Any] | concurrent.futures.Future[Any]) -> None:
@@ -273,7 +274,7 @@ class _Run:
                     raise
                 except BaseException as err:
                     resume = functools.partial(work.athrow, err)
-        await asyncio.to_thread(self.end)
+        await clean_up(self.end)
 
     async def _step(self, start: Callable[[], Awaitable[Any]]) -> Any:
         """Await a part of the work. If the lock is lost or revoked, cancel it and raise LostError."""
@@ -298,7 +299,7 @@ class _Run:
             self.end(err)  # a coroutine that is being closed cannot await
             raise
         except BaseException as err:
-            await asyncio.shield(asyncio.to_thread(self.end, err))
+            await clean_up(functools.partial(self.end, err))
             raise
 
 

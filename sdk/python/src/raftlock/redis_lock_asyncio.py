@@ -13,15 +13,15 @@ If a task is cancelled while it waits for the lock, its request is undone.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Coroutine
 from functools import partial
 from typing import Any, Literal
 
 from raftlock._adapting import Caller, current_caller
 from raftlock._aio import AsyncClient
-from raftlock._aio_lock import in_own_thread
-from raftlock._redis_base import Attempt, BaseLock, LockError, LockNotOwnedError, Time
+from raftlock._lock import Lock as Handle
+from raftlock._redis_base import AGENT_TIMEOUT, Attempt, BaseLock, LockError, LockNotOwnedError, Time
+from raftlock._threads import in_own_thread, to_its_end
 
 __all__ = ["Lock", "LockError", "LockNotOwnedError"]
 
@@ -60,11 +60,12 @@ class Lock(BaseLock[AsyncClient]):
 
     def locked(self) -> Coroutine[Any, Any, bool]:
         """Whether anybody holds the lock."""
-        return asyncio.to_thread(self._locked)
+        return self.client._call("locked", lambda _: self._locked(), AGENT_TIMEOUT)
 
     def owned(self) -> Coroutine[Any, Any, bool]:
         """Whether this object holds the lock."""
-        return asyncio.to_thread(self._owned, self._holds.of(current_caller()))
+        hold = self._holds.of(current_caller())
+        return self.client._call("owned", lambda _: self._owned(hold), AGENT_TIMEOUT)
 
     def release(self) -> Coroutine[Any, Any, None]:
         """Release the lock. If the task is cancelled while it waits for the answer, the release continues."""
@@ -75,19 +76,25 @@ class Lock(BaseLock[AsyncClient]):
         hold = self._hold_with(expected_token)
         hold.ended = True  # set here: the task may be cancelled before the thread starts
 
-        def release() -> None:
+        def release(_: object) -> None:
             with hold.releasing:
                 self._release(hold)
 
-        await asyncio.shield(asyncio.to_thread(release))
+        # A session renews its lock until the release is made, so that one never times out in the queue.
+        timeout = None if isinstance(hold.grant, Handle) else AGENT_TIMEOUT
+        await to_its_end(self.client._submit("release", release, timeout))
 
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Coroutine[Any, Any, Literal[True]]:
         """Add this many seconds to the lock's time or, with replace_ttl, count them from now."""
-        return asyncio.to_thread(self._extend, self._hold("extend"), additional_time, replace_ttl)
+        hold = self._hold("extend")
+        return self.client._call(
+            "extend", lambda _: self._extend(hold, additional_time, replace_ttl), AGENT_TIMEOUT
+        )
 
     def reacquire(self) -> Coroutine[Any, Any, Literal[True]]:
         """Reset the lock's time to its full timeout."""
-        return asyncio.to_thread(self._reacquire, self._hold("reacquire"))
+        hold = self._hold("reacquire")
+        return self.client._call("reacquire", lambda _: self._reacquire(hold), AGENT_TIMEOUT)
 
     async def _acquire(self, caller: Caller, attempt: Attempt) -> bool:
         self._holds.trying(caller)

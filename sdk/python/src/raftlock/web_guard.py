@@ -41,12 +41,14 @@ import re
 import sqlite3
 import weakref
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
+from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from raftlock._deferred import is_async
 from raftlock._errors import InvalidError, RaftLockError, StaleTokenError
 from raftlock._guard import Guard
+from raftlock._threads import pool_for
 
 if TYPE_CHECKING:
     from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
@@ -130,7 +132,8 @@ class ASGIGuard:
             try:
                 name = HEADER.lower().encode()
                 token = _token([v.decode("latin-1") for k, v in scope["headers"] if k.lower() == name])
-                await asyncio.to_thread(self._guard.check, resource, token)  # it may wait for the disk
+                check = partial(self._guard.check, resource, token)  # it may wait for the disk
+                await asyncio.wrap_future(pool_for(id(self._guard)).submit(check))
             except (RaftLockError, sqlite3.Error) as err:
                 status, text = _refusal(err)
             else:

@@ -1,0 +1,138 @@
+"""The threads in which tasks make blocking calls.
+
+Nothing in this package uses the event loop's default executor, because the application can fill it. These
+threads end as soon as they have nothing to do. They are no daemons, so that an exit cuts no release short.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from concurrent.futures import Future
+from contextvars import copy_context
+from datetime import timedelta
+from functools import partial
+from typing import Any, TypeVar
+from weakref import WeakValueDictionary
+
+from raftlock._abort import Abort
+from raftlock._errors import WaitTimeout
+from raftlock._process import this_process
+from raftlock._timeouts import ONE_TRY, time_limit
+
+R = TypeVar("R")
+
+# How many calls of one kind run at once. Each has a connection, and the agent limits those.
+THREADS_MAX = 32
+
+
+class Pool:
+    """Runs calls in the order of their submission, in at most `size` threads."""
+
+    def __init__(self, size: int, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._size = size
+        self._mutex = threading.Lock()  # guards the next two
+        self._queue: OrderedDict[Future[Any], Callable[[], object]] = OrderedDict()
+        self._threads = 0
+        self._answered_at = 0.0  # when a call last ended with anything but a timeout
+
+    def submit(self, call: Callable[[], R]) -> Future[R]:
+        """Run the call in the caller's context. Cancelling the future removes a call that has not begun."""
+        future: Future[R] = Future()
+        future.add_done_callback(self._dequeue)
+        with self._mutex:
+            if self._threads < self._size:
+                threading.Thread(target=self._work, name="raftlock-call", daemon=False).start()
+                self._threads += 1
+            self._queue[future] = partial(copy_context().run, call)
+        return future
+
+    def submit_within(
+        self, doing: str, call: Callable[[float | None], R], timeout: float | timedelta | None
+    ) -> Future[R]:
+        """Submit a request to the agent. The call gets what the queue has left of the timeout.
+
+        A timeout is for an agent that does not answer. So in the queue it counts from the last answer to an
+        earlier call, and a large asyncio.gather succeeds.
+        """
+        limit, submitted_at = time_limit(timeout), self._clock()
+        if limit is None:
+            return self.submit(lambda: call(None))
+
+        def waited() -> float:
+            return self._clock() - max(submitted_at, self._answered_at)
+
+        loop, future = asyncio.get_running_loop(), self.submit(lambda: call(max(limit - waited(), 0)))
+
+        def expire() -> None:
+            left = max(limit, ONE_TRY) - waited()
+            if left > 0 and future in self._queue:
+                # The steps are short because a timer keeps the call's result in memory.
+                loop.call_later(min(left, ONE_TRY), expire)
+            elif self._dequeue(future) and future.set_running_or_notify_cancel():
+                future.set_exception(
+                    WaitTimeout(f"{doing}: the agent has not answered {self._size} earlier calls")
+                )
+
+        if self._threads >= self._size:  # else the call has a thread of its own
+            loop.call_later(ONE_TRY, expire)
+        return future
+
+    def _dequeue(self, future: Future[Any]) -> bool:
+        with self._mutex:
+            return self._queue.pop(future, None) is not None
+
+    def _work(self) -> None:
+        while True:
+            with self._mutex:
+                if not self._queue:
+                    self._threads -= 1
+                    return
+                future, call = self._queue.popitem(last=False)
+            if future.set_running_or_notify_cancel():
+                try:
+                    future.set_result(call())
+                except BaseException as err:
+                    future.set_exception(err)
+                if not isinstance(future.exception(), TimeoutError):
+                    self._answered_at = self._clock()
+
+
+_pools: WeakValueDictionary[Hashable, Pool] = WeakValueDictionary()
+
+
+def pool_for(*kind: Hashable) -> Pool:
+    """Return this process's pool for one kind of call. So reads, for example, never delay a renewal."""
+    return _pools.setdefault((this_process(), kind), Pool(THREADS_MAX))
+
+
+async def to_its_end(call: Future[R]) -> R:
+    """Wait for a call that must be made even if this task is cancelled."""
+    waiting = asyncio.wrap_future(call)
+    waiting.add_done_callback(lambda done: done.exception())  # else asyncio logs an error that nobody awaited
+    await asyncio.wait([waiting])
+    return waiting.result()
+
+
+async def clean_up(call: Callable[[], object]) -> None:
+    """Make a call in a new thread, even if this task is cancelled."""
+    await to_its_end(Pool(1).submit(call))
+
+
+async def in_own_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
+    """Wait for a lock in a new thread. In a pool, the waiters for one lock would block those for another.
+
+    If the task is cancelled, the call's Abort is set, and undo runs in a thread after the call.
+    """
+    thread, abort = Pool(1), Abort()
+    try:
+        return await asyncio.wrap_future(thread.submit(lambda: call(abort)))
+    except asyncio.CancelledError:
+        abort.set()
+        if undo is not None:
+            thread.submit(undo)
+        raise
