@@ -99,7 +99,7 @@ const lostPause = 20 * time.Millisecond
 // has exited, an election can start without waiting for the heartbeat timeout.
 func (s *Server) LeaderLost(serverID, address string) {
 	if serverID != string(s.cfg.Consensus.ServerID) {
-		s.backOff.end()
+		s.history.Followed()
 	}
 	if node := s.Node(); node != nil {
 		node.LeaderLost(consensus.ServerID(serverID), func(ctx context.Context, term uint64) bool {

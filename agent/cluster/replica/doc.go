@@ -5,8 +5,9 @@
 // connection to the leader. When restarted on the same stores, it catches up and votes
 // again. [Switch] starts and stops it on the leader's instructions.
 //
-// While the server leads, it runs a leader.Leader. It also answers other agents' requests
-// for its Raft status, and queries the other voters on behalf of package consensus.
+// While the server leads, it runs a leader.Leader, and hands over as package succession decides. It also
+// answers other agents' requests for its Raft status, and queries the other voters on behalf of
+// package consensus.
 //
 // Goroutines: those of consensus, those of the leaderships, and one that checks the paths to the
 // other followers. Stop waits for all of them.

@@ -2,11 +2,13 @@ package replica
 
 import (
 	"context"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/cluster/roles"
+	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 )
@@ -15,10 +17,13 @@ import (
 type leading struct {
 	*leader.Leader
 	leadership  *consensus.Leadership
-	transfers   *transfers
 	manager     *roles.Manager
 	stopManager context.CancelFunc
 	server      *Server
+	turn        chan struct{} // capacity 1; held during a transfer
+
+	mu    sync.Mutex              // guards the rest
+	heard map[string]leader.Agent // by server id; see agentOf
 }
 
 // lead starts the leader's work. Consensus calls it when this server begins to lead.
@@ -29,11 +34,17 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 		HoldsExpired: s.cfg.HoldsExpired,
 	}, state)
 	ctx, cancel := context.WithCancel(context.Background()) // Deposed cancels it
-	work := &leading{Leader: started, leadership: l, transfers: newTransfers(l, log), stopManager: cancel, server: s}
+	work := &leading{
+		Leader: started, leadership: l, stopManager: cancel, server: s, turn: make(chan struct{}, 1),
+		heard: make(map[string]leader.Agent),
+	}
+	s.history.Elected()
 	work.manager = roles.NewManager(roles.ManagerConfig{
 		Self: s.cfg.Consensus.ServerID, Leadership: l, Leader: started, ReplaceAfter: s.cfg.ReplaceAfter, Clock: s.cfg.Clock,
-		FirstVoters: s.cfg.FirstVoters(), ReplaceSooner: s.cfg.ReplaceSooner, Members: work.members, AwaitApplied: s.awaitApplied,
-		NameOf: func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Transfer: work.transfers.to, Log: log,
+		FirstVoters: s.cfg.FirstVoters(), ReplaceSooner: s.cfg.ReplaceSooner, Members: work.members,
+		NameOf: func(id raft.ServerID) string { return s.cfg.NameOf(string(id)) }, Alone: s.cfg.Alone, Log: log,
+		HandOver:   func(ctx context.Context) error { return work.handOverToAny(ctx, succession.Drain) },
+		HandedOver: func() bool { return !s.history.Allows(succession.Drain, s.cfg.Clock()) },
 	})
 	work.manager.Begin(state)
 	s.mu.Lock()
@@ -41,8 +52,7 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 	s.mu.Unlock()
 	s.deposed.Go(func() { work.manager.Run(ctx) })
 	s.deposed.Go(func() { s.leaveIfUnusable(ctx, work) })
-	s.deposed.Go(func() { s.watchVitals(ctx, work) })
-	s.deposed.Go(func() { s.yieldToPreferred(ctx, work) })
+	s.deposed.Go(func() { s.review(ctx, work) })
 	log.Info("serving as leader", "term", l.Term())
 	return work
 }

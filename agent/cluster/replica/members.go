@@ -17,7 +17,7 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 	}
 	out := l.members()
 	l.manager.Describe(out)
-	out.Outlook = append(out.Outlook, s.preferenceOutlook(l, out.Servers)...)
+	out.Outlook = append(out.Outlook, s.preferenceOutlook(l, out)...)
 	out.Outlook = append(out.Outlook, l.KeptOutlook()...)
 	return out
 }
@@ -56,10 +56,6 @@ func (l *leading) members() *linkpb.MembersAnswer {
 		}
 	}
 	return out
-}
-
-func serverOf(m *linkpb.RaftServer) consensus.Server {
-	return consensus.Server{ID: consensus.ServerID(m.ServerId), Address: m.Address, Voter: m.Voter}
 }
 
 // memberWith returns the member with this server id, or nil.

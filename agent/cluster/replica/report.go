@@ -14,7 +14,7 @@ type standing struct {
 
 // Report adds to a heartbeat what the leader needs to decide whether this server counts.
 func (s *Server) Report(b *linkpb.Beat) {
-	b.PreferredWaitNanos = s.yields.report(s.cfg.Clock())
+	b.PreferredWaitNanos = s.history.Waits(s.cfg.Clock())
 	s.mu.Lock()
 	node, caughtUp, unreached := s.node, s.standing.caughtUp, s.unreached
 	s.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/guard"
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/agent/local/watch"
 	"github.com/raftlock/raftlock/consensus"
@@ -92,6 +93,7 @@ type Link interface {
 type Server struct {
 	cfg     Config
 	changes *watch.Replica
+	history *succession.History
 
 	// changing is a lock held while the server starts or stops. It guards the next three. It is a
 	// channel because synctest's clock does not advance while a goroutine waits for a mutex.
@@ -108,14 +110,12 @@ type Server struct {
 	standing  standing
 	unreached []string // see watchPeers
 
-	backOff backOff
-	yields  yields
 	deposed sync.WaitGroup // counts the goroutines started for current and past terms as leader
 }
 
 // New makes a Server. It starts nothing.
 func New(cfg Config) *Server {
-	return &Server{cfg: cfg, changes: watch.NewReplica(), changing: make(chan struct{}, 1)}
+	return &Server{cfg: cfg, changes: watch.NewReplica(), history: succession.NewHistory(), changing: make(chan struct{}, 1)}
 }
 
 // Start opens the stores and starts the server, as a member of the given cluster. If the

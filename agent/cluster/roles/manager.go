@@ -62,11 +62,11 @@ type ManagerConfig struct {
 	Alone func(name, server string) time.Duration
 	// Members returns the members, with the facts that decide whether they count.
 	Members func() *linkpb.MembersAnswer
-	// AwaitApplied waits a short time until a voter has applied the log.
-	AwaitApplied func(context.Context, consensus.Server) error
-	// Transfer makes another voter the leader.
-	Transfer func(ctx context.Context, to consensus.Server, why string) error
-	Log      *slog.Logger
+	// HandOver makes the best other voter the leader, because this one is leaving.
+	HandOver func(context.Context) error
+	// HandedOver reports whether HandOver has used up its attempts.
+	HandedOver func() bool
+	Log        *slog.Logger
 }
 
 // Manager applies the membership changes that Next chooses, one at a time. It lives for one term
@@ -83,13 +83,12 @@ type Manager struct {
 	notBefore time.Duration // no change is made before this time
 	// members is the set that was last announced to the agents. unsure is true after a failed
 	// change, which may still be committed or rolled back.
-	members    map[string]bool
-	unsure     bool
-	voters     int           // the target number of voters, if the state has none
-	oldUntil   time.Duration // the last time that some member supported no newer cluster version
-	handedOver bool          // this leader has tried to transfer leadership
-	deferring  bool          // newer commands are deferred until a new cluster's version is raised; see Begin
-	names      map[consensus.ServerID]known
+	members   map[string]bool
+	unsure    bool
+	voters    int           // the target number of voters, if the state has none
+	oldUntil  time.Duration // the last time that some member supported no newer cluster version
+	deferring bool          // newer commands are deferred until a new cluster's version is raised; see Begin
+	names     map[consensus.ServerID]known
 	// behind holds, for each lagging member, the time when it began to lag.
 	behind map[string]time.Duration
 	slow   map[string]slowServer
@@ -227,12 +226,10 @@ func (mgr *Manager) carryOut(ctx context.Context, servers []consensus.Server, st
 	log := mgr.cfg.Log.With("change", step.Kind.String(), key.Agent, step.Server.Name, key.Node, step.Server.ID, key.Reason, step.Why)
 	id := consensus.ServerID(step.Server.ID)
 	if step.Kind == HandOver {
-		to := consensus.Server{ID: id, Address: step.Server.Configured}
-		if err := mgr.cfg.AwaitApplied(ctx, to); err != nil {
-			return fmt.Errorf("hand over to %s: %w", step.Server.Name, err)
+		if err := mgr.cfg.HandOver(ctx); err != nil {
+			return fmt.Errorf("hand over: %w", err)
 		}
-		mgr.handedOver = true // each attempt holds up commits
-		return mgr.cfg.Transfer(ctx, to, step.Why)
+		return nil
 	}
 	c, err := mgr.cfg.Leadership.Configuration(ctx)
 	if err != nil || !slices.Equal(c.Servers, servers) {

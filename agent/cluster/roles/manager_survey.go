@@ -62,7 +62,7 @@ func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey
 	defer mgr.mu.Unlock()
 	s := survey{links: mgr.cfg.Leader.Agents()}
 	s.agents = byServer(s.links, now)
-	s.Leader, s.HandedOver, s.ReplaceAfter = string(mgr.cfg.Self), mgr.handedOver, mgr.cfg.ReplaceAfter
+	s.Leader, s.HandedOver, s.ReplaceAfter = string(mgr.cfg.Self), mgr.cfg.HandedOver(), mgr.cfg.ReplaceAfter
 	s.ReplaceSooner, s.Settling = mgr.cfg.ReplaceSooner, now-mgr.since < settleTime
 	mgr.remember(servers, s.agents)
 	facts := make(map[consensus.ServerID]*linkpb.RaftServer)

@@ -67,7 +67,7 @@ const (
 	Promote                  // make a standby a voter
 	Remove                   // remove a voter or a standby
 	Move                     // write Server.Address into the configuration
-	HandOver                 // let Server lead, because the leader is leaving
+	HandOver                 // Server leads and is leaving; package succession chooses who takes over
 )
 
 func (k Kind) String() string {
@@ -137,11 +137,10 @@ func (s Situation) handOver() (Step, bool) {
 	if s.HandedOver {
 		return Step{}, false // each attempt holds up commits
 	}
-	next := slices.IndexFunc(voters, Server.fit)
-	if next < 0 {
+	if !slices.ContainsFunc(voters, Server.fit) {
 		return Step{}, false
 	}
-	return Step{HandOver, voters[next], s.because(voters[leader])}, true
+	return Step{HandOver, voters[leader], s.because(voters[leader])}, true
 }
 
 // changeVoters takes one step towards the best set of voters. It promotes before it removes, and

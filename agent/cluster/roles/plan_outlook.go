@@ -91,7 +91,7 @@ func (s Situation) after(step Step) Situation {
 		case Move:
 			v.Configured = step.Server.Address
 		case HandOver:
-			s.Leader = v.ID
+			s.Leader = filter(s.with(Voter), Server.fit)[0].ID // any will do for a forecast
 		}
 	}
 	return s

@@ -35,9 +35,9 @@ var replacing = []rule{
 var leaving = []rule{
 	{"a voter that leaves is replaced", "n1 n2 n3(leaving) / n4", 3, "promote n4, remove n3"},
 	{"it stays if the cluster would bear fewer failures without it", "n1 n2 n3(leaving)", 3, ""},
-	{"a leader that leaves hands over first, and the next leader replaces it", "n1(leaving) n2 n3 / n4", 3, "hand over n2, promote n4, remove n1"},
+	{"a leader that leaves hands over first, and the next leader replaces it", "n1(leaving) n2 n3 / n4", 3, "hand over n1, promote n4, remove n1"},
 	{"if that failed, the leader removes itself in the end", "n1(leaving, handed over) n2 n3 / n4", 3, "promote n4, remove n1"},
-	{"a single voter first needs another one", "n1(leaving) / n2", 1, "promote n2, hand over n2, remove n1"},
+	{"a single voter first needs another one", "n1(leaving) / n2", 1, "promote n2, hand over n1, remove n1"},
 	{"a leader that leaves stays until another voter can lead", "n1(leaving) n2(behind)", 1, ""},
 	{"a dead voter goes before one that leaves", "n1 n2 n3 n4(leaving) n5(away 10m)", 5, "remove n5, remove n4"},
 	{"the voters that are left must be a majority", "n2(leaving) n1(leaving) n3(away 5m)", 1, ""},

@@ -200,7 +200,8 @@ func (w *world) step() bool {
 		w.failf("the step is impossible")
 	}
 	if step.Kind == HandOver {
-		w.handOver(w.hostOf(id))
+		able := filter(w.situation().with(Voter), Server.fit)
+		w.handOver(w.hostOf(able[w.draw(len(able))].ID))
 		return true
 	}
 	all, _ := w.votersWith(func(*host) bool { return true })

@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/cluster/succession"
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// paths maps each voter that has answered to the ids of the voters that it cannot connect to.
+type paths map[consensus.ServerID][]string
+
+// fails reports whether one voter has said that it cannot connect to another.
+func (p paths) fails(from, to consensus.ServerID) bool { return slices.Contains(p[from], string(to)) }
+
+// describe sets Peers and Blocked of some voters. all is the number of voters in the cluster.
+func (p paths) describe(voters []succession.Voter, all int) {
+	peers := make(map[string]int) // a voter is its own peer
+	for a := range p {
+		for b := range p {
+			if !p.fails(a, b) && !p.fails(b, a) {
+				peers[string(a)]++
+			}
+		}
+	}
+	for i, v := range voters {
+		voters[i].Peers, voters[i].Blocked = peers[v.ID], peers[v.ID] <= all/2
+	}
+}
+
+// askToConnect has these voters try a new connection to every other voter.
+// Answers from another term are ignored, because a transfer would depose a newer leader.
+func (s *Server) askToConnect(ctx context.Context, term uint64, voters []consensus.Server) paths {
+	ctx, cancel := context.WithTimeout(ctx, 2*s.connectTimeout())
+	defer cancel()
+	out := make(paths)
+	for i, a := range membership.Each(voters, func(m consensus.Server) *linkpb.TermAnswer {
+		a, _ := s.askVoter(ctx, m.ID, m.Address, &linkpb.Term{Connect: true})
+		return a
+	}) {
+		if a != nil && a.Term == term {
+			out[voters[i].ID] = a.Unreachable
+		}
+	}
+	return out
+}
+
+// unreachable returns the ids of those servers whose hosts accept no new connection from this one.
+func (s *Server) unreachable(ctx context.Context, servers []consensus.Server) (ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, s.connectTimeout())
+	defer cancel()
+	for i, accepts := range membership.Each(servers, func(m consensus.Server) bool {
+		places := membership.Addresses(s.cfg.Gossip, string(m.ID), m.Address)
+		return slices.Contains(membership.Each(places, func(at string) error { return s.cfg.Network.Connect(ctx, at) }), nil)
+	}) {
+		if !accepts {
+			ids = append(ids, string(servers[i].ID))
+		}
+	}
+	return ids
+}
+
+func (s *Server) connectTimeout() time.Duration { return s.cfg.Consensus.ElectionTimeout / 2 }
