@@ -79,6 +79,7 @@ func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes []string) {
 func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 	for _, m := range members.Servers {
 		switch name := a.nameOfMember(m); {
+		case m.Slow: // that explains why it misses answers
 		case !a.aliveInGossip(m.ServerId):
 			// Software is set only if the list came from the leader. gossipProblem covers the leader itself.
 			if m.Software != "" && m.ServerId != a.router.Leader().ServerID && !m.Silent && !m.Unlinked {
@@ -94,9 +95,9 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 }
 
 // This advice is for a host that answers at only one of its ports. A host that has just stopped
-// or started looks the same for some seconds.
+// or started looks the same for some seconds, and so does one that is too overloaded to report that.
 const (
-	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port)"
+	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port) and the load on both hosts"
 	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)"
 )
 

@@ -2,7 +2,12 @@ package replica
 
 import (
 	"context"
+	"errors"
+	"os"
+	"runtime"
 	"slices"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
@@ -51,17 +56,55 @@ func (s *Server) askToConnect(ctx context.Context, term uint64, voters []consens
 
 // unreachable returns the ids of those servers whose hosts accept no new connection from this one.
 func (s *Server) unreachable(ctx context.Context, servers []consensus.Server) (ids []string) {
-	ctx, cancel := context.WithTimeout(ctx, s.connectTimeout())
-	defer cancel()
-	for i, accepts := range membership.Each(servers, func(m consensus.Server) bool {
+	for i, blocked := range membership.Each(servers, func(m consensus.Server) bool {
+		ctx, cancel := withRunningTimeout(ctx, s.connectTimeout())
+		defer cancel()
 		places := membership.Addresses(s.cfg.Gossip, string(m.ID), m.Address)
-		return slices.Contains(membership.Each(places, func(at string) error { return s.cfg.Network.Connect(ctx, at) }), nil)
+		return !slices.Contains(membership.Each(places, func(at string) bool { return s.blocked(ctx, at) }), false)
 	}) {
-		if !accepts {
+		if blocked {
 			ids = append(ids, string(servers[i].ID))
 		}
 	}
 	return ids
+}
+
+// shortages are the errors of a host that lacks the resources for a connection.
+var shortages = []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL}
+
+// blocked reports whether the network refuses a connection, or has not made it when ctx ends.
+func (s *Server) blocked(ctx context.Context, address string) bool {
+	for {
+		err := s.cfg.Network.Connect(ctx, address)
+		var errno syscall.Errno
+		if err == nil || errors.As(err, &errno) && slices.Contains(shortages, errno) {
+			return false
+		}
+		// The dialer has a timeout of its own, which also passes while this process does not run.
+		if !os.IsTimeout(err) || !sleep(ctx, retryPause) {
+			return true
+		}
+	}
+}
+
+// timeoutSteps is how many times the process must have run before withRunningTimeout ends.
+const timeoutSteps = 10
+
+// withRunningTimeout is like context.WithTimeout, but a pause of this process uses up only one step of
+// the time. A starved process would otherwise blame the network for an answer that it had no chance to read.
+func withRunningTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	var counting sync.WaitGroup
+	counting.Go(func() {
+		defer cancel()
+		for step := 0; step < timeoutSteps && sleep(ctx, timeout/timeoutSteps); step++ {
+			runtime.Gosched() // a timer's goroutine overtakes those that the network has woken
+		}
+	})
+	return ctx, func() {
+		cancel()
+		counting.Wait()
+	}
 }
 
 func (s *Server) connectTimeout() time.Duration { return s.cfg.Consensus.ElectionTimeout / 2 }

@@ -13,7 +13,8 @@ import (
 // Raft connects from the leader to the followers, while agents connect to the leader.
 //
 // The leader steps down only if TCP connects fail. The kernel accepts connections however busy the
-// agent is, so overload is never mistaken for a firewall.
+// agent is, and a busy agent gives its own attempts more time (paths.go). So overload is not mistaken
+// for a firewall.
 
 const (
 	// useCheckEvery is how often a leader checks that the voters' agents are connected to it.
