@@ -188,6 +188,7 @@ func (w *witnesses) change(a *agent, old bool) time.Duration {
 	began := clock()
 	a.change(old)
 	took := clock() - began
+	w.excuse(a)
 	w.check(fmt.Sprintf("when %s was replaced", a.name))
 	return took
 }

@@ -100,6 +100,25 @@ func (w *witnesses) check(when string) time.Duration {
 	return pause
 }
 
+// excuse waits until the application of a restarted agent gets locks again, and forgets its pause. That
+// only shows how long this machine takes to stop and start a program.
+func (w *witnesses) excuse(restarted *agent) {
+	w.t.Helper()
+	p, back := w.paces[restarted], clock()
+	if p == nil {
+		return
+	}
+	until(w.t, formTime, "a lock at "+restarted.name, func() error {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.last < back {
+			return fmt.Errorf("the last one was %v ago", clock()-p.last)
+		}
+		p.longest = 0
+		return nil
+	})
+}
+
 // leave ends the clients, and checks what they have seen.
 func (w *witnesses) leave() {
 	w.t.Helper()
