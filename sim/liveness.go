@@ -11,6 +11,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // mode is what a schedule checks. The seed decides which one it is.
@@ -119,7 +120,13 @@ func (s *Schedule) live() {
 // awaitsVersion reports whether m is a tenant's sidecar that the leader must refuse. A new cluster gets
 // the version that tenants need only when all members answer, and some may have been broken all the time.
 func (c *Cluster) awaitsVersion(m *Member) bool {
-	return slices.Contains(c.Sidecars, m) && c.Leader() != nil && c.version() < command.VersionNewest
+	leader := c.Leader()
+	if !slices.Contains(c.Sidecars, m) || leader == nil || c.version() >= command.VersionTenants {
+		return false
+	}
+	return slices.ContainsFunc(leader.Agent().Raft().Members().Servers, func(member *linkpb.RaftServer) bool {
+		return member.Silent || member.Unlinked || member.Stalled
+	})
 }
 
 // served opens a session for a, and takes each lock for a moment. It returns an error if
