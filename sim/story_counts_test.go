@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // These stories are about the rule for whether a voter counts.
@@ -177,6 +178,80 @@ func TestStoryEquallySlowDisksCount(t *testing.T) {
 		c.must("transfer-leader", err)
 		c.Wait(10*time.Second, "end of the drain", func() bool { return c.drain(leader).Ready })
 	}, asShipped(3))
+}
+
+// That also holds for disks so slow that the status names them all.
+func TestStoryDrainAmongVerySlowDisks(t *testing.T) {
+	for i := range 3 {
+		story(t, func(c *Cluster) {
+			c.settledLeader()
+			for j, m := range c.Voters {
+				m.Host.Disk.SetDelay(time.Duration(550+50*j) * time.Millisecond)
+			}
+			time.Sleep(15 * time.Second)
+			c.statusSays(health.SlowVoter, "")
+			c.Wait(30*time.Second, "end of the drain", func() bool { return c.drain(c.Voters[i]).Ready })
+			c.Voters[i].Host.Crash()
+			c.WaitLeader(30 * time.Second)
+		}, asShipped(3))
+	}
+}
+
+// A voter's disk keeps crossing a limit. It counts again only when it is clearly better.
+func TestStoryVoterAtALimitDoesNotFlap(t *testing.T) {
+	for name, set := range map[string]func(m *Member, percent int64){
+		"speed": func(m *Member, percent int64) { m.Host.Disk.SetDelay(linkpb.WriteMax * time.Duration(percent) / 100) },
+		"room":  func(m *Member, percent int64) { roomFor(m, m.node().StateBytes()*100/percent) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			story(t, func(c *Cluster) {
+				_, _, others := c.settledLeader()
+				_, err := c.fill(5)
+				c.must("a lock", err)
+				time.Sleep(time.Second)
+				for _, step := range []struct {
+					percent int64
+					mayFail int
+				}{{90, 1}, {110, 0}, {90, 0}, {60, 1}} {
+					set(others[0], step.percent)
+					time.Sleep(10 * time.Second)
+					if s := c.statusAt(c.Forwarders[0]); health.MayFail(s) != step.mayFail {
+						c.Fatal("at %d%% of the limit, the status is %v", step.percent, s)
+					}
+				}
+			}, asShipped(3))
+		})
+	}
+}
+
+// neverHealthy ends the story if the status at m says "healthy: yes" at any time in the next 15 s.
+func (c *Cluster) neverHealthy(m *Member) {
+	for end := c.W.Now() + 15*time.Second; c.W.Now() < end; time.Sleep(200 * time.Millisecond) {
+		if len(health.Of(c.statusAt(m))) == 0 {
+			c.Fatal("%s says that all is healthy", m.Host)
+		}
+	}
+}
+
+// The restart of a follower hides its fault from no host, not even for a moment.
+func TestStoryRestartHidesNoFault(t *testing.T) {
+	for _, fault := range ailments() {
+		if !slices.Contains([]string{"misses a follower", "has a slow disk", "has no room"}, fault.name) {
+			continue
+		}
+		t.Run(fault.name, func(t *testing.T) {
+			story(t, func(c *Cluster) {
+				leader, _, others := c.settledLeader()
+				if undo := fault.do(others[0], others[1]); undo != nil {
+					defer undo()
+				}
+				time.Sleep(10 * time.Second)
+				others[0].Host.Restart()
+				time.Sleep(time.Second) // the leader notices a stopped agent only after the heartbeat timeout
+				c.neverHealthy(leader)
+			}, asShipped(3))
+		})
+	}
 }
 
 // A host is replaced by one with a slow disk. Its vote is better than none.

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// writeMax is how long a voter's disk may take for a write. A failover that needs the voter waits for
+// WriteMax is how long a voter's disk may take for a write. A failover that needs the voter waits for
 // many writes in a row, three of them within the election timeout.
-const writeMax = 150 * time.Millisecond
+const WriteMax = 150 * time.Millisecond
 
 // Counts reports whether the cluster can rely on this server when a voter fails: it is connected, can
 // write, has verified its log, and has stored and applied that log to within a short time.
@@ -44,7 +44,7 @@ func (m *RaftServer) Fault() string {
 	case m.Stalled:
 		return "its disk hangs"
 	case m.delaysElections():
-		return "its disk is too slow for an election: a write takes over " + writeMax.String()
+		return "its disk is too slow for an election: a write takes over " + WriteMax.String()
 	case m.NoRoom:
 		return "its disk has no room for more locks"
 	}
@@ -52,8 +52,11 @@ func (m *RaftServer) Fault() string {
 }
 
 // delaysElections reports whether the server votes, and its disk makes a failover slower than is usual
-// in this cluster. Without Slow, a cluster on equally slow disks could never drain a host. A standby is
-// not judged, because a slow vote is better than a missing one.
+// in this cluster. So hosts can be drained if all disks are equally slow. A standby is not judged,
+// because a slow vote is better than a missing one.
 func (m *RaftServer) delaysElections() bool {
-	return m.Voter && m.Slow && m.Vitals.GetDiskDelayNanos() > uint64(writeMax)
+	if m.SlowWrites != nil {
+		return m.Voter && *m.SlowWrites
+	}
+	return m.Voter && m.Slow && m.Vitals.GetDiskDelayNanos() > uint64(WriteMax) // as an older leader judges
 }

@@ -4748,7 +4748,10 @@ type RaftServer struct {
 	// Its disk has no room for the state, while a majority of the voters has.
 	NoRoom bool `protobuf:"varint,32,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
 	// It is in contact with the leader, but not with most of the other followers.
-	CutOff        bool `protobuf:"varint,33,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	CutOff bool `protobuf:"varint,33,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	// Its disk would make an election much slower than is usual in this cluster. Leaders up to release
+	// 0.5.0 leave it unset.
+	SlowWrites    *bool `protobuf:"varint,34,opt,name=slow_writes,json=slowWrites,proto3,oneof" json:"slow_writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4912,6 +4915,13 @@ func (x *RaftServer) GetNoRoom() bool {
 func (x *RaftServer) GetCutOff() bool {
 	if x != nil {
 		return x.CutOff
+	}
+	return false
+}
+
+func (x *RaftServer) GetSlowWrites() bool {
+	if x != nil && x.SlowWrites != nil {
+		return *x.SlowWrites
 	}
 	return false
 }
@@ -6194,7 +6204,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"credential\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\"\n" +
 	"\rtoken_in_file\x18\x04 \x01(\tR\vtokenInFile\x12\x12\n" +
-	"\x04pins\x18\x05 \x03(\tR\x04pins\"\xa0\x04\n" +
+	"\x04pins\x18\x05 \x03(\tR\x04pins\"\xd6\x04\n" +
 	"\n" +
 	"RaftServer\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x18\n" +
@@ -6218,7 +6228,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"unverified\x12\x16\n" +
 	"\x06behind\x18\x1f \x01(\x04R\x06behind\x12\x17\n" +
 	"\ano_room\x18  \x01(\bR\x06noRoom\x12\x17\n" +
-	"\acut_off\x18! \x01(\bR\x06cutOff\"\xe3\x03\n" +
+	"\acut_off\x18! \x01(\bR\x06cutOff\x12$\n" +
+	"\vslow_writes\x18\" \x01(\bH\x00R\n" +
+	"slowWrites\x88\x01\x01B\x0e\n" +
+	"\f_slow_writes\"\xe3\x03\n" +
 	"\x06Answer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -6561,6 +6574,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Recovery_Follow)(nil),
 	}
 	file_link_linkpb_link_proto_msgTypes[47].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[49].OneofWrappers = []any{}
 	file_link_linkpb_link_proto_msgTypes[50].OneofWrappers = []any{
 		(*Answer_Term)(nil),
 		(*Answer_Founding)(nil),

@@ -22,8 +22,9 @@ type leading struct {
 	server      *Server
 	turn        chan struct{} // capacity 1; held during a transfer
 
-	mu    sync.Mutex              // guards the rest
-	heard map[string]leader.Agent // by server id; see agentOf
+	mu       sync.Mutex              // guards the rest; taken after the manager's mutex, and before the Leader's
+	heard    map[string]leader.Agent // by server id; see agentOf
+	verdicts map[string]verdict      // by server id; see judge
 }
 
 // lead starts the leader's work. Consensus calls it when this server begins to lead.

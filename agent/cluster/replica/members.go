@@ -2,7 +2,9 @@ package replica
 
 import (
 	"cmp"
+	"maps"
 
+	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -36,19 +38,15 @@ func configuration(node *consensus.Node) *linkpb.MembersAnswer {
 func (l *leading) members() *linkpb.MembersAnswer {
 	node, self := l.leadership.Node(), string(l.server.cfg.Consensus.ServerID)
 	out := configuration(node)
-	l.MarkTroubles(out.Servers, self)
-	for _, m := range out.Servers {
-		m.Slow = vitals.Slow(out.Servers, m)
-		m.Silent = m.Silent && !m.Slow // it answers no heartbeat of Raft while it writes
-	}
-	state, most := node.StateBytes(), vitals.StateMax(out.Servers)
+	state := node.StateBytes()
+	l.judge(out.Servers, state)
+	most := vitals.StateMax(out.Servers)
 	out.StateBytes = uint64(state)
 	if most != vitals.Unlimited {
 		out.StateMaxBytes = new(uint64(most))
 	}
 	due := l.Due()
 	for _, m := range out.Servers {
-		m.NoRoom = vitals.StateMaxOf(m) <= state && state < most
 		if m.ServerId == self {
 			m.Unverified = false // the others verify their logs against this one
 		} else if stored := l.leadership.Contact(consensus.ServerID(m.ServerId)).Has; stored < due {
@@ -56,6 +54,35 @@ func (l *leading) members() *linkpb.MembersAnswer {
 		}
 	}
 	return out
+}
+
+// verdict is what this leader last found wrong with a member. It outlasts the member's restart, which
+// repairs neither a disk nor a path.
+type verdict struct {
+	vitals.Verdict
+	cutOff bool
+}
+
+// judge adds the facts from the agents' heartbeats to the members.
+func (l *leading) judge(servers []*linkpb.RaftServer, stateBytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := l.verdicts
+	l.verdicts = make(map[string]verdict, len(servers))
+	for _, m := range servers {
+		m.CutOff = before[m.ServerId].cutOff // MarkTroubles leaves it until the reports are up to date
+	}
+	l.MarkTroubles(servers, string(l.server.cfg.Consensus.ServerID))
+	for _, m := range servers {
+		v := vitals.Judge(servers, m, stateBytes, before[m.ServerId].Verdict)
+		l.verdicts[m.ServerId] = verdict{v, m.CutOff}
+		m.Slow, m.SlowWrites, m.NoRoom = v.Slow, new(v.SlowWrites && m.Vitals != nil), v.NoRoom
+		m.Silent = m.Silent && !m.Slow // it answers no heartbeat of Raft while it writes
+	}
+	maps.DeleteFunc(l.heard, func(id string, _ leader.Agent) bool {
+		_, member := l.verdicts[id]
+		return !member
+	})
 }
 
 // memberWith returns the member with this server id, or nil.

@@ -34,11 +34,14 @@ func quorum(servers []*linkpb.RaftServer) int {
 	return voters/2 + 1
 }
 
-// Faster returns the voters that are much faster than a slow member, the fastest first. It returns
+// Faster returns the voters that are much faster than a slow member. It returns
 // nil if the member is not slow, or if those voters are no quorum: each commit would then wait for a
 // slow host, whoever leads.
-func Faster(servers []*linkpb.RaftServer, than *linkpb.RaftServer) (faster []*linkpb.RaftServer) {
-	slow := delay(than.Vitals)
+func Faster(servers []*linkpb.RaftServer, than *linkpb.RaftServer) []*linkpb.RaftServer {
+	return fasterThan(servers, delay(than.Vitals))
+}
+
+func fasterThan(servers []*linkpb.RaftServer, slow time.Duration) (faster []*linkpb.RaftServer) {
 	if slow <= slowAbove {
 		return nil
 	}
@@ -50,13 +53,7 @@ func Faster(servers []*linkpb.RaftServer, than *linkpb.RaftServer) (faster []*li
 	if len(faster) < quorum(servers) {
 		return nil
 	}
-	slices.SortStableFunc(faster, func(a, b *linkpb.RaftServer) int { return int(delay(a.Vitals) - delay(b.Vitals)) })
 	return faster
-}
-
-// Slow reports whether an operator should look at a member's disk or CPU.
-func Slow(servers []*linkpb.RaftServer, m *linkpb.RaftServer) bool {
-	return delay(m.Vitals) > alwaysSlowAbove || Faster(servers, m) != nil
 }
 
 // Unlimited is the result of StateMax if no limit is known.

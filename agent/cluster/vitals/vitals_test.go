@@ -59,7 +59,7 @@ func TestCompare(t *testing.T) {
 		"a standby":             {[]*linkpb.RaftServer{voter(200*ms, 1), standby}, 0, false, 1},
 		"nobody reports a disk": {[]*linkpb.RaftServer{old}, 0, false, Unlimited},
 	} {
-		faster, slow, stateMax := len(Faster(c.servers, c.servers[0])), Slow(c.servers, c.servers[0]), StateMax(c.servers)
+		faster, slow, stateMax := len(Faster(c.servers, c.servers[0])), Judge(c.servers, c.servers[0], 0, Verdict{}).Slow, StateMax(c.servers)
 		if faster != c.faster || slow != c.slow || stateMax != c.stateMax {
 			t.Errorf("%s: %d are faster, slow: %t, room for %d bytes", name, faster, slow, stateMax)
 		}
