@@ -154,7 +154,7 @@ func (a *Agent) report(b *linkpb.Beat) {
 // answered handles the answer to a heartbeat.
 func (a *Agent) answered(b *linkpb.BeatAnswer) {
 	a.raft.Heard(b)
-	a.startup.heard(cmp.Or(b.Awaits, a.awaitsVerification(b)))
+	a.startup.heard(cmp.Or(b.Awaits, a.awaitsVerification(b), a.awaitsPaths(b)))
 	a.member.Heard(a.router.Leader().Term, b)
 }
 

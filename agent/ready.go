@@ -49,6 +49,15 @@ func (a *Agent) awaitsVerification(b *linkpb.BeatAnswer) string {
 	return "waiting until this voter has verified its log"
 }
 
+// awaitsPaths returns a message while this agent is a starting voter that may be cut off from the other
+// followers, and "" otherwise.
+func (a *Agent) awaitsPaths(b *linkpb.BeatAnswer) string {
+	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE || !a.raft.TriesPaths() || a.Leading() || a.raft.Role() != telemetry.Voter {
+		return ""
+	}
+	return "waiting until this voter and the other followers can connect to each other"
+}
+
 // Starting says why this agent is not ready yet. The result is "" for good once the leader has
 // found that the cluster can tolerate stopping another host. The agent serves applications even
 // before it is ready.

@@ -254,6 +254,27 @@ func TestStoryRestartHidesNoFault(t *testing.T) {
 	}
 }
 
+// One direction between two followers breaks when one restarts, as behind a stateful firewall. That
+// host never tells its operator to go on to the next, but it does finish its start.
+func TestStoryRestartBreaksAPath(t *testing.T) {
+	for restarted := range 2 {
+		for _, wall := range []Wall{{}, {Reject: true}} {
+			story(t, func(c *Cluster) {
+				_, _, others := c.settledLeader()
+				m := others[restarted]
+				defer c.W.Net.Firewall("between followers", wall, func(from, to *Host) bool {
+					return from == others[0].Host && to == others[1].Host
+				})()
+				m.Host.Restart()
+				c.neverHealthy(m)
+				if waits := m.Agent().Starting(); waits != "" {
+					c.Fatal("%s is still %s", m.Host, waits)
+				}
+			}, asShipped(3))
+		}
+	}
+}
+
 // A host is replaced by one with a slow disk. Its vote is better than none.
 func TestStorySlowStandbyIsPromoted(t *testing.T) {
 	story(t, func(c *Cluster) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -110,7 +111,8 @@ type Server struct {
 	standing  standing
 	unreached []string // see watchPeers
 
-	deposed sync.WaitGroup // counts the goroutines started for current and past terms as leader
+	triesPaths atomic.Bool    // see TriesPaths
+	deposed    sync.WaitGroup // counts the goroutines started for current and past terms as leader
 }
 
 // New makes a Server. It starts nothing.
@@ -164,10 +166,12 @@ func (s *Server) start(clusterID string, added bool, record func() error) error 
 	s.mu.Lock()
 	s.standing, s.unreached = standing{caughtUp: !added && !node.HasState()}, nil // a founder lacks nothing
 	s.mu.Unlock()
+	s.triesPaths.Store(true)
 	s.set(clusterID, node)
 	ctx, cancel := context.WithCancel(context.Background()) // Stop cancels it
 	var watching sync.WaitGroup
 	watching.Go(func() { s.watchPeers(ctx, node) })
+	watching.Go(func() { s.tryPaths(ctx, node) })
 	s.stopWatching = func() {
 		cancel()
 		watching.Wait()
