@@ -75,7 +75,7 @@ func (l *leading) transfer(ctx context.Context, why succession.Reason, to succes
 	s.history.Tries(why, to, s.cfg.Clock())
 	err := l.leadership.Transfer(ctx, serverOf(to))
 	if err != nil && s.leadingNow() == l {
-		s.history.Failed(why, to.ID, l.leadership.Node().LastIndex())
+		s.history.Failed(to.ID, l.leadership.Node().LastIndex())
 	}
 	return err
 }

@@ -66,7 +66,7 @@ func (s *Server) preferenceOutlook(l *leading, members *linkpb.MembersAnswer) []
 		return nil
 	}
 	next := slices.MinFunc(preferred, func(a, b succession.Voter) int { return cmp.Compare(a.Wait, b.Wait) })
-	if !s.history.Allows(succession.Preference, s.cfg.Clock()) {
+	if transferring := len(l.turn) > 0; !transferring && !s.history.Allows(succession.Preference, s.cfg.Clock()) {
 		return []string{"a voter with --prefer-leader does not lead, because a hand-over has failed; run raftlock admin transfer-leader " + next.Name}
 	}
 	const takesOver = "a voter with --prefer-leader takes over when it has been healthy and reachable for "

@@ -22,7 +22,7 @@ type History struct {
 
 	// These are about the present term.
 	since    map[cause]time.Duration
-	failed   [len(rules)]bool   // by reason
+	tried    [len(rules)]bool   // by reason
 	failures map[string]failure // by server id
 
 	// These outlast it.
@@ -54,7 +54,7 @@ func (h *History) Elected() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	clear(h.since)
-	clear(h.failed[:])
+	clear(h.tried[:])
 	clear(h.failures)
 }
 
@@ -75,7 +75,7 @@ func (h *History) Allows(why Reason, now time.Duration) bool {
 func (h *History) allows(why Reason, now time.Duration) bool {
 	switch why.Retry() {
 	case NextTerm:
-		return !h.failed[why]
+		return !h.tried[why]
 	case WithBackOff:
 		return now >= h.backOff.until
 	default:
@@ -118,6 +118,7 @@ func (v Voter) PreferredAfter() time.Duration { return max(rules[Preference].del
 func (h *History) Tries(why Reason, to Voter, now time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.tried[why] = true
 	if why.Retry() == WithBackOff {
 		length := min(max(2*h.backOff.length, backOffMin), backOffMax)
 		h.backOff = pause{length, now + length}
@@ -129,10 +130,9 @@ func (h *History) Tries(why Reason, to Voter, now time.Duration) {
 }
 
 // Failed records that a transfer to a voter has failed, and where the log ended then.
-func (h *History) Failed(why Reason, id string, lastIndex uint64) {
+func (h *History) Failed(id string, lastIndex uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.failed[why] = true
 	h.failures[id] = failure{h.failures[id].count + 1, lastIndex}
 }
 

@@ -58,7 +58,6 @@ func TestRetries(t *testing.T) {
 	} {
 		why, h := Reason(i), NewHistory()
 		h.Tries(why, ideal("a"), 0)
-		h.Failed(why, "a", 0)
 		got := allowed{atOnce: h.Allows(why, 0), later: h.Allows(why, time.Hour)}
 		if why != Drain && !h.Allows(Drain, 0) {
 			t.Errorf("%v: the attempt keeps a drain from its own", why)
@@ -95,8 +94,8 @@ func TestFailuresLastForATerm(t *testing.T) {
 			t.Errorf("%s with %d entries has failed %d times, and hangs: %t", id, has, count, hangs)
 		}
 	}
-	h.Failed(Stop, "a", 5)
-	h.Failed(Stop, "a", 7)
+	h.Failed("a", 5)
+	h.Failed("a", 7)
 	expect("a", 6, 2, true)
 	expect("a", 7, 2, false)
 	expect("b", 0, 0, false)
