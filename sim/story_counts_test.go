@@ -180,23 +180,6 @@ func TestStoryEquallySlowDisksCount(t *testing.T) {
 	}, asShipped(3))
 }
 
-// That also holds for disks so slow that the status names them all.
-func TestStoryDrainAmongVerySlowDisks(t *testing.T) {
-	for i := range 3 {
-		story(t, func(c *Cluster) {
-			c.settledLeader()
-			for j, m := range c.Voters {
-				m.Host.Disk.SetDelay(time.Duration(550+50*j) * time.Millisecond)
-			}
-			time.Sleep(15 * time.Second)
-			c.statusSays(health.SlowVoter, "")
-			c.Wait(30*time.Second, "end of the drain", func() bool { return c.drain(c.Voters[i]).Ready })
-			c.Voters[i].Host.Crash()
-			c.WaitLeader(30 * time.Second)
-		}, asShipped(3))
-	}
-}
-
 // A voter's disk keeps crossing a limit. It counts again only when it is clearly better.
 func TestStoryVoterAtALimitDoesNotFlap(t *testing.T) {
 	for name, set := range map[string]func(m *Member, percent int64){

@@ -3,6 +3,8 @@ package linkpb
 import (
 	"fmt"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // WriteMax is how long a voter's disk may take for a write. A failover that needs the voter waits for
@@ -51,12 +53,28 @@ func (m *RaftServer) Fault() string {
 	return ""
 }
 
-// delaysElections reports whether the server votes, and its disk makes a failover slower than is usual
-// in this cluster. So hosts can be drained if all disks are equally slow. A standby is not judged,
-// because a slow vote is better than a missing one.
+// delaysElections reports whether the server votes, and its disk is too slow for an election. That takes
+// Slow too, so equally slow disks count up to the delay at which all are Slow and elections fail. A
+// standby is not judged, because a slow vote is better than a missing one.
 func (m *RaftServer) delaysElections() bool {
 	if m.SlowWrites != nil {
 		return m.Voter && *m.SlowWrites
 	}
-	return m.Voter && m.Slow && m.Vitals.GetDiskDelayNanos() > uint64(WriteMax) // as an older leader judges
+	return m.Voter && m.Slow && m.WriteDelay() > WriteMax // as an older leader judges
+}
+
+// CoversFor reports whether commits can rely on this server while a follower is stopped. That causes
+// no election, so a slow disk does not matter if the follower's is about as slow. Otherwise no host
+// could be drained for its repair when all disks are slow.
+func (m *RaftServer) CoversFor(follower *RaftServer) bool {
+	if usual := follower.WriteDelay(); usual > WriteMax && m.WriteDelay() <= 2*usual {
+		m = proto.CloneOf(m)
+		m.SlowWrites = new(false)
+	}
+	return m.Counts()
+}
+
+// WriteDelay returns how long the server's disk takes for a write, or 0 if that is not known.
+func (m *RaftServer) WriteDelay() time.Duration {
+	return time.Duration(min(m.GetVitals().GetDiskDelayNanos(), uint64(time.Hour)))
 }

@@ -4749,7 +4749,7 @@ type RaftServer struct {
 	NoRoom bool `protobuf:"varint,32,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
 	// It is in contact with the leader, but not with most of the other followers.
 	CutOff bool `protobuf:"varint,33,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// Its disk would make an election much slower than is usual in this cluster. Leaders up to release
+	// The answering leader finds that its disk is too slow for an election. Leaders up to release
 	// 0.5.0 leave it unset.
 	SlowWrites    *bool `protobuf:"varint,34,opt,name=slow_writes,json=slowWrites,proto3,oneof" json:"slow_writes,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -1,9 +1,6 @@
 package vitals
 
 import (
-	"slices"
-	"time"
-
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -18,8 +15,8 @@ func Judge(servers []*linkpb.RaftServer, m *linkpb.RaftServer, stateBytes int64,
 	v.Slow = worst > alwaysSlowAbove || fasterThan(servers, worst) != nil
 	v.NoRoom = StateMaxOf(m) <= withMargin(stateBytes, last.NoRoom) && stateBytes < StateMax(servers)
 	v.SlowWrites = last.SlowWrites // a restarted agent needs some seconds to measure its disk
-	if write := writeDelay(m); write > 0 {
-		v.SlowWrites = v.Slow && slowerThanUsual(servers, withMargin(write, last.SlowWrites))
+	if write := m.WriteDelay(); write > 0 {
+		v.SlowWrites = v.Slow && withMargin(write, last.SlowWrites) > linkpb.WriteMax
 	}
 	return v
 }
@@ -29,25 +26,4 @@ func withMargin[T ~int64](value T, wasOver bool) T {
 		return value + value/3
 	}
 	return value
-}
-
-// writeDelay returns 0 if the member has not measured its disk.
-func writeDelay(m *linkpb.RaftServer) time.Duration {
-	return time.Duration(min(m.Vitals.GetDiskDelayNanos(), uint64(time.Hour)))
-}
-
-// slowerThanUsual reports whether a write takes too long for an election, and the voters show that
-// this is not normal here: it takes twice as long as on most of them, or slowFactor times as long as on one.
-func slowerThanUsual(servers []*linkpb.RaftServer, write time.Duration) bool {
-	var all []time.Duration
-	for _, m := range servers {
-		if m.Voter && writeDelay(m) > 0 {
-			all = append(all, writeDelay(m))
-		}
-	}
-	if write <= linkpb.WriteMax || len(all) == 0 {
-		return false
-	}
-	slices.Sort(all)
-	return write > 2*all[len(all)/2] || write > slowFactor*all[0]
 }

@@ -15,14 +15,11 @@ func TestVerdictsOnADisk(t *testing.T) {
 		own    []time.Duration
 		want   string
 	}{
-		"at 100 ms":            {[2]time.Duration{1, 1}, []time.Duration{99, 101, 80, 101, 74, 99}, ".sss.."},
-		"at 150 ms":            {[2]time.Duration{1, 1}, []time.Duration{149, 151, 120, 151, 110, 149}, "swwwss"},
-		"at five times":        {[2]time.Duration{40, 40}, []time.Duration{199, 201, 160, 149, 199}, ".ww.."},
-		"all at 500 ms":        {[2]time.Duration{500, 500}, []time.Duration{499, 501, 400, 370, 499}, ".ss.."},
-		"all are very slow":    {[2]time.Duration{550, 700}, []time.Duration{600, 1400, 1401, 1100, 1000}, "sswws"},
-		"only one is fast":     {[2]time.Duration{1, 600}, []time.Duration{600}, "w"},
-		"another has no value": {[2]time.Duration{0, 600}, []time.Duration{600}, "s"},
-		"it restarts":          {[2]time.Duration{1, 1}, []time.Duration{200, 0, 200, 0, 1, 0}, "wwww.."},
+		"at 100 ms":     {[2]time.Duration{1, 1}, []time.Duration{99, 101, 80, 101, 74, 99}, ".sss.."},
+		"at 150 ms":     {[2]time.Duration{1, 1}, []time.Duration{149, 151, 120, 151, 110, 149}, "swwwss"},
+		"at five times": {[2]time.Duration{40, 40}, []time.Duration{199, 201, 160, 149, 199}, ".ww.."},
+		"all at 500 ms": {[2]time.Duration{500, 500}, []time.Duration{499, 501, 400, 370, 499}, ".ww.."},
+		"it restarts":   {[2]time.Duration{1, 1}, []time.Duration{200, 0, 200, 0, 1, 0}, "wwww.."},
 	} {
 		var v Verdict
 		got := ""
