@@ -33,7 +33,7 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init # tests create namespaces, and their orphans have to be reaped
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/install
@@ -44,7 +44,7 @@ jobs:
       - run: ${{ matrix.run }}
       - name: Keep the inputs that fuzzing has found
         if: failure() && startsWith(matrix.run, 'make fuzz')
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: fuzz
           path: "**/testdata/fuzz"
@@ -54,12 +54,13 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.26"
+          check-latest: true
       - run: sudo apt-get update && sudo apt-get install -y busybox-static
       - run: kind create cluster --wait 5m
       - run: make kubernetes-test

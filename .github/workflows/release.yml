@@ -19,15 +19,16 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init # the packages are installed in a booted Debian
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Compare the tag with the changelog
         run: test "$(grep -m1 '^## ' CHANGELOG.md | cut -d' ' -f2)" = "${GITHUB_REF_NAME#v}"
       - uses: ./.github/actions/install
       - run: apt-get install -y --no-install-recommends libarchive-tools mmdebstrap
+      - run: make vulncheck
       - run: make release-test
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: dist
@@ -39,10 +40,10 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: dist
           path: dist

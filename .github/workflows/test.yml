@@ -30,7 +30,7 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init # tests create namespaces, and their orphans have to be reaped
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/install
@@ -41,10 +41,11 @@ jobs:
     runs-on: macos-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.26"
+          check-latest: true
       - run: make macos-test
