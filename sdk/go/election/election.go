@@ -86,8 +86,8 @@ type Election struct {
 
 	mu     sync.Mutex // guards the rest
 	lock   *raftlock.Lock
-	work   *managed.Work       // what Run has called for that lock; nil after Campaign
-	atMost raftlock.LockOption // nil without a maximum time
+	work   *managed.Work  // what Run has called for that lock; nil after Campaign
+	atMost *time.Duration // nil without a maximum time
 }
 
 // New returns an Election for the lock with this name. Processes with the same name compete.
@@ -103,7 +103,7 @@ func New(client *raftlock.Client, session *raftlock.Session, name string) *Elect
 func (e *Election) WithHoldAtMost(d time.Duration) *Election {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.atMost = raftlock.WithHoldAtMost(d)
+	e.atMost = &d
 	return e
 }
 
@@ -126,7 +126,7 @@ func (e *Election) acquire(ctx context.Context, value string) (*raftlock.Lock, e
 	opts := []raftlock.LockOption{raftlock.WithMetadata(map[string]string{valueKey: value})}
 	e.mu.Lock()
 	if e.atMost != nil {
-		opts = append(opts, e.atMost)
+		opts = append(opts, raftlock.WithHoldAtMost(*e.atMost))
 	}
 	e.mu.Unlock()
 	defer e.group().WatchWait(e.name)()

@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -36,7 +37,8 @@ type Agent struct {
 	mu       sync.Mutex // one command at a time
 	commands *json.Encoder
 	answers  *json.Decoder
-	kill     func()
+	process  *os.Process
+	stdout   io.Closer
 }
 
 // Start starts an agent, and returns when it can grant a lock. The agent ends with the test, or with
@@ -51,10 +53,7 @@ func Start(t testing.TB, flags ...string) *Agent {
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
 		t.Fatalf("raftlocktest: %v; put raftlock-sidecar on the PATH, or its path into RAFTLOCK_SIDECAR", err)
 	}
-	a := &Agent{t: t, commands: json.NewEncoder(in), answers: json.NewDecoder(out), kill: func() {
-		_ = cmd.Process.Kill()
-		_ = out.Close() // a wrapper script's child may keep the other end open
-	}}
+	a := &Agent{t: t, commands: json.NewEncoder(in), answers: json.NewDecoder(out), process: cmd.Process, stdout: out}
 	t.Cleanup(func() {
 		_ = in.Close()
 		if err := a.inTime(cmd.Wait); err != nil {
@@ -154,6 +153,11 @@ func (a *Agent) inTime(wait func() error) error {
 		return fmt.Errorf("the agent did not answer within %v, and was killed", patience)
 	}
 	return err
+}
+
+func (a *Agent) kill() {
+	_ = a.process.Kill()
+	_ = a.stdout.Close() // a wrapper script's child may keep the other end open
 }
 
 func (a *Agent) check(err error) {
