@@ -14,8 +14,8 @@
 // tests run the programs unchanged against today's agent, and open the data with it. The
 // Node.js client has no listing: a program in TypeScript uses all that it exports.
 //
-// If a test runs a release's agents in one cluster with new ones, the directory
-// also has their source. A clone may lack old commits, so it is in an archive, without tests:
+// The directory also has the release's source, for apidiff and for clusters of old and new
+// agents. A clone may lack old commits, so it is in an archive, without tests:
 //
 //	git archive --format=tar.gz -9 COMMIT -- agent api cmd consensus fsm gossip internal lease \
 //		link sdk/go telemetry trust uds go.mod go.sum ':!*_test.go' ':!*/testdata/*' \

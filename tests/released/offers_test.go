@@ -42,14 +42,22 @@ func needsClient(t *testing.T, client, missing string) {
 	}
 }
 
-// offersStay looks in now for each released offer for which covered returns true.
-func offersStay(t *testing.T, now []offer, covered func(offer) bool) {
+// releases returns the commits of the released versions.
+func releases(t *testing.T) (versions []string) {
 	listings, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(listings) == 0 {
 		t.Fatalf("no listings of released versions: %v", err)
 	}
 	for _, path := range listings {
-		version := strings.TrimSuffix(filepath.Base(path), ".txt")
+		versions = append(versions, strings.TrimSuffix(filepath.Base(path), ".txt"))
+	}
+	return versions
+}
+
+// offersStay looks in now for each released offer for which covered returns true.
+func offersStay(t *testing.T, now []offer, covered func(offer) bool) {
+	for _, version := range releases(t) {
+		path := filepath.Join("testdata", version+".txt")
 		t.Run(version, func(t *testing.T) {
 			text, err := os.ReadFile(path)
 			if err != nil {
