@@ -54,7 +54,7 @@ func TestReleasedProgramsPass(t *testing.T) {
 		passes(t, nil, "sh", "-c", `"$0" -S -B "$1" && echo passed`, python, dir+"/lines/check.py")
 	})
 
-	// The programs of cc8e7cf0 use the test helpers, which start agents of their own.
+	// Since cc8e7cf0, the programs use the test helpers, which start agents of their own.
 	sidecar := "RAFTLOCK_SIDECAR=" + filepath.Join(bin, "raftlock-sidecar")
 	for _, version := range []string{"44f275b2", "cc8e7cf0"} {
 		dir := "testdata/" + version
@@ -64,6 +64,9 @@ func TestReleasedProgramsPass(t *testing.T) {
 			passes(t, []string{sidecar}, "java", "-cp", filepath.Join(root, "sdk", "java", "target", "classes"), dir+"/Program.java")
 		})
 	}
+	t.Run("364d5165/Node.js", func(t *testing.T) {
+		passes(t, []string{sidecar}, "node", compileTypeScript(t, "testdata/364d5165/program.ts"))
+	})
 	t.Run("cc8e7cf0/Go", func(t *testing.T) {
 		passes(t, []string{sidecar}, "sh", "-c", "go test -count=1 -vet=off ./testdata/cc8e7cf0/gotest && echo passed")
 	})

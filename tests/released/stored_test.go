@@ -58,21 +58,29 @@ var backedUpWithTicks = append(slices.Clone(backedUp[:4]),
 	raftlock.LockInfo{Name: "tenants/shop:a", Owner: "keeper", Token: 7},
 )
 
-// backedUpForLong has the locks of the backup that cc8e7cf0 saved.
-var backedUpForLong = append(slices.Clone(backedUp[:4]),
-	raftlock.LockInfo{
-		Name: "nightly", Owner: "uid:0@vm", Token: 6, Kept: 7999 * time.Hour,
-		Metadata: map[string]string{"command": "true", "pid": "18923", "started": "2026-12-27T13:32:41Z", "user": "root"},
-	},
-	raftlock.LockInfo{Name: "tenants/shop:a", Owner: "keeper", Token: 7},
+// The locks of the backups that cc8e7cf0 and 364d5165 saved.
+var (
+	backedUpBy4 = backedUpForLong("18923", "2026-12-27T13:32:41Z")
+	backedUpBy5 = backedUpForLong("2626", "2026-12-29T00:03:56Z")
 )
+
+func backedUpForLong(pid, started string) []raftlock.LockInfo {
+	return append(slices.Clone(backedUp[:4]),
+		raftlock.LockInfo{
+			Name: "nightly", Owner: "uid:0@vm", Token: 6, Kept: 7999 * time.Hour,
+			Metadata: map[string]string{"command": "true", "pid": pid, "started": started, "user": "root"},
+		},
+		raftlock.LockInfo{Name: "tenants/shop:a", Owner: "keeper", Token: 7},
+	)
+}
 
 // A backup that a released version saved can be restored, with all its locks.
 func TestBackupIsRestored(t *testing.T) {
 	t.Parallel()
 	t.Run("1f140e07", func(t *testing.T) { checkRestored(t, "testdata/1f140e07/backup.snap", backedUp) })
 	t.Run("44f275b2", func(t *testing.T) { checkRestored(t, "testdata/44f275b2/backup.snap", backedUpWithTicks) })
-	t.Run("cc8e7cf0", func(t *testing.T) { checkRestored(t, "testdata/cc8e7cf0/backup.snap", backedUpForLong) })
+	t.Run("cc8e7cf0", func(t *testing.T) { checkRestored(t, "testdata/cc8e7cf0/backup.snap", backedUpBy4) })
+	t.Run("364d5165", func(t *testing.T) { checkRestored(t, "testdata/364d5165/backup.snap", backedUpBy5) })
 }
 
 func checkRestored(t *testing.T, backup string, locks []raftlock.LockInfo) {
@@ -129,7 +137,11 @@ func TestStoredDataOpens(t *testing.T) {
 			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
 		},
 		{
-			"cc8e7cf0/one-agent-killed", append(slices.Clone(backedUpForLong), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 8}),
+			"cc8e7cf0/one-agent-killed", append(slices.Clone(backedUpBy4), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 8}),
+			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
+		},
+		{
+			"364d5165/one-agent-killed", append(slices.Clone(backedUpBy5), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 8}),
 			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
 		},
 	} {
