@@ -118,7 +118,22 @@ func wrongEndpoint(endpoint, protocol string) error {
 	if err == nil && (u.Host != "" || protocol == "grpc") {
 		return nil
 	}
-	return fmt.Errorf("%q is not a URL: write it with http:// or https://, such as http://localhost:4318", endpoint)
+	return fmt.Errorf("%q is not a URL: write it with http:// or https://, such as http://localhost:4318", withoutCredentials(endpoint))
+}
+
+// withoutCredentials hides the user, the password and the query of a URL, also if it is malformed.
+func withoutCredentials(endpoint string) string {
+	user, query := strings.LastIndex(endpoint, "@"), strings.Index(endpoint, "?")
+	if query >= 0 && query < user {
+		return "..."
+	}
+	if query >= 0 {
+		endpoint = endpoint[:query] + "?..."
+	}
+	if user >= 0 {
+		endpoint = "..." + endpoint[user:]
+	}
+	return endpoint
 }
 
 // identity returns the attributes that describe this process. The environment may
