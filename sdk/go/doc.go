@@ -62,9 +62,9 @@
 //
 // # Goroutines
 //
-// A Session has three goroutines, and Close waits for all of them: run (dials, sends, sends
-// heartbeats), a reader for the current stream, and watchDeadlines (marks locks as lost when their
-// deadline passes, and logs it). A Member has two: run and a reader. A Client has those of its own session,
+// A Session has four goroutines, and Close waits for all of them: run (dials, sends, sends
+// heartbeats), a reader for the current stream, watchDeadlines (marks locks as lost when their
+// deadline passes), and logLosses. A Member has two: run and a reader. A Client has those of its own session,
 // and gRPC's for its shared connection. They end with Client.Close. An election has one while it
 // waits or works.
 //

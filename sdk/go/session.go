@@ -90,7 +90,8 @@ type Session struct {
 	opened      chan struct{} // closed by the first Attached
 	done        chan struct{} // closed by finish
 	wakeSender  chan struct{} // there is something to send; capacity 1
-	wakeWatcher chan struct{} // an earlier deadline, or a lost lock to log; capacity 1
+	wakeWatcher chan struct{} // an earlier deadline; capacity 1
+	wakeLogger  chan struct{} // a lost lock to log; capacity 1
 	stop        context.CancelFunc
 	goroutines  sync.WaitGroup
 
@@ -161,7 +162,7 @@ func newSession(cfg config) (*Session, error) {
 	s := &Session{
 		cfg: cfg, pid: cfg.getpid(), id: make([]byte, 16), secret: make([]byte, 32),
 		opened: make(chan struct{}), done: make(chan struct{}),
-		wakeSender: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1),
+		wakeSender: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1), wakeLogger: make(chan struct{}, 1),
 		unanswered: map[uint64]*request{}, locks: map[uint64]*Lock{}, giveBacks: map[uint64]*giveBack{},
 		leaseState: leaseState{ttls: ttls{current: cfg.ttl}},
 	}
@@ -181,6 +182,7 @@ func (s *Session) start(ctx context.Context) {
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.goroutines.Go(func() { s.run(ctx) })
 	s.goroutines.Go(func() { s.watchDeadlines(ctx) })
+	s.goroutines.Go(func() { s.logLosses(ctx) })
 }
 
 func (s *Session) awaitOpen(ctx context.Context) error {
