@@ -31,6 +31,7 @@ func (l *Leader) Event(e fsm.Event) {
 		l.leases.ChangeTTL(e.Session, ttl, now)
 	case fsm.EventRenewed:
 		l.leases.Renew(e.Session, ttl, now)
+		l.renewalApplied(e.Session)
 	case fsm.EventGranted:
 		l.notifyStanding(e, &command.Standing{State: command.Standing_STATE_HELD, Mode: e.Mode, Permit: e.Permit})
 	case fsm.EventRevoked:

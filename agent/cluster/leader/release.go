@@ -36,6 +36,14 @@ func (l *Leader) noteRenewal(c *command.Command, s *fsm.State) {
 	}
 }
 
+// renewalApplied raises the index that noteRenewal has noted. That was the last entry with commands,
+// but a heartbeat's answer also counts Raft's own entries, which may lie in between. The caller holds mu.
+func (l *Leader) renewalApplied(id fsm.ID) {
+	if _, noted := l.renewals[id]; noted {
+		l.renewals[id] = max(l.renewals[id], l.changes.Index()-1)
+	}
+}
+
 // renewedSince reports whether a plain hold may have been renewed after the entry index was applied.
 func (l *Leader) renewedSince(id fsm.ID, index uint64) bool {
 	l.mu.Lock()
@@ -56,7 +64,7 @@ func (l *Leader) admitRelease(c *command.Command, s *fsm.State, touched bool) *c
 		return nil
 	}
 	id := fsm.PlainID(p.Owner, p.Lock)
-	renewed := l.renewedSince(id, sent.GetSince())
+	renewed := l.renewedSince(id, min(sent.GetSince(), s.Index())) // a renewal in this batch has s.Index()
 	if !renewed && !s.Shares(p.Lock, p.Token) {
 		return nil
 	}

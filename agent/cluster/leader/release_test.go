@@ -137,3 +137,30 @@ func TestLateReleaseSparesANewShare(t *testing.T) {
 		}
 	})
 }
+
+// A release can carry the index of one of Raft's own entries, which the state machine never sees.
+func TestLateReleaseAfterAnEntryOfRaft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVoter(t)
+		l := v.start()
+		defer v.stop()
+		take := &command.Command{Kind: &command.Command_PlainAcquire{PlainAcquire: &command.PlainAcquire{
+			Owner: "o", Lock: "x", TtlNanos: uint64(time.Minute), Identity: "uid:1"}}}
+		token := v.apply(take).Standings[0].Token
+		members, err := l.leadership.Configuration(t.Context())
+		if err == nil {
+			err = members.AddNonvoter(t.Context(), "b", "b:1")
+		}
+		synctest.Wait()
+		since := v.node.AppliedIndex() // as in a heartbeat's answer
+		if err != nil || since <= v.changes.Index() {
+			t.Fatalf("Raft is at %d, and the state at %d (%v)", since, v.changes.Index(), err)
+		}
+		v.apply(take)
+		c := &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}}
+		l.noteRelease(&linkpb.Propose{Command: c, Since: &since})
+		if code := v.apply(c).Code; code != command.Code_CODE_SUPERSEDED {
+			t.Errorf("a release from before the renewal got %v", code)
+		}
+	})
+}
