@@ -60,6 +60,9 @@ type Config struct {
 	// Lines serves a connection whose first byte is "{". It must return soon after ctx has ended.
 	// ctx works with PeerFrom and limit.Count. If Lines is nil, such connections go to HTTP.
 	Lines func(ctx context.Context, c net.Conn)
+	// Position returns a number that never falls, in which Departure says when a caller went. It is
+	// called for each request, and must return at once.
+	Position func() uint64
 
 	// Connections is the maximum number of connections. The default is 2048, or a
 	// quarter of the files that this process may open if that is less. One user may

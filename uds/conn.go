@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,6 +24,9 @@ type conn struct {
 	peer   *Peer
 	among  *connections
 	unread []byte
+	// open is a position at which the client had not yet closed the connection.
+	open   mark
+	isHTTP atomic.Bool
 	// mu guards closed, and peer.exit until the connection is handed to its protocol.
 	mu     sync.Mutex
 	closed bool
@@ -178,7 +182,7 @@ func (handshake) OverrideServerName(string) error { return nil }
 var errHungUp = status.Error(codes.Canceled, "the connection ended")
 
 // serveUnary calls conn.begin and end around a gRPC call.
-func serveUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+func (s *Server) serveUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	if c, ok := connFrom(ctx); ok {
 		end, ok := c.begin()
 		if !ok {
@@ -186,6 +190,7 @@ func serveUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle gr
 		}
 		defer end()
 	}
+	defer s.arrivals.mark()
 	return handle(ctx, req)
 }
 

@@ -103,6 +103,18 @@ func (l *connections) begin(c *conn) (end func()) {
 	}
 }
 
+// http returns the connections that speak HTTP/1.1.
+func (l *connections) http() (found []*conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.open {
+		if c.isHTTP.Load() {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
 // remove removes a closed connection. It is idempotent.
 func (l *connections) remove(c *conn) {
 	l.mu.Lock()

@@ -47,7 +47,8 @@
 // # Goroutines
 //
 // [Server.Run] starts them all and waits for them: one that accepts connections, one
-// that is notified of exits, one for each connection that has sent nothing yet, is being refused
+// that is notified of exits, one that keeps the bounds of [Departure] recent,
+// one for each connection that has sent nothing yet, is being refused
 // or uses JSON lines, and those of grpc-go and net/http with their handlers. Listen, [Peer.Watch] and
 // [Kernel] start none: ten thousand watched processes cost descriptors, not threads.
 package uds

@@ -17,9 +17,9 @@ const (
 	httpIdleTimeout    = 2 * time.Minute
 )
 
-func newHTTP(c Config) *http.Server {
+func newHTTP(c Config, a *arrivals) *http.Server {
 	return &http.Server{
-		Handler:           serveHTTP(c.HTTP),
+		Handler:           serveHTTP(c.HTTP, a),
 		ReadHeaderTimeout: httpHeaderTimeout,
 		IdleTimeout:       httpIdleTimeout,
 		MaxHeaderBytes:    httpHeaderBytesMax,
@@ -31,7 +31,7 @@ func newHTTP(c Config) *http.Server {
 }
 
 // serveHTTP calls conn.begin and end around a request.
-func serveHTTP(next http.Handler) http.Handler {
+func serveHTTP(next http.Handler, a *arrivals) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer crash()
 		c, _ := connFrom(r.Context())
@@ -41,6 +41,7 @@ func serveHTTP(next http.Handler) http.Handler {
 		}
 		defer end()
 		next.ServeHTTP(w, r)
+		a.mark(c) // a short answer is still in its buffer
 	})
 }
 

@@ -60,6 +60,7 @@ type Server struct {
 	log      *slog.Logger
 	claim    *claim // nil if Config.Listener is set
 	listener net.Listener
+	arrivals *arrivals
 	used     atomic.Bool
 
 	connections      *connections
@@ -104,7 +105,8 @@ func Listen(c Config) (*Server, error) {
 	}
 	s.connections, s.unfinished = newConnections(s.config.Connections), newCalls(append([]string{healthpb.Health_Check_FullMethodName}, c.NeverRefused...))
 	s.forGRPC, s.forHTTP = newConnListener(s.listener.Addr()), newConnListener(s.listener.Addr())
-	s.http = newHTTP(s.config)
+	s.arrivals = newArrivals(s.listener, s.config.Position)
+	s.http = newHTTP(s.config, s.arrivals)
 	s.http.ConnState = s.countHTTP
 	s.grpc = s.newGRPC()
 	return s, nil
@@ -127,7 +129,7 @@ func (s *Server) newGRPC() *grpc.Server {
 		grpc.KeepaliveEnforcementPolicy(pingsAllowed),
 		grpc.WaitForHandlers(true),
 		grpc.InTapHandle(s.unfinished.begin),
-		grpc.ChainUnaryInterceptor(serveUnary),
+		grpc.ChainUnaryInterceptor(s.serveUnary),
 		grpc.ChainStreamInterceptor(meterStream, serveStream),
 	}, s.config.GRPC...)...)
 	s.health = health.NewServer()
@@ -199,14 +201,15 @@ func (s *Server) Run(ctx context.Context) error {
 		<-ctx.Done()
 		s.stopListening()
 	})
+	running.Go(func() { s.markIdle(ctx) })
 	running.Go(func() { _ = s.grpc.Serve(s.forGRPC) })
 	forHTTP := s.config.Memory.HTTP(s.http, s.forHTTP, func(n net.Conn) string { return n.(*conn).peer.Identity() })
 	running.Go(func() { _ = s.http.Serve(forHTTP) })
 	s.log.Info("serving", "socket", s.Addr(), "kernel", s.config.Kernel)
 
 	refused := undecided.New(refusalsMax)
-	err = s.accept(ctx, func(n net.Conn) {
-		c, err := s.identify(n, watching)
+	err = s.accept(ctx, func(n net.Conn, after uint64) {
+		c, err := s.identify(n, after, watching)
 		if err == nil {
 			routing.Go(func() { s.route(silent, c, watching) })
 			return
@@ -236,6 +239,7 @@ func (s *Server) stopListening() {
 		s.claim.remove()
 	}
 	_ = s.listener.Close()
+	s.arrivals.close()
 }
 
 func (s *Server) unlock() {
@@ -293,12 +297,14 @@ func (s *Server) countHTTP(_ net.Conn, state http.ConnState) {
 	}
 }
 
-// accept hands connections to serve until ctx ends or the listener fails.
-func (s *Server) accept(ctx context.Context, serve func(net.Conn)) error {
+// accept hands connections to serve until ctx ends or the listener fails. Each was made after
+// Config.Position had returned after.
+func (s *Server) accept(ctx context.Context, serve func(n net.Conn, after uint64)) error {
 	var reserve spare
 	defer reserve.free()
 	for {
 		reserve.keep()
+		after := s.arrivals.await()
 		n, err := s.listener.Accept()
 		switch {
 		case ctx.Err() != nil && err != nil:
@@ -315,12 +321,12 @@ func (s *Server) accept(ctx context.Context, serve func(net.Conn)) error {
 			return fmt.Errorf("accept at %s: %w", s.Addr(), err)
 		}
 		s.accepted = time.Now()
-		serve(n)
+		serve(n, after)
 	}
 }
 
 // identify finds out which process connected, and applies the connection limits.
-func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
+func (s *Server) identify(n net.Conn, after uint64, watching *exits) (*conn, error) {
 	u, err := asUnixConn(n)
 	if err != nil {
 		return nil, err
@@ -333,7 +339,7 @@ func (s *Server) identify(n net.Conn, watching *exits) (*conn, error) {
 		return nil, err
 	}
 	s.opening.Add(1)
-	c := &conn{Conn: n, peer: peer, among: s.connections, answered: sync.OnceFunc(s.opening.Done)}
+	c := &conn{Conn: n, peer: peer, among: s.connections, open: mark{at: after}, answered: sync.OnceFunc(s.opening.Done)}
 	if err := s.connections.add(c); err != nil {
 		c.answered()
 		peer.release()
@@ -370,6 +376,7 @@ func (s *Server) route(silent context.Context, c *conn, watching *exits) {
 	case strings.IndexByte(linesFirstBytes, first[0]) >= 0 && s.config.Lines != nil:
 		s.serveLines(silent, c)
 	default:
+		c.isHTTP.Store(true)
 		s.forHTTP.offer(c)
 	}
 }

@@ -3,7 +3,6 @@ package uds
 import (
 	"net"
 	"os"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -48,16 +47,7 @@ func (s *spare) refuseNext(l net.Listener, why error) bool {
 
 // clientWaits reports whether Accept would find a client. Without a free descriptor, Accept fails
 // whether there is one or not.
-func clientWaits(l net.Listener) (waits bool) {
-	socket, ok := l.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	if raw, err := socket.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-			waits = n > 0
-		})
-	}
-	return waits
+func clientWaits(l net.Listener) bool {
+	events, _ := pollNow(l, unix.POLLIN)
+	return events != 0
 }

@@ -261,6 +261,7 @@ func (d *Daemon) openSockets() (err error) {
 		Register: func(g grpc.ServiceRegistrar) { api.RegisterRaftLockServer(g, d.api.Server()) },
 		HTTP:     d.jsonAPI(false),
 		Lines:    d.api.Lines,
+		Position: d.local.Plain().Position,
 		// Holders need these to keep their locks, and to give them back.
 		NeverRefused: []string{api.RaftLock_Session_FullMethodName, api.RaftLock_Renew_FullMethodName, api.RaftLock_Release_FullMethodName},
 	}); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/uds"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
@@ -33,7 +34,7 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 	h.limiter = limit.New(d.opt.limits())
 	h.services = service.Config{
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader, Metrics: d.opt.Telemetry.Instruments(),
-		Peer: d.kernel.peer, Identity: identity, Limiter: h.limiter, Memory: requestMemory{},
+		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, Limiter: h.limiter, Memory: requestMemory{},
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Version: d.opt.Version, Log: d.log, KernelLimits: d.kernel.Limits(),
 	}
 	if d.opt.Audit != nil {

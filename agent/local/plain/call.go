@@ -48,8 +48,9 @@ type call struct {
 	query  *linkpb.Query // nil: it is a proposal
 	sent   int           // number of sends, on all links
 	first  time.Duration // when a proposal was first sent
-	since  uint64        // Client.applied at the first send
-	retry  bool          // Retry sends it again
+	since  uint64        // the log index that a release carries
+	by     Releaser
+	retry  bool // Retry sends it again
 	result *command.Result
 	whole  *linkpb.Proposed // the message that had the result
 	answer *linkpb.QueryAnswer
@@ -90,10 +91,14 @@ func (r Reply) Released() bool {
 // is not idempotent: a session that releases and reacquires a shared lock can get the same token,
 // and a duplicate would revoke the new hold.
 func (c *Client) Propose(ctx context.Context, cmd *command.Command) (Reply, error) {
-	if no := invalid(cmd); no != nil {
+	return c.propose(ctx, &call{cmd: cmd})
+}
+
+func (c *Client) propose(ctx context.Context, x *call) (Reply, error) {
+	if no := invalid(x.cmd); no != nil {
 		return Reply{Result: no}, nil
 	}
-	x := &call{cmd: cmd, spans: c.spansBelow(ctx)}
+	x.spans = c.spansBelow(ctx)
 	if err := c.run(ctx, x); err != nil {
 		endSpans(x.spans, nil, err)
 		return Reply{}, err
@@ -101,7 +106,7 @@ func (c *Client) Propose(ctx context.Context, cmd *command.Command) (Reply, erro
 	endSpans(x.spans, x.result, x.err)
 	r := x.reply()
 	if x.err == nil {
-		c.measureAnswer(ctx, cmd, r)
+		c.measureAnswer(ctx, x.cmd, r)
 	}
 	return r, x.err
 }
@@ -242,13 +247,17 @@ func (c *Client) send(x *call) {
 		c.finish(x)
 		return
 	}
+	if x.cmd.GetPlainRelease() != nil && !c.stampRelease(x) {
+		c.abandon(x)
+		return
+	}
 	x.sent, x.retry = x.sent+1, false
 	if x.query != nil {
 		c.up.Query(x.query, x)
 		return
 	}
 	if x.sent == 1 {
-		x.first, x.since = c.cfg.Clock(), c.applied
+		x.first = c.cfg.Clock()
 	}
 	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.up.Link)}
 	if x.cmd.GetPlainRelease() != nil {
@@ -272,16 +281,8 @@ func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 			return
 		}
 		if x.cmd.GetPlainRelease() != nil && f.Result.GetCode() == command.Code_CODE_SUPERSEDED {
-			// The hold is newer than the last log index that this agent knew, so the leader
-			// rejected the release. If this was the first send and the caller still waits, the
-			// release is meant for the current hold: resend it with the newer index.
-			if _, waits := c.calls[x]; x.sent == 1 && waits {
-				x.sent = 0
-				c.send(x)
-				return
-			}
-			x.err = ErrUnknown
-			break
+			c.releaseSuperseded(x)
+			return
 		}
 		x.result, x.whole = f.Result, f
 	default:

@@ -51,8 +51,10 @@ type Client struct {
 	lastName   uint64
 	cancelling int    // number of calls that cancel an abandoned wait
 	applied    uint64 // the highest applied index that a leader has reported
-	holds      holdTable
-	closed     bool
+	// appliedBeforeLink is what applied was when the current link began.
+	appliedBeforeLink uint64
+	holds             holdTable
+	closed            bool
 
 	gone    chan struct{}  // closed by Close
 	cancels sync.WaitGroup // goroutines that wait for the answer to a cancel
@@ -90,7 +92,7 @@ func (c *Client) Close() {
 func (c *Client) LinkUp(l *uplink.Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.up = uplink.RequestsOn[*call](l)
+	c.up, c.appliedBeforeLink = uplink.RequestsOn[*call](l), c.applied
 	for w := range c.waits {
 		w.askSoon() // a new leader notifies only waits that were resent to it
 	}

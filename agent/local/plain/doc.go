@@ -8,6 +8,7 @@
 //   - acquire.go has acquires, which may wait. Each wait has a short lease, which the agent renews
 //     until the lock is granted or the caller gives up (design section 6 and decision 0015).
 //   - names.go gives each wait its id in the Raft log, and cancel.go cancels waits.
+//   - release.go keeps a release whose caller has gone from ending a later hold.
 //
 // Goroutines: one for each cancel in flight; Close waits for them. The Client's mutex guards all
 // state, and is never held while blocking. Package uplink gives the lock order.

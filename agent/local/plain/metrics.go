@@ -16,7 +16,7 @@ import (
 )
 
 // holdTable tracks the plain holds that were last acquired or renewed through this agent, for
-// metrics and drains. The agent does not learn of releases through other agents, so a hold stays
+// metrics, drains and heldBefore. The agent does not learn of releases through other agents, so a hold stays
 // listed until its holder deadline, or until it is released here. The Client's mutex guards the
 // table.
 type holdTable struct {
@@ -34,6 +34,7 @@ type hold struct {
 	deadline time.Duration
 	granted  time.Duration // 0: granted elsewhere, or before this agent's start
 	seen     time.Duration // when it was first acquired or renewed here; put sets it
+	applied  uint64        // the leader's applied index in its last answer; 0: not known
 	revoked  bool
 	caller   audit.Caller // who acquired or renewed it last
 }
@@ -194,6 +195,7 @@ func (c *Client) noteHold(ctx context.Context, want *command.PlainAcquire, r Rep
 	have = have && known.token == token
 	x := hold{
 		lock: want.Lock, owner: want.Owner, token: token, deadline: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
+		applied: r.whole.GetApplied(),
 	}
 	isNew = !have && (!r.Renewed || r.Repeated)
 	switch {
@@ -233,6 +235,7 @@ func (c *Client) measureRenewed(ctx context.Context, renewed *command.PlainRenew
 	id := fsm.PlainID(renewed.Owner, renewed.Lock)
 	x := hold{
 		lock: renewed.Lock, owner: renewed.Owner, token: r.Standings[0].Token, deadline: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
+		applied: r.whole.GetApplied(),
 	}
 	if known, ok := c.holds.held[id]; ok && known.token == x.token {
 		x.granted = known.granted

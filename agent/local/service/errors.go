@@ -55,6 +55,7 @@ var meanings = []meaning{
 	{plain.ErrInvalid, codes.InvalidArgument, api.Reason_REASON_INVALID, "use valid UTF-8"},
 	{session.ErrFirst, codes.InvalidArgument, api.Reason_REASON_INVALID, "see api/raftlock/v1/raftlock.proto"},
 	{errNoPeer, codes.Internal, api.Reason_REASON_DENIED, "connect to the agent's Unix socket"},
+	{plain.ErrAbandoned, codes.Canceled, api.Reason_REASON_CANCELLED, "wait for the answer"},
 	{plain.ErrNotSent, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again"},
 	{plain.ErrUnknown, codes.DeadlineExceeded, api.Reason_REASON_NO_LEADER, "allow more time"},
 	{context.DeadlineExceeded, codes.DeadlineExceeded, api.Reason_REASON_CANCELLED, "allow more time"},

@@ -238,7 +238,7 @@ func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseR
 	if _, err := s.identity(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel, by := s.releaser(ctx, q)
 	defer cancel()
 	token, err := s.tokenFor(ctx, q.Lock, q.Owner, q.Token)
 	if err != nil {
@@ -252,9 +252,10 @@ func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseR
 		}
 		out.Token = held.Token
 	}
-	r, err := s.a.Plain().Propose(ctx, &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{
-		Lock: q.Lock, Owner: q.Owner, Token: out.Token,
-	}}})
+	r, err := s.a.Plain().Release(ctx, &command.PlainRelease{Lock: q.Lock, Owner: q.Owner, Token: out.Token}, by)
+	if errors.Is(err, plain.ErrAbandoned) {
+		s.logAbandoned(q)
+	}
 	if err != nil {
 		return nil, s.refusal(err, changes)
 	}

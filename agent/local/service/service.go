@@ -24,6 +24,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/watch"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 )
@@ -110,6 +111,8 @@ type Config struct {
 	// unknown: plain requests are refused, and so are reads if Limiter, LocalLists or
 	// LeaderLists would have to count them. If Identity is nil, every user is unknown.
 	Identity func(context.Context) (string, bool)
+	// Departure returns a request's plain.Releaser.Departure. It may be nil, or return nil.
+	Departure func(context.Context) func() (after uint64, gone bool)
 	// Audit and Caller are as in plain.Config.
 	Audit  func(audit.Event)
 	Caller func(context.Context) audit.Caller
@@ -144,12 +147,16 @@ type API struct {
 	serving sync.WaitGroup
 	drawing sync.Mutex // guards the agent's Rand, for request ids
 
+	abandoned throttle.Lines // for logAbandoned
+
 	asking  sync.Mutex // guards cluster
 	cluster *cluster   // the leader request in flight for Status, or nil
 }
 
 // New makes the service of agent a. It starts nothing.
-func New(a Agent, cfg Config) *API { return &API{a: a, cfg: cfg, log: cfg.Log} }
+func New(a Agent, cfg Config) *API {
+	return &API{a: a, cfg: cfg, log: cfg.Log, abandoned: throttle.Lines{Interval: time.Minute}}
+}
 
 // Wait returns when no stream is being served any more. Call it after the socket's
 // server has stopped.

@@ -27,7 +27,9 @@ type Tenant interface {
 
 // NewTenant makes the service of a tenant's sidecar. Config's Seen and Security are not used.
 func NewTenant(t Tenant, cfg Config) *API {
-	return &API{a: unpeered{Local: t}, tenant: t, cfg: cfg, log: cfg.Log}
+	s := New(unpeered{Local: t}, cfg)
+	s.tenant = t
+	return s
 }
 
 func (s *API) prefix() Prefix {

@@ -1,0 +1,147 @@
+package uds
+
+// The server reads connections side by side, so a request whose caller has hung up can be handled
+// after that caller's next one. This file tells a handler whether its caller has gone, and gives
+// a lower bound for when: the Config.Position at which the caller was last known not to have gone.
+// For a new connection, that is when the listener's backlog was last seen empty.
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// markInterval is how old the bound of an idle connection or listener gets.
+const markInterval = time.Second
+
+// Departure returns a function that reports whether the caller of a request has gone. If so, it
+// went after Config.Position had returned after, which is 0 if nothing is known. The function does
+// not block. Departure returns nil if the request did not come over a Server's socket.
+//
+// A caller has gone if it has closed the connection, or cancelled its gRPC call. The first shows at
+// once, and the second before any later call on that connection begins. An HTTP caller that has only
+// shut down its writing side has not gone, although net/http cancels ctx.
+func Departure(ctx context.Context) func() (after uint64, gone bool) {
+	c, ok := connFrom(ctx)
+	if !ok {
+		return nil
+	}
+	return func() (uint64, bool) {
+		cancelled := !c.isHTTP.Load() && ctx.Err() != nil
+		return c.open.get(), cancelled || !c.peerIsThere()
+	}
+}
+
+// mark is the latest position at which a condition held.
+type mark struct {
+	mu sync.Mutex // guards at
+	at uint64
+}
+
+func (m *mark) get() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.at
+}
+
+// advance moves the mark to a position that was read before the call, if the condition holds.
+func (m *mark) advance(position uint64, holds func() bool) {
+	if position > m.get() && holds() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.at = max(m.at, position)
+	}
+}
+
+// peerIsThere asks the kernel whether the other end is still open.
+func (c *conn) peerIsThere() bool {
+	events, ok := pollNow(c.Conn, unix.POLLOUT)
+	return ok && events&unix.POLLHUP == 0
+}
+
+// pollNow returns the events of a socket without waiting. ok is false if it is closed, or no socket.
+func pollNow(socket any, wanted int16) (events int16, ok bool) {
+	s, isSocket := socket.(syscall.Conn)
+	if !isSocket {
+		return 0, false
+	}
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			fds := []unix.PollFd{{Fd: int32(fd), Events: wanted}}
+			_, err := unix.Poll(fds, 0)
+			for errors.Is(err, unix.EINTR) {
+				_, err = unix.Poll(fds, 0)
+			}
+			events, ok = fds[0].Revents, err == nil
+		})
+	}
+	return events, ok
+}
+
+// arrivals watches the listener's backlog.
+type arrivals struct {
+	position func() uint64
+	listener net.Listener
+	// file is a second descriptor of the listener, or nil. Unlike a net.Listener, it can wait for a
+	// client without accepting it.
+	file *os.File
+	none mark // no client was waiting to be accepted
+}
+
+func newArrivals(l net.Listener, position func() uint64) *arrivals {
+	a := &arrivals{position: position, listener: l}
+	if position == nil {
+		a.position = func() uint64 { return 0 }
+	} else if u, ok := l.(*net.UnixListener); ok {
+		a.file, _ = u.File() // without it, the bounds are older, but still true
+	}
+	return a
+}
+
+func (a *arrivals) close() {
+	if a.file != nil {
+		_ = a.file.Close()
+	}
+}
+
+func (a *arrivals) nobodyWaits() bool {
+	events, ok := pollNow(a.listener, unix.POLLIN)
+	return ok && events == 0
+}
+
+// await waits for a client, and returns a position from before it connected. That cannot be read
+// after Accept, which empties the backlog and so lets the mark advance.
+func (a *arrivals) await() uint64 {
+	a.mark()
+	if a.file != nil {
+		if raw, err := a.file.SyscallConn(); err == nil {
+			_ = raw.Read(func(uintptr) bool { return !a.nobodyWaits() }) // Accept reports any error
+		}
+	}
+	return a.none.get()
+}
+
+// mark advances the bounds of future connections, and of these HTTP connections. It is called before
+// each answer is written, so that what the caller does next counts as later than its request.
+//
+// A gRPC connection keeps its first bound, because it stays open when a call is cancelled.
+func (a *arrivals) mark(http ...*conn) {
+	position := a.position()
+	a.none.advance(position, a.nobodyWaits)
+	for _, c := range http {
+		c.open.advance(position, c.peerIsThere)
+	}
+}
+
+// markIdle keeps all bounds recent until ctx ends.
+func (s *Server) markIdle(ctx context.Context) {
+	for s.config.Position != nil && wait(ctx, markInterval) {
+		s.arrivals.mark(s.connections.http()...)
+	}
+}
