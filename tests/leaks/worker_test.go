@@ -1,0 +1,131 @@
+package leaks
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// A client says how to start a worker.
+type client struct {
+	// command leaves the test out if the host lacks something.
+	command func(*testing.T) []string
+	// ownWays are the ways that not every worker has. They need only a free lock.
+	ownWays []string
+}
+
+var clients = map[string]client{
+	"go":      {goCommand, []string{"several", "plain", "watch", "locker", "named"}},
+	"python":  {pythonCommand("threads_worker.py"), []string{"several", "plain", "watch", "scheduled", "redis", "tooz"}},
+	"asyncio": {pythonCommand("asyncio_worker.py"), []string{"several", "plain", "watch", "scheduled", "redis"}},
+	"node":    {nodeCommand, []string{"withLock", "tryWithLock"}},
+	"java":    {javaCommand, []string{"mutex", "shedlock", "spring"}},
+}
+
+func goCommand(*testing.T) []string { return []string{os.Args[0], asGoWorker} }
+
+func pythonCommand(file string) func(*testing.T) []string {
+	return func(t *testing.T) []string {
+		python, env := devagent.Python(t, root)
+		if exec.Command(python, "-c", "import ctypes; ctypes.CDLL(None).mallinfo2").Run() != nil {
+			needs.LeaveOut(t, "glibc 2.33")
+		}
+		return append(append([]string{"env", "PYTHONMALLOC=malloc"}, env...), python, filepath.Join("testdata", file))
+	}
+}
+
+func nodeCommand(t *testing.T) []string {
+	needsDriver(t, "node", "Node.js (make node-driver)")
+	return []string{"node", "--expose-gc", root + "/sdk/node/build/leaks.js"}
+}
+
+func javaCommand(t *testing.T) []string {
+	needsDriver(t, "java", "Java (make java-driver)")
+	// With these flags, a full collection leaves no garbage, and no thread reserves a part of the heap.
+	return []string{
+		"java", "-XX:+UseSerialGC", "-XX:MarkSweepDeadRatio=0", "-XX:-UseTLAB", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
+		"-cp", devagent.JavaClassPath(t, root), "com.github.raftlock.LeakWorker",
+	}
+}
+
+func needsDriver(t *testing.T, client, missing string) {
+	if needs.Missing(filepath.Join(root, ".bin", "drivers", client)) != "" {
+		needs.LeaveOut(t, missing)
+	}
+}
+
+// A worker is a running program that calls one client. The package's comment has its protocol.
+type worker struct {
+	name     string
+	process  *devagent.Process
+	commands io.Writer
+	answers  *bufio.Reader
+	// locks counts the names that it has been given.
+	locks int
+}
+
+// logBytes is how much of a worker's standard error a failure shows.
+const logBytes = 2000
+
+func startWorker(t *testing.T, name string, command []string) *worker {
+	log, err := os.Create(filepath.Join(t.TempDir(), name))
+	must(t, err)
+	defer log.Close()
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Stderr = log
+	commands, err := cmd.StdinPipe()
+	must(t, err)
+	answers, err := cmd.StdoutPipe()
+	must(t, err)
+	process, err := devagent.Spawn(cmd)
+	must(t, err)
+	t.Cleanup(func() {
+		if process.Kill(); t.Failed() {
+			text, _ := os.ReadFile(log.Name())
+			t.Logf("The log of %s ends with:\n%s", name, text[max(0, len(text)-logBytes):])
+		}
+	})
+	return &worker{name: name, process: process, commands: commands, answers: bufio.NewReader(answers)}
+}
+
+// ask sends a command, and returns its result. It kills a worker that does not answer in time.
+func (w *worker) ask(command ...any) (string, error) {
+	defer time.AfterFunc(patience, w.process.Kill).Stop()
+	_, _ = fmt.Fprintln(w.commands, command...) // if the worker has exited, reading fails too
+	line, err := w.answers.ReadString('\n')
+	if err != nil {
+		return "", fmt.Errorf("%s: %v: the worker has exited, or did not answer for %v", w.name, command, patience)
+	}
+	result, ok := strings.CutPrefix(strings.TrimSpace(line), "ok")
+	if !ok {
+		return "", fmt.Errorf("%s: %v: %s", w.name, command, result)
+	}
+	return result, nil
+}
+
+func (w *worker) measure(t *testing.T) (u usage) {
+	result, err := w.ask("measure")
+	must(t, err)
+	must(t, json.Unmarshal([]byte(result), &u))
+	descriptors, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", w.process.PID()))
+	must(t, err)
+	u["descriptors"] = len(descriptors)
+	return u
+}
+
+// call lets the worker make calls with new names.
+func (w *worker) call(way, prefix string, lanes, each int) error {
+	w.locks += lanes * each
+	_, err := w.ask(way, prefix, lanes, each)
+	return err
+}
