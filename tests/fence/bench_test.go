@@ -1,6 +1,8 @@
 package fence
 
 import (
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -36,5 +38,43 @@ func BenchmarkOneHolder(b *testing.B) {
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "transactions/s")
 			})
 		}
+	}
+}
+
+// BenchmarkRequired compares transactions that fence and update some rows: with the fence of 0.5.0, with
+// today's, and with each trigger. They take turns, so that other work on the host slows them alike.
+func BenchmarkRequired(b *testing.B) {
+	s := startPostgres(b, "max_locks_per_transaction=256")
+	const trigger = "CREATE TRIGGER fenced BEFORE UPDATE ON orders FOR EACH %s EXECUTE FUNCTION raftlock_required(%s);"
+	ways := []struct{ name, install string }{
+		{"released", releasedFence(b)},
+		{"plain", source(b, postgres)},
+		{"table", source(b, postgres) + fmt.Sprintf(trigger, "STATEMENT", "'order-1'")},
+		{"row", source(b, postgres) + fmt.Sprintf(trigger, "ROW", "'order-', 'id'")},
+	}
+	clients := make([]client, len(ways))
+	for i, way := range ways {
+		clients[i] = s.connect(b)
+		clients[i].run(fmt.Sprintf("CREATE SCHEMA %q; SET search_path = %[1]q;", way.name) +
+			"CREATE TABLE orders (id int PRIMARY KEY, n int); INSERT INTO orders SELECT generate_series(1, 10000), 0;" + way.install)
+	}
+	for _, size := range []struct{ name, work string }{
+		{"one", fenceOrder(1) + "UPDATE orders SET n = n + 1 WHERE id = 1;"},
+		{"10000", "SELECT count(raftlock_fence('order-' || id, 5)) FROM orders; UPDATE orders SET n = n + 1;"},
+	} {
+		b.Run(size.name, func(b *testing.B) {
+			took := make([][]float64, len(ways))
+			for b.Loop() {
+				for i, c := range clients {
+					began := time.Now()
+					c.run("BEGIN;" + size.work + "COMMIT;")
+					took[i] = append(took[i], 1000*time.Since(began).Seconds())
+				}
+			}
+			for i, way := range ways {
+				slices.Sort(took[i])
+				b.ReportMetric(took[i][len(took[i])/2], way.name+"-median-ms")
+			}
+		})
 	}
 }

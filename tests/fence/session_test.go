@@ -78,9 +78,10 @@ const (
 )
 
 const (
-	stale   = "RL001"
-	invalid = "RL002"
-	retry   = "40001"
+	stale    = "RL001"
+	invalid  = "RL002"
+	unfenced = "RL003"
+	retry    = "40001"
 )
 
 func code(err error) string {

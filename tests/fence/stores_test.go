@@ -33,6 +33,9 @@ func TestMain(m *testing.M) {
 	}
 	// Debian keeps the servers out of a user's PATH. The psql there is a script, which starts slowly.
 	dirs, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
+	if other := os.Getenv("RAFTLOCK_OTHER_POSTGRES"); other != "" {
+		dirs = []string{other}
+	}
 	_ = os.Setenv("PATH", strings.Join(append(dirs, os.Getenv("PATH"), "/usr/sbin"), ":"))
 	os.Exit(devagent.Main(m, root, &bin))
 }
@@ -175,11 +178,15 @@ func psql(dir, user string) []string {
 	return []string{"psql", "--no-psqlrc", "--quiet", "--tuples-only", "--no-align", "--set=VERBOSITY=verbose", "--host", dir, "--username", user, "postgres"}
 }
 
-func startPostgres(t testing.TB) store {
+// startPostgres takes further settings of the server as NAME=VALUE.
+func startPostgres(t testing.TB, settings ...string) store {
 	needs.Programs(t, "initdb", "postgres", "psql")
 	h := newHome(t)
 	h.run("initdb", "--pgdata=data", "--username=admin", "--auth=trust", "--encoding=UTF8", "--no-sync")
 	server := h.command("postgres", "-D", "data", "-k", h.dir, "-c", "listen_addresses=", "-c", "fsync=off", "-c", "jit=off")
+	for _, setting := range settings {
+		server.Args = append(server.Args, "-c", setting)
+	}
 	stop := devagent.Run(t, server)
 	t.Cleanup(func() { // after a kill it would leave shared memory behind
 		_ = server.Process.Signal(syscall.SIGINT)

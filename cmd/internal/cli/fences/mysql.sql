@@ -7,7 +7,9 @@
 --
 -- Error 31001 (SQLSTATE RL001) is a stale token, 31002 (RL002) an invalid argument, and 31003 (25P01)
 -- a call outside a transaction.
--- This file can be run again. For a tool that does not know DELIMITER, delete the lines with it and with //.
+--
+-- This file can be run again. A migration tool must send its two statements separately and whole:
+-- the table, and the procedure, without the lines that set or use the delimiter.
 CREATE TABLE IF NOT EXISTS raftlock_tokens (resource VARBINARY(1024) PRIMARY KEY, token BIGINT NOT NULL)
   ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
 

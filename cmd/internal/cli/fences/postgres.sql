@@ -1,12 +1,18 @@
 -- RaftLock's fence for PostgreSQL 13 or later. The manual is docs/fencing.md.
 --
+--   CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON reports
+--     EXECUTE FUNCTION raftlock_required('report');
+--
 --   BEGIN;
 --   SELECT raftlock_fence('report', 42);  -- the resource, and the lock's token
 --   ...
 --   COMMIT;
 --
--- SQLSTATE RL001 is a stale token, RL002 an invalid argument, and 25P01 a call outside a transaction.
--- This file is one statement, and can be run again.
+-- SQLSTATE RL001 is a stale token, RL002 an invalid argument, RL003 a write without its fence,
+-- and 25P01 a call outside a transaction.
+--
+-- This file is one statement, and can be run again. It avoids what drivers and string literals would
+-- replace, such as question marks, percent signs and backslashes.
 DO $install$
 DECLARE
   callers_path text := current_setting('search_path');
@@ -26,16 +32,19 @@ BEGIN
     resource_lock bigint := hashtextextended(name, 'raftlock_tokens'::regclass::oid::bigint);
     callers_idle interval := nullif(current_setting('idle_in_transaction_session_timeout'), '0');
     highest bigint;
+    setting text := 'raftlock.fenced_' || (resource_lock & 63)::text;
+    marks text := coalesce(current_setting(setting, true), '');
+    mark text;
   BEGIN
     IF (octet_length(name) BETWEEN 1 AND 1024) IS NOT TRUE THEN
-      RAISE 'the resource must have 1 to 1024 bytes, got %', octet_length(name) USING ERRCODE = 'RL002';
+      RAISE SQLSTATE 'RL002' USING MESSAGE = 'the resource must have 1 to 1024 bytes, got ' || coalesce(octet_length(name)::text, '<NULL>');
     ELSIF (mine BETWEEN 1 AND 9007199254740992 AND mine = trunc(mine)) IS NOT TRUE THEN
-      RAISE 'the token must be a whole number from 1 to 2^53, got %', mine USING ERRCODE = 'RL002';
+      RAISE SQLSTATE 'RL002' USING MESSAGE = 'the token must be a whole number from 1 to 2^53, got ' || coalesce(mine::text, '<NULL>');
     ELSIF (idle BETWEEN '1 millisecond' AND '24 days') IS NOT TRUE THEN
-      RAISE 'the idle time must be from 1 millisecond to 24 days, got %', idle USING ERRCODE = 'RL002';
-    ELSIF statement_timestamp() = transaction_timestamp()
-        AND current_query() ~* $alone$^\s*select\s+(\w+\.)?raftlock_fence\s*\(([^()']|'[^']*')*\)[\s;]*\Z$alone$ THEN
-      RAISE 'raftlock_fence protects nothing outside a transaction: send BEGIN first' USING ERRCODE = '25P01';
+      RAISE SQLSTATE 'RL002' USING MESSAGE = 'the idle time must be from 1 millisecond to 24 days, got ' || coalesce(idle::text, '<NULL>');
+    ELSIF statement_timestamp() = transaction_timestamp() -- in the pattern, a tilde stands for a backslash
+        AND current_query() ~* replace('^~s*select~s+(~w+[.]|)raftlock_fence~s*[(]([^()'']|''[^'']*'')*[)][~s;]*~Z', '~', chr(92)) THEN
+      RAISE SQLSTATE '25P01' USING MESSAGE = 'raftlock_fence protects nothing outside a transaction: send BEGIN first';
     END IF;
 
     -- If the client stalls, the server ends this transaction, and the next holder goes on.
@@ -54,7 +63,7 @@ BEGIN
       -- At these levels the snapshot is older than the lock, so it may lack the former holder's last commit.
       IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable')
           AND (SELECT raftlock_ended_since_snapshot(xmax) FROM raftlock_tokens WHERE resource = name) THEN
-        RAISE 'the former holder of "%" was still at work when this transaction began: retry it', name USING ERRCODE = '40001';
+        RAISE SQLSTATE '40001' USING MESSAGE = concat('the former holder of "', name, '" was still at work when this transaction began: retry it');
       END IF;
       INSERT INTO raftlock_tokens AS t (resource, token) VALUES (name, mine)
         ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE t.token < excluded.token;
@@ -69,11 +78,61 @@ BEGIN
       SELECT token INTO highest FROM raftlock_tokens WHERE resource = name FOR SHARE;
     END IF;
     IF highest IS NULL OR highest < mine THEN
-      RAISE 'the token of "%" was reset meanwhile: retry the transaction', name USING ERRCODE = '40001';
+      RAISE SQLSTATE '40001' USING MESSAGE = concat('the token of "', name, '" was reset meanwhile: retry the transaction');
     ELSIF highest > mine THEN
-      RAISE 'stale token % for "%": the highest is %', mine, name, highest USING ERRCODE = 'RL001';
+      RAISE SQLSTATE 'RL001' USING MESSAGE = concat('stale token ', mine, ' for "', name, '": the highest is ', highest);
+    END IF;
+
+    -- Leave a mark for raftlock_required. A local setting ends with its transaction or savepoint, as the locks do.
+    -- Resources share 64 settings: a single one is slow to search, and a connection never forgets a setting's name.
+    mark := concat('<', pg_current_xact_id(), ' ', resource_lock, '>');
+    IF strpos(marks, mark) = 0 THEN
+      marks := set_config(setting, marks || mark, true);
     END IF;
   END $fence$;
+
+  -- A trigger that refuses a write unless raftlock_fence has left its mark in this transaction.
+  -- Its arguments are the resource, or a prefix and the column whose value completes each row's resource.
+  CREATE OR REPLACE FUNCTION raftlock_required() RETURNS trigger
+  LANGUAGE plpgsql SET search_path FROM CURRENT AS $required$
+  DECLARE
+    names text[];
+    name text;
+    resource_lock bigint;
+  BEGIN
+    IF TG_WHEN = 'INSTEAD OF' OR NOT (TG_NARGS = 1 AND TG_ARGV[0] <> '' OR TG_NARGS = 2 AND TG_LEVEL = 'ROW') THEN
+      RAISE SQLSTATE 'RL002' USING MESSAGE = concat('the trigger "', TG_NAME, '" on "', TG_TABLE_NAME,
+        '" must run BEFORE or AFTER the write, and needs a resource, or FOR EACH ROW a prefix and a column: got ',
+        TG_WHEN, ', FOR EACH ', TG_LEVEL, ' and the arguments ', coalesce(to_json(TG_ARGV), '[]'));
+    ELSIF TG_NARGS = 1 THEN
+      names := TG_ARGV;
+    ELSIF TG_OP = 'UPDATE' THEN -- it may move the row from one resource to another
+      names := ARRAY[TG_ARGV[0] || (to_jsonb(OLD) ->> TG_ARGV[1]), TG_ARGV[0] || (to_jsonb(NEW) ->> TG_ARGV[1])];
+    ELSE
+      names := ARRAY[TG_ARGV[0] || (to_jsonb(coalesce(NEW, OLD)) ->> TG_ARGV[1])];
+    END IF;
+
+    FOREACH name IN ARRAY names LOOP
+      resource_lock := hashtextextended(name, 'raftlock_tokens'::regclass::oid::bigint);
+      CONTINUE WHEN strpos(current_setting('raftlock.fenced_' || (resource_lock & 63)::text, true),
+        concat('<', pg_current_xact_id(), ' ', resource_lock, '>')) > 0;
+      IF name IS NOT NULL THEN
+        RAISE SQLSTATE 'RL003' USING MESSAGE = concat(TG_OP, ' on "', TG_TABLE_NAME,
+          '" has no fence: begin a transaction, call raftlock_fence(', quote_literal(name), ', token), and write in that transaction');
+      ELSIF to_jsonb(coalesce(NEW, OLD)) -> TG_ARGV[1] IS NOT NULL THEN
+        RAISE SQLSTATE 'RL003' USING MESSAGE = concat(TG_OP, ' on "', TG_TABLE_NAME,
+          '" has no fence: the column "', TG_ARGV[1], '" names the resource, so it must not be NULL');
+      END IF;
+      RAISE SQLSTATE 'RL002' USING MESSAGE = concat('the second argument of the trigger "', TG_NAME,
+        '" must be a column of "', TG_TABLE_NAME, '", got "', TG_ARGV[1], '"');
+    END LOOP;
+
+    -- A row trigger that returns NULL skips the write without an error.
+    IF TG_OP = 'DELETE' THEN
+      RETURN OLD;
+    END IF;
+    RETURN NEW;
+  END $required$;
 
   -- Tells whether a transaction that locked a row may have ended after this transaction's snapshot was taken.
   -- The row's xmax is the ID of a transaction or of a group of them. SQL cannot tell which, so both are tried:

@@ -1,0 +1,110 @@
+-- RaftLock's fence for PostgreSQL 13 or later. The manual is docs/fencing.md.
+--
+--   BEGIN;
+--   SELECT raftlock_fence('report', 42);  -- the resource, and the lock's token
+--   ...
+--   COMMIT;
+--
+-- SQLSTATE RL001 is a stale token, RL002 an invalid argument, and 25P01 a call outside a transaction.
+-- This file is one statement, and can be run again.
+DO $install$
+DECLARE
+  callers_path text := current_setting('search_path');
+BEGIN
+  PERFORM pg_advisory_xact_lock(hashtextextended('install raftlock_fence', 0));
+  IF to_regclass('raftlock_tokens') IS NULL THEN
+    CREATE TABLE IF NOT EXISTS raftlock_tokens (resource TEXT PRIMARY KEY, token BIGINT NOT NULL);
+  END IF;
+  -- The functions go into the table's schema, and use that table whatever a caller's search_path is.
+  PERFORM set_config('search_path', relnamespace::regnamespace || ', pg_temp', true)
+    FROM pg_class WHERE oid = to_regclass('raftlock_tokens');
+
+  CREATE OR REPLACE FUNCTION raftlock_fence(name text, mine numeric, idle interval DEFAULT '10 seconds') RETURNS void
+  LANGUAGE plpgsql SET search_path FROM CURRENT AS $fence$
+  DECLARE
+    -- Advisory locks queue fairly. With row locks alone, a busy former holder would starve the next one.
+    resource_lock bigint := hashtextextended(name, 'raftlock_tokens'::regclass::oid::bigint);
+    callers_idle interval := nullif(current_setting('idle_in_transaction_session_timeout'), '0');
+    highest bigint;
+  BEGIN
+    IF (octet_length(name) BETWEEN 1 AND 1024) IS NOT TRUE THEN
+      RAISE 'the resource must have 1 to 1024 bytes, got %', octet_length(name) USING ERRCODE = 'RL002';
+    ELSIF (mine BETWEEN 1 AND 9007199254740992 AND mine = trunc(mine)) IS NOT TRUE THEN
+      RAISE 'the token must be a whole number from 1 to 2^53, got %', mine USING ERRCODE = 'RL002';
+    ELSIF (idle BETWEEN '1 millisecond' AND '24 days') IS NOT TRUE THEN
+      RAISE 'the idle time must be from 1 millisecond to 24 days, got %', idle USING ERRCODE = 'RL002';
+    ELSIF statement_timestamp() = transaction_timestamp()
+        AND current_query() ~* $alone$^\s*select\s+(\w+\.)?raftlock_fence\s*\(([^()']|'[^']*')*\)[\s;]*\Z$alone$ THEN
+      RAISE 'raftlock_fence protects nothing outside a transaction: send BEGIN first' USING ERRCODE = '25P01';
+    END IF;
+
+    -- If the client stalls, the server ends this transaction, and the next holder goes on.
+    PERFORM set_config('idle_in_transaction_session_timeout',
+      ceil(1000 * extract(epoch FROM least(idle, callers_idle)))::bigint::text, true);
+
+    SELECT token INTO highest FROM raftlock_tokens WHERE resource = name;
+    IF highest IS NULL OR highest < mine THEN
+      -- A new holder's transactions queue among themselves first. If it stalls, only one of them is ahead of the next holder.
+      PERFORM pg_advisory_xact_lock(hashtextextended(name, resource_lock # mine::bigint));
+      SELECT token INTO highest FROM raftlock_tokens WHERE resource = name;
+    END IF;
+
+    IF highest IS NULL OR highest < mine THEN
+      PERFORM pg_advisory_xact_lock(resource_lock);
+      -- At these levels the snapshot is older than the lock, so it may lack the former holder's last commit.
+      IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable')
+          AND (SELECT raftlock_ended_since_snapshot(xmax) FROM raftlock_tokens WHERE resource = name) THEN
+        RAISE 'the former holder of "%" was still at work when this transaction began: retry it', name USING ERRCODE = '40001';
+      END IF;
+      INSERT INTO raftlock_tokens AS t (resource, token) VALUES (name, mine)
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE t.token < excluded.token;
+    ELSIF highest = mine AND NOT pg_try_advisory_xact_lock_shared(resource_lock) THEN
+      -- A new holder has come. If it has to retry, this pause lets it go first.
+      PERFORM pg_sleep(0.5);
+      PERFORM pg_advisory_xact_lock_shared(resource_lock);
+    END IF;
+
+    -- The row's lock excludes package sqlguard, and fails if the snapshot has an outdated token.
+    IF highest IS NULL OR highest <= mine THEN
+      SELECT token INTO highest FROM raftlock_tokens WHERE resource = name FOR SHARE;
+    END IF;
+    IF highest IS NULL OR highest < mine THEN
+      RAISE 'the token of "%" was reset meanwhile: retry the transaction', name USING ERRCODE = '40001';
+    ELSIF highest > mine THEN
+      RAISE 'stale token % for "%": the highest is %', mine, name, highest USING ERRCODE = 'RL001';
+    END IF;
+  END $fence$;
+
+  -- Tells whether a transaction that locked a row may have ended after this transaction's snapshot was taken.
+  -- The row's xmax is the ID of a transaction or of a group of them. SQL cannot tell which, so both are tried:
+  -- the wrong one can only cause a needless retry.
+  CREATE OR REPLACE FUNCTION raftlock_ended_since_snapshot(row_xmax xid) RETURNS boolean
+  LANGUAGE plpgsql SET search_path FROM CURRENT AS $ended$
+  DECLARE
+    first_unseen bigint := pg_snapshot_xmax(pg_current_snapshot())::text;
+    lockers bigint[] := ARRAY[row_xmax::text];
+    locker bigint;
+  BEGIN
+    BEGIN
+      lockers := lockers || ARRAY(SELECT xid::text::bigint FROM pg_get_multixact_members(row_xmax));
+    EXCEPTION WHEN internal_error OR invalid_parameter_value OR data_corrupted THEN -- no such group
+    END;
+    FOREACH locker IN ARRAY array_remove(lockers, 0::bigint) LOOP
+      locker := first_unseen + ((locker - first_unseen) << 32 >> 32); -- from 32 bits to 64
+      BEGIN
+        IF locker >= first_unseen AND pg_xact_status(locker::text::xid8) <> 'in progress' THEN
+          RETURN true;
+        END IF;
+        -- The locker may be a savepoint of any older transaction.
+        IF EXISTS (SELECT FROM pg_snapshot_xip(pg_current_snapshot()) AS running
+            WHERE running::text::bigint <= locker AND pg_xact_status(running) <> 'in progress') THEN
+          RETURN true;
+        END IF;
+      EXCEPTION WHEN invalid_parameter_value THEN -- no such transaction
+      END;
+    END LOOP;
+    RETURN false;
+  END $ended$;
+
+  PERFORM set_config('search_path', callers_path, true);
+END $install$;
