@@ -92,6 +92,7 @@ var others = []string{
 	"now", "since", "strict", "build", "rm", // systemctl, journalctl, mypy, docker
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl
 	"set", "set-json", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
+	"disable-triggers", "routines", "liquibase", "changeset", // pg_dump, mysqldump, Liquibase
 	"without-lock", "without-guard", // examples
 }
 

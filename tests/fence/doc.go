@@ -1,8 +1,9 @@
-// Package fence tests what "raftlock fence" prints, and the examples of docs/fencing.md, on real
+// Package fence tests what "raftlock fence" prints, docs/fencing.md and docs/fencing-recipes.md, on real
 // PostgreSQL, PgBouncer, MariaDB and Redis servers. It has nothing but tests.
 //
 // Each server has a temporary directory, listens only on a Unix socket there, and ends with its test.
 // The tests use the stores' command-line clients, so that the module needs no database driver.
+// The recipes that need large frameworks have the build tag adapters: "make fence-recipes-test" runs them.
 //
 // If RAFTLOCK_OTHER_STORES names a directory with mysqld, mysql, valkey-server and valkey-cli, these
 // take the place of MariaDB and Redis:
@@ -10,5 +11,7 @@
 //	micromamba create --prefix /tmp/stores --channel conda-forge mysql-server mysql-client valkey-server
 //	RAFTLOCK_OTHER_STORES=/tmp/stores/bin go test ./tests/fence
 //
-// "go test ./tests/fence -run - -bench . -benchtime 1000x" compares the rates with and without the fence.
+// RAFTLOCK_OTHER_POSTGRES likewise names a directory with the programs of another PostgreSQL.
+//
+// docs/speed.md has the commands of the benchmarks.
 package fence

@@ -56,7 +56,7 @@ func (s store) limitIdleTime() string {
 	return "SET idle_transaction_timeout = 2;"
 }
 
-// A migration tool sends the whole file in one request. So does the client, with a delimiter that is not in the file.
+// A driver that allows several statements can send the whole file in one request. So does the client, with a delimiter that is not in the file.
 func checkWithoutDelimiter(t *testing.T, s store) {
 	file := regexp.MustCompile(`(?m)^(DELIMITER .*|//)\n`).ReplaceAllString(source(t, mysql), "")
 	s.connect(t).run("DROP PROCEDURE raftlock_fence; DROP TABLE raftlock_tokens;")

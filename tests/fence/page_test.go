@@ -1,114 +1,115 @@
 package fence
 
 import (
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-var fencedBlock = regexp.MustCompile("(?ms)^```\\w+\n(.*?)^```$")
-
-// Each example of the page writes once. After a higher token, it fails and writes nothing.
+// TestFencingPage follows the guide, and the recipes that need no large framework.
 func TestFencingPage(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join(root, "docs", "fencing.md"))
-	must(t, err)
-	blocks := fencedBlock.FindAllStringSubmatch(string(page), -1)
-	pg, maria, keys, dir := startPostgres(t), startMySQL(t), startRedis(t), t.TempDir()
-	tree, err := filepath.Abs(root)
-	must(t, err)
-	env := append(devagent.Start(t, bin).Env(), "TREE="+tree, "PGHOST="+filepath.Dir(pg.Socket), "PGPORT=5432", "PGUSER=app", "PGDATABASE=postgres", "PGSSLMODE=disable",
-		"JDBC_URL=jdbc:mariadb://localhost/shop?user=app&localSocket="+maria.Socket, "REDIS_URL="+keys.Socket)
-	shell := func(t *testing.T, script string) (string, error) {
-		cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", script)
-		cmd.Dir, cmd.Env = dir, env
-		out, err := cmd.CombinedOutput()
-		return string(out), err
-	}
-	succeeds := func(t *testing.T, script string) {
-		t.Helper()
-		if out, err := shell(t, script); err != nil {
-			t.Fatalf("%s: %v\n%s", script, err, out)
-		}
-	}
-
-	maria.asAdmin().connect(t).run("CREATE DATABASE shop; GRANT ALL ON shop.* TO app@localhost; CREATE TABLE shop.reports (line TEXT);")
-	maria.Client[len(maria.Client)-1] = "shop"
-	pg.connect(t).run("DROP TABLE raftlock_tokens; DROP FUNCTION raftlock_fence; CREATE TABLE reports (line TEXT);")
-	succeeds(t, fmt.Sprintf("mysql() { %q --no-defaults --socket=%q --user=app \"$@\"; }\n%s", maria.Client[0], maria.Socket, blocks[0][1]))
-
-	const other = "somebody else has had the lock"
-	examples := []struct {
-		file    string
-		store   store
-		prepare func(*testing.T)
-		run     string
-		refusal string
-	}{
-		{"report.sh", pg, func(*testing.T) {}, "sh report.sh", "stale token"},
-		{"report.go", pg, func(t *testing.T) { // in a copy of go.mod, with the driver that sqltest uses
-			succeeds(t, `sqltest=$TREE/sdk/go/guard/sqltest
-				{ cat "$TREE/go.mod"; echo require $(grep lib/pq "$sqltest/go.mod"); } >report.mod
-				cat "$TREE/go.sum" "$sqltest/go.sum" >report.sum
-				go -C "$TREE" build -modfile="$PWD/report.mod" -buildvcs=false -ldflags=-w -o "$PWD/report" "$PWD/report.go"`)
-		}, "./report", other},
-		{"report.py", pg, func(t *testing.T) {
-			const driver = "/usr/lib/python3/dist-packages/psycopg"
-			needsFile(t, driver, "python3-psycopg")
-			python, more := devagent.Python(t, root)
-			env = append(append(env, more...), "PYTHON="+python)
-			succeeds(t, "ln -s "+driver+" "+driver+"-*-info .")
-		}, `"$PYTHON" report.py`, other},
-		{"Report.java", maria, func(t *testing.T) {
-			needsFile(t, filepath.Join(root, ".bin", "drivers", "java"), "Java (make java-driver)")
-			classes := filepath.Join(tree, "sdk", "java", "target", "classes")
-			for jar, debian := range map[string]string{"mariadb-java-client": "libmariadb-java", "jna": "libjna-java", "jna-platform": "libjna-platform-java"} {
-				needsFile(t, "/usr/share/java/"+jar+".jar", debian) // the driver needs JNA for a Unix socket
-				classes += ":/usr/share/java/" + jar + ".jar"
-			}
-			env = append(env, "CLASSPATH="+classes)
-		}, "java -XX:TieredStopAtLevel=1 Report.java", other},
-		{"report.mjs", keys, func(t *testing.T) {
-			needsFile(t, filepath.Join(root, ".bin", "drivers", "node"), "Node.js (make node-driver)")
-			succeeds(t, `npm install --prefix . --ignore-scripts --no-audit --no-fund ioredis@5.8.2; ln -s "$TREE/sdk/node" node_modules/raftlock`)
-		}, "node report.mjs", other},
-	}
-	if len(blocks) != 1+len(examples) {
-		t.Fatalf("the page has %d blocks, and the test knows %d", len(blocks), 1+len(examples))
-	}
-	for i, e := range examples {
-		t.Run(e.file, func(t *testing.T) {
-			must(t, os.WriteFile(filepath.Join(dir, e.file), []byte(blocks[1+i][1]), 0o600))
-			e.prepare(t)
-			c := e.store.connect(t)
-			resource, count := "{report}:fence", "LLEN {report}:lines"
-			if e.store.Kind != redis {
-				resource, count = "report", "SELECT count(*) FROM reports;"
-				c.run("DELETE FROM raftlock_tokens; DELETE FROM reports;")
-			}
-			succeeds(t, e.run)
-			c.run(e.store.alone(resource, 1<<53))
-			if out, err := shell(t, e.run); err == nil || !strings.Contains(out, e.refusal) {
-				t.Errorf("with a stale token: %v\n%s", err, out)
-			}
-			if lines := c.run(count); lines != "1" {
-				t.Errorf("it wrote %s lines", lines)
-			}
-		})
-	}
+	s := startSite(t)
+	s.run(t, "guide", followGuide)
+	s.run(t, "node-postgres", followNodePostgres)
+	s.run(t, "psycopg", followPsycopg)
+	s.run(t, "database-sql", followDatabaseSQL)
+	s.run(t, "JDBC", followJDBC)
+	s.run(t, "ioredis", followIORedis)
 }
 
-func needsFile(t *testing.T, path, missing string) {
-	t.Helper()
-	if _, err := os.Stat(path); err != nil {
-		needs.LeaveOut(t, missing)
+func followGuide(p *project) {
+	steps := blocks(p.t, guide, "Install", 3)
+	p.installs(strings.Join(steps, ""))
+	for _, check := range blocks(p.t, guide, "Check that it works", 2) {
+		command, output, _ := strings.Cut(strings.TrimPrefix(check, "$ "), "\n")
+		p.fails(command, strings.TrimRight(output, ".\n"))
 	}
+	p.succeeds(blocks(p.t, guide, "Write without a lock", 1)[0])
+	p.writesUntilStale(p.pg, steps[1], "1", "stale token")
+
+	c := p.pg.connect(p.t)
+	c.run("CREATE TABLE orders (id int);")
+	p.succeeds(blocks(p.t, guide, "A lock for each row", 1)[0])
+	c.attempt([]attempt{
+		{"the trigger is enabled again", "", "DELETE FROM reports;", unfenced},
+		{"the fenced row", fenceOrder(42), "INSERT INTO orders VALUES (42);", ok},
+		{"another row", fenceOrder(42), "INSERT INTO orders VALUES (43);", unfenced},
+		{"all rows", fenceOrder(42), "TRUNCATE orders;", unfenced},
+	})
+}
+
+func followNodePostgres(p *project) {
+	code := blocks(p.t, recipes, "node-postgres", 2)
+	p.useNode("pg@8.23.1 knex@3.3.0 mysql2@3.26.1")
+	p.write("migrations/2_fence.mjs", code[0])
+	p.write("knexfile.js", "module.exports = { client: 'pg', connection: {}, migrations: { loadExtensions: ['.mjs'] } };")
+	p.installs("cp fence.sql migrations; node_modules/.bin/knex migrate:latest")
+	p.installsInMySQL(`for file in table.sql procedure.sql; do node -e "
+		const knex = require('knex')({ client: 'mysql2', connection: { socketPath: '$MYSQL_SOCKET', user: 'app', database: 'shop' } });
+		knex.raw(fs.readFileSync('$file', 'utf8')).then(() => knex.destroy());"; done`)
+
+	const file, run, insert = "report.mjs", "node report.mjs", "await db.query('INSERT"
+	p.write(file, code[1])
+	p.writesUntilStale(p.pg, run, "1", "Error: "+somebodyElse)
+	p.writeChanged(file, code[1], "await db.query('BEGIN');", "")
+	p.fails(run, noFence)
+	p.writeChanged(file, code[1], insert, "await pool.query('INSERT")
+	p.fails(run, noFence)
+
+	// After the idle limit, the write fails in the ordinary way. Without the listener, the process dies before it.
+	stalled := strings.NewReplacer("$2)'", `$2, \'1 ms\')'`, insert, "await new Promise((closed) => db.once('end', closed));"+insert).Replace(code[1])
+	p.write(file, stalled)
+	p.fails(run, "is not queryable")
+	p.writeChanged(file, stalled, "pool.on('connect'", "//")
+	p.fails(run, "Unhandled 'error' event")
+}
+
+func followPsycopg(p *project) {
+	const driver = "/usr/lib/python3/dist-packages/psycopg"
+	p.needsFile(driver, "python3-psycopg")
+	p.usePython()
+	p.succeeds("ln -s " + driver + " " + driver + "-*-info .")
+	p.installs("psql --file fence.sql")
+	p.write("report.py", blocks(p.t, recipes, "psycopg", 1)[0])
+	p.writesUntilStale(p.pg, `"$PYTHON" report.py`, "1", somebodyElse)
+}
+
+// The program is built with a copy of go.mod, and the driver that sqltest uses.
+func followDatabaseSQL(p *project) {
+	p.installs("psql --file fence.sql")
+	p.write("report.go", blocks(p.t, recipes, "database/sql", 1)[0])
+	p.succeeds(`sqltest=$TREE/sdk/go/guard/sqltest
+		{ cat "$TREE/go.mod"; echo require $(grep lib/pq "$sqltest/go.mod"); } >report.mod
+		cat "$TREE/go.sum" "$sqltest/go.sum" >report.sum
+		go -C "$TREE" build -modfile="$PWD/report.mod" -buildvcs=false -ldflags=-w -o "$PWD/report" "$PWD/report.go"`)
+	p.writesUntilStale(p.pg, "./report", "1", somebodyElse)
+}
+
+func followJDBC(p *project) {
+	p.useJava(p.mariaDBDriver()...)
+	p.installsInMySQL(blocks(p.t, guide, "MySQL and MariaDB", 1)[0])
+	p.write("Report.java", blocks(p.t, recipes, "JDBC with MariaDB", 1)[0])
+	p.writesUntilStale(p.maria, "java Report.java", "1", somebodyElse)
+}
+
+// mariaDBDriver returns the driver's files. It needs JNA for a Unix socket.
+func (p *project) mariaDBDriver() (jars []string) {
+	for name, debian := range map[string]string{"mariadb-java-client": "libmariadb-java", "jna": "libjna-java", "jna-platform": "libjna-platform-java"} {
+		jar := "/usr/share/java/" + name + ".jar"
+		p.needsFile(jar, debian)
+		jars = append(jars, jar)
+	}
+	return jars
+}
+
+func followIORedis(p *project) {
+	keys := startRedis(p.t)
+	p.env = append(p.env, "REDIS_URL="+keys.Socket)
+	p.useNode("ioredis@5.8.2")
+	p.succeeds(blocks(p.t, guide, "Redis and Valkey", 1)[0])
+	p.write("report.mjs", blocks(p.t, recipes, "ioredis", 1)[0])
+	p.writesUntilStale(keys, "node report.mjs", "1", "Error: "+somebodyElse)
 }

@@ -1,0 +1,151 @@
+//go:build adapters
+
+package fence
+
+import (
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+)
+
+// TestFrameworks installs the fence with each stack's migration tool, runs its recipe, and then makes its
+// usual mistake. RAFTLOCK_PYTHON must have the packages of testdata/requirements.txt.
+func TestFrameworks(t *testing.T) {
+	s := startSite(t)
+	s.run(t, "Django", followDjango)
+	s.run(t, "SQLAlchemy", followSQLAlchemy)
+	s.run(t, "pgx", followPgx)
+	s.run(t, "Spring", followSpring)
+	s.run(t, "Sequelize", func(p *project) {
+		p.useNode("sequelize@6.37.8 pg@8.23.1 mysql2@3.26.1")
+		const send = `send() { node -e "
+			const db = new (require('sequelize'))({ username: 'app', $2 });
+			db.query(fs.readFileSync('$1', 'utf8')).then(() => db.close());"; };`
+		p.installs(send + `send fence.sql "dialect: 'postgres', host: '$PGHOST'"`)
+		p.installsInMySQL(send + `for file in table.sql procedure.sql; do
+			send $file "dialect: 'mysql', database: 'shop', dialectOptions: { socketPath: '$MYSQL_SOCKET' }"; done`)
+	})
+}
+
+// copyApplication adds what a reader of the recipe already has.
+func (p *project) copyApplication(name string) {
+	must(p.t, os.CopyFS(p.dir, os.DirFS(filepath.Join("testdata", name))))
+}
+
+func followDjango(p *project) {
+	code := blocks(p.t, recipes, "Django", 2)
+	p.usePython()
+	p.copyApplication("django")
+	p.env = append(p.env, "DJANGO_SETTINGS_MODULE=settings")
+	const django = `"$PYTHON" -m django `
+	p.succeeds(`psql -c "DROP TABLE reports";` + django + "makemigrations shop; cp fence.sql shop/migrations")
+	p.write("shop/migrations/0002_fence.py", code[0])
+	p.installs(django + "migrate")
+
+	const run = django + `shell -c "import raftlock, report; report.add_line(raftlock.Client(), 'one')"`
+	p.write("report.py", code[1])
+	p.writesUntilStale(p.pg, run, "1", "RuntimeError: "+somebodyElse)
+	p.writesUntilStale(p.pg, "BINDING=server "+run, "2", "RuntimeError: "+somebodyElse)
+	p.writeChanged("report.py", code[1], "transaction.atomic(), ", "")
+	p.fails(run, "protects nothing outside a transaction")
+	p.fails("BINDING=server "+run, noFence)
+	p.fails(django+"flush --no-input --traceback", `TRUNCATE on "reports" has no fence`)
+}
+
+func followSQLAlchemy(p *project) {
+	code := blocks(p.t, recipes, "SQLAlchemy and Alembic", 3)
+	p.usePython()
+	p.copyApplication("sqlalchemy")
+	p.env = append(p.env, "DATABASE_URL=postgresql+psycopg://")
+	const alembic, revision = `"$PYTHON" -m alembic `, "migrations/versions/fence.py"
+	p.succeeds(alembic + "init migrations; cp fence.sql migrations/versions")
+	env := "from alembic import context\nfrom models import Base, engine\nconnection, target_metadata = engine.connect(), Base.metadata\n" +
+		code[1] + "with context.begin_transaction():\n    context.run_migrations()\n"
+	p.write("migrations/env.py", env)
+	migration := code[0] + "revision, down_revision = 'fence', None\n"
+	p.write(revision, migration)
+	p.installs(alembic + "upgrade head")
+	p.succeeds(alembic + "check")
+	p.writeChanged("migrations/env.py", env, "include_name=", "#")
+	p.fails(alembic+"check", "'remove_table', Table('raftlock_tokens'")
+
+	p.writeChanged(revision, migration, `op.execute(Path(__file__).with_name("fence.sql")`, `for name in "table.sql", "procedure.sql": op.execute(Path(name)`)
+	p.installsInMySQL(`DATABASE_URL="mysql+pymysql://app@/shop?unix_socket=$MYSQL_SOCKET" ` + alembic + "upgrade head")
+
+	const run = `"$PYTHON" -c "import raftlock, report; report.add_lines(raftlock.Client(), ['one', 'two'])"`
+	p.write("report.py", code[2])
+	p.writesUntilStale(p.pg, run, "2", "RuntimeError: "+somebodyElse)
+	p.writeChanged("report.py", code[2], `"after_begin"`, `"after_begin", once=True`)
+	p.fails(run, noFence)
+	if lines := p.pg.connect(p.t).run("SELECT count(*) FROM reports;"); lines != "3" {
+		p.t.Errorf("there are %s lines, but only the write after the commit should fail", lines)
+	}
+}
+
+// The program is built with a copy of go.mod, so that the module needs no driver.
+func followPgx(p *project) {
+	code := blocks(p.t, recipes, "pgx", 2)
+	p.copyApplication("pgx")
+	p.write("report.go", code[1])
+	const build = `go -C "$TREE" build -modfile="$PWD/app.mod" -mod=mod -buildvcs=false -ldflags=-w -o "$PWD/app" "$PWD"/*.go;`
+	p.succeeds(`cat "$TREE/go.mod" require.txt >app.mod; cp "$TREE/go.sum" app.sum;` + build + `go -C "$TREE" vet -modfile="$PWD/app.mod" "$PWD"/*.go`)
+	p.installs("mkdir migrations\n" + code[0] + `./app pgx ""`)
+	p.installsInMySQL("cp table.sql fence.sql\n" + code[0] + "mv migrations/0000{2,1}_fence.sql; cp procedure.sql fence.sql\n" + code[0] +
+		`./app mysql "app@unix($MYSQL_SOCKET)/shop?parseTime=true"`)
+
+	p.writesUntilStale(p.pg, "./app", "1", somebodyElse)
+	p.writeChanged("report.go", code[1], "tx.Exec", "pool.Exec")
+	p.fails(build+"./app", noFence)
+}
+
+func followSpring(p *project) {
+	code := blocks(p.t, recipes, "Spring", 2)
+	p.useJava(append(p.mariaDBDriver(), "target/dependency/*")...)
+	p.copyApplication("spring")
+	p.write("Reports.java", code[1])
+	const build = "javac -proc:none -Xlint:all,-path,-classfile -Werror *.java;"
+	p.succeeds(`mvn --batch-mode -Dmaven.repo.local="$TREE/.bin/maven" dependency:copy-dependencies;` + build)
+	run := "java App 'jdbc:postgresql://" + relay(p.t, p.pg.Socket) + "/postgres?user=app'"
+	p.installs(code[0] + run + " fence-changelog.sql")
+	p.installsInMySQL("for part in table procedure; do cp $part.sql fence.sql\n" + code[0] + "mv fence-changelog.sql $part.sql; done\n" +
+		`java App "$JDBC_URL" table.sql procedure.sql`)
+
+	p.writesUntilStale(p.pg, run, "1", somebodyElse)
+	p.writeChanged("Reports.java", code[1], "transactions.executeWithoutResult(status -> write(lock.token(), line))", "write(lock.token(), line)")
+	p.fails(build+run, noFence)
+}
+
+// relay returns a loopback address for a Unix socket, which PostgreSQL's JDBC driver cannot use.
+func relay(t *testing.T, socket string) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	var all sync.WaitGroup
+	t.Cleanup(func() {
+		_ = listener.Close()
+		all.Wait()
+	})
+	forward := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from)
+		_ = to.Close()
+	}
+	all.Go(func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			server, err := net.Dial("unix", socket)
+			if err != nil {
+				t.Error(err)
+				_ = client.Close()
+				continue
+			}
+			all.Go(func() { forward(server, client) })
+			all.Go(func() { forward(client, server) })
+		}
+	})
+	return listener.Addr().String()
+}
