@@ -39,9 +39,9 @@ var (
 	ErrQueueFull = errors.New("queue full")
 	// ErrNotWaiting: the cluster no longer knows this wait.
 	ErrNotWaiting = errors.New("not waiting")
-	// ErrNoLeader: no leader was found in time.
+	// ErrNoLeader: the agent found no leader in time.
 	ErrNoLeader = errors.New("no leader")
-	// ErrNoQuorum: too few voters can be reached to make a decision.
+	// ErrNoQuorum: the agent reaches too few voters. They are down, or this host is cut off.
 	ErrNoQuorum = errors.New("no quorum")
 	// ErrRateLimited: the caller sends too many requests. Nothing was done; slow down.
 	ErrRateLimited = errors.New("rate limited")

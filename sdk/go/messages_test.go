@@ -118,7 +118,7 @@ func TestLossSaysWhy(t *testing.T) {
 		"no quorum": {func(f *fake, _ *Lock) {
 			f.with(func() { f.silent = true })
 			f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Reach{Reach: &raftlockv1.Reach{Reason: raftlockv1.Reason_REASON_NO_QUORUM}}})
-		}, "its deadline passed while the cluster had no quorum"},
+		}, "its deadline passed while the agent could reach no quorum"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, f *fake, s *Session) {

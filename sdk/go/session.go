@@ -457,7 +457,7 @@ func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 	case s.phase != phaseReady && s.downErr != nil:
 		err.Detail += " without a connection to " + s.cfg.where()
 	case s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM:
-		err.Detail += fmt.Sprintf(" while the cluster had %v", sentinel(s.reach))
+		err.Detail += fmt.Sprintf(" while the agent could reach %v", sentinel(s.reach))
 	}
 	return err
 }

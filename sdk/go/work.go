@@ -50,7 +50,7 @@ func (s *Session) trouble() error {
 	defer s.mu.Unlock()
 	switch {
 	case s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM:
-		return s.withConnectionErrorLocked(fmt.Errorf("the cluster has %w", sentinel(s.reach)))
+		return s.withConnectionErrorLocked(fmt.Errorf("the agent can reach %w", sentinel(s.reach)))
 	case s.phase != phaseReady:
 		return s.withConnectionErrorLocked(errNoAnswer)
 	}

@@ -44,7 +44,7 @@ type meaning struct {
 // meanings maps internal errors to API errors (design section 11). An error may wrap several of
 // these, and the first matching row wins, so list root causes first.
 var meanings = []meaning{
-	{plain.ErrNoQuorum, codes.Unavailable, api.Reason_REASON_NO_QUORUM, "a majority of the voters must be reachable: see raftlock status"},
+	{plain.ErrNoQuorum, codes.Unavailable, api.Reason_REASON_NO_QUORUM, "this agent reaches too few voters, so they are down or this host is cut off: see raftlock status"},
 	{plain.ErrNoLeader, codes.Unavailable, api.Reason_REASON_NO_LEADER, "an election takes up to 3 s: try again"},
 	{plain.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},
 	{session.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},

@@ -24,8 +24,8 @@ func TestRunWithoutAnAnswer(t *testing.T) {
 		args   []string
 		says   string
 	}{
-		{"try, no quorum", raftlockv1.Reason_REASON_NO_QUORUM, []string{"--try"}, "no answer for 5s: no quorum; "},
-		{"wait", raftlockv1.Reason_REASON_NO_LEADER, []string{"--wait", "1s"}, "still waiting after 1s: no leader; "},
+		{"try, no quorum", raftlockv1.Reason_REASON_NO_QUORUM, []string{"--try"}, "no answer for 5s: the agent reaches no quorum; "},
+		{"wait", raftlockv1.Reason_REASON_NO_LEADER, []string{"--wait", "1s"}, "still waiting after 1s: the agent reaches no leader; "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

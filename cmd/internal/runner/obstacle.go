@@ -140,9 +140,9 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	case s.Draining:
 		return "this host's agent is being drained, and accepts no new locks"
 	case s.Reach == "NO_QUORUM":
-		return "no quorum; see raftlock status"
+		return "the agent reaches no quorum; see raftlock status"
 	case s.Reach == "NO_LEADER":
-		return "no leader; see raftlock status"
+		return "the agent reaches no leader; see raftlock status"
 	}
 	return ""
 }
@@ -164,9 +164,9 @@ func (r *run) overdue(err error) error {
 	}
 	switch {
 	case errors.Is(err, raftlock.ErrNoQuorum):
-		return errors.New(text + ": no quorum" + next)
+		return errors.New(text + ": the agent reaches no quorum" + next)
 	case errors.Is(err, raftlock.ErrNoLeader):
-		return errors.New(text + ": no leader" + next)
+		return errors.New(text + ": the agent reaches no leader" + next)
 	case errors.Is(err, raftlock.ErrQueueFull):
 		return errors.New(text + ": the agent accepts no new locks now, because it is being drained or is overloaded" + next)
 	}
