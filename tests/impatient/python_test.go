@@ -1,0 +1,73 @@
+package impatient
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+)
+
+// pythonCaller is a connection to testdata/callers.py, which describes the lines.
+type pythonCaller struct {
+	conn    net.Conn
+	answers *bufio.Reader
+}
+
+func pythonKinds(t *testing.T, agent *devagent.Member) map[string]kind {
+	python, env := devagent.Python(t, "../..")
+	address := &net.UnixAddr{Net: "unix", Name: agent.Socket + ".python"}
+	listener, err := net.ListenUnix("unix", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() })
+	file, err := listener.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	cmd := exec.Command(python, "testdata/callers.py", agent.Socket, owner, fmt.Sprint(ttl.Seconds()))
+	cmd.Env, cmd.ExtraFiles = env, []*os.File{file}
+	devagent.Run(t, cmd)
+
+	kinds := map[string]kind{}
+	for _, name := range []string{"plain", "session", "asyncio-plain", "asyncio-session"} {
+		kinds[name] = func(lock string) caller {
+			conn, err := net.DialUnix("unix", nil, address)
+			if err == nil {
+				t.Cleanup(func() { _ = conn.Close() })
+				_, err = fmt.Fprintln(conn, name, lock)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return pythonCaller{conn, bufio.NewReader(conn)}
+		}
+	}
+	return kinds
+}
+
+func (c pythonCaller) acquire(ctx context.Context) error { return c.call(ctx, "acquire") }
+func (c pythonCaller) release(ctx context.Context) error { return c.call(ctx, "release") }
+
+// call leaves it to the SDK to give up at ctx's deadline.
+func (c pythonCaller) call(ctx context.Context, verb string) error {
+	deadline, _ := ctx.Deadline()
+	_ = c.conn.SetDeadline(deadline.Add(patience))
+	if _, err := fmt.Fprintln(c.conn, verb, max(time.Until(deadline), time.Millisecond).Seconds()); err != nil {
+		return err
+	}
+	answer, err := c.answers.ReadString('\n')
+	if err == nil && answer != "ok\n" {
+		err = errors.New(strings.TrimSpace(answer))
+	}
+	return err
+}
