@@ -61,7 +61,7 @@ paths:
     post:
       operationId: release
       summary: Release a lock
-      description: Safe to retry only with `version`.
+      description: A late or repeated release can end the owner's next hold, even with `version`. It is safe to retry if each acquisition has a new `owner`.
       requestBody:
         required: true
         content:

@@ -218,8 +218,11 @@ func (c *Client) Renew(ctx context.Context, r PlainRenew) (PlainLock, error) {
 	return c.heldPlainLock(resp.GetLock(), asked, before), err
 }
 
-// Release releases a lock without a session. With a token it is safe to repeat, and
-// Release itself repeats the request if the connection breaks.
+// Release releases a lock without a session. With a token, it repeats the request if the connection breaks.
+//
+// A release that got no answer may still be applied. With an agent newer than 0.5.0, it does not end a
+// hold that this Client acquires or renews after Release has returned. It can end one that another
+// client takes for the same owner, so use a new owner name for each acquisition.
 //
 // Without a token, a repeated request could release a newer grant of the same owner, so
 // it is sent only once. If the connection breaks before the answer, the error is an
@@ -235,6 +238,8 @@ func (c *Client) Release(ctx context.Context, r PlainRelease) (PlainLock, error)
 	c.plain.end(r.Lock, r.Owner, r.Token)
 	defer c.plain.end(r.Lock, r.Owner, r.Token) // a concurrent Acquire or Renew may have been applied first
 	var resp *raftlockv1.ReleaseResponse
+	// The call must end with ctx, and share its connection with Acquire and Renew. The agent then
+	// reads its cancellation before the caller's next request.
 	err := c.change(ctx, fmt.Sprintf("release %q", r.Lock), repetition(r.Token != 0), func(ctx context.Context, agent raftlockv1.RaftLockClient) (err error) {
 		resp, err = agent.Release(ctx, req, grpc.WaitForReady(true))
 		return err

@@ -341,9 +341,9 @@ func (x *RenewResponse) GetLock() *PlainLock {
 	return nil
 }
 
-// ReleaseRequest releases a lock. With a token it is safe to repeat: if a retry is refused with
-// NOT_HELD, the first attempt succeeded or the lease has expired. Without a token, a retry may
-// release a newer grant of the same owner.
+// ReleaseRequest releases a lock. If a retry is refused with NOT_HELD, the first attempt succeeded
+// or the lease has expired. A late or repeated release can end the owner's next hold, even with a
+// token, so use a new owner for each acquisition.
 type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`

@@ -213,8 +213,8 @@ func newRelease(g *global) *cobra.Command {
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "release NAME --owner OWNER",
 		Short: "Release a lock from raftlock acquire or hold",
-		Long: `Prints nothing. Safe to repeat with --token; without it, a repeat also releases a lock
-that OWNER has acquired again.
+		Long: `Prints nothing. Safe to repeat if each acquisition has a new OWNER. Otherwise a repeat can
+release a lock that OWNER has acquired again, even with --token.
 
 Exit status 76: OWNER did not hold the lock, or not with this token.`,
 		SuggestFor: []string{"unlock", "free", "drop"},
