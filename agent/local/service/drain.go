@@ -178,6 +178,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		self = voting[i]
 	}
 	voters, others := len(voting), 0 // others: voters that go on without this agent
+	counted := 0                     // those of them that could also elect a leader
 	var lacking []string             // why other voters that answer are not among them
 	for _, s := range voting {
 		switch {
@@ -186,10 +187,13 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 			// Count a voter with an earlier drain as gone: it may already have been cleared to
 			// stop.
 			lacking = append(lacking, s.Name+" is being drained too, and started first: wait until it is back")
-		case !s.Counts():
-			lacking = append(lacking, s.Name+" does not count: "+s.WhyNotCounted())
-		default:
+		case s.Counts():
 			others++
+			counted++
+		case !out.Leads && s.CoversFor(self):
+			others++
+		default:
+			lacking = append(lacking, s.Name+" does not count: "+s.WhyNotCounted())
 		}
 	}
 	out.Votes = self != nil
@@ -219,7 +223,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		return false, turn
 	default:
 		out.Outlook = []string{fmt.Sprintf("no other agent can take over its vote; while it is stopped, %d of %d voters are left, and %d more may fail",
-			others, voters, others-majority)}
+			others, voters, max(counted-majority, 0))}
 		since, _ := d.s.a.Sessions().Draining()
 		return !out.Leads || since > handOverTimeout, turn
 	}
