@@ -289,13 +289,26 @@ python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## run the recipes for A
 	RAFTLOCK_SIDECAR='$(CURDIR)/bin/raftlock-sidecar' PYTHONPATH='$(CURDIR)/sdk/python/src' \
 		$(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
 
+PYTHON_FENCE := $(BIN)/python-fence
+
+$(PYTHON_FENCE)/$(MADE): tests/fence/testdata/requirements.txt sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MADE)
+	$(call venv,$(PYTHON_FENCE))
+	$(PIP) -r $<
+	@touch $@
+
+adapters-test: fence-recipes-test
+.PHONY: fence-recipes-test
+fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## run the fencing recipes for Django, SQLAlchemy, pgx and Spring
+	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_FENCE)/bin/python' \
+		$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestFrameworks$$' ./tests/fence
+
 .PHONY: python-lint
 python-lint: $(PYTHON_DEV)/$(MADE) ## check the Python SDK and examples by ruff and mypy --strict
 	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff sdk/python
 	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff sdk/python
 	cd sdk/python && ../../$(PYTHON_DEV)/bin/mypy --cache-dir ../../$(BIN)/mypy
-	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml examples tests/conformance tests/contract
-	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml examples tests/conformance tests/contract
+	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml examples tests/conformance tests/contract tests/fence
+	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml examples tests/conformance tests/contract tests/fence
 	$(PYTHON_DEV)/bin/mypy --strict --cache-dir $(BIN)/mypy examples/*/*.py tests/conformance/testdata/*.py tests/contract/testdata/*.py
 
 # The clients for Node.js and Java. A driver is the program through which tests/conformance uses one.
