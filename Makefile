@@ -302,14 +302,16 @@ fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## run the f
 	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_FENCE)/bin/python' \
 		$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestFrameworks$$' ./tests/fence
 
+PYTHON_USERS := examples tests/conformance tests/contract tests/fence tests/impatient tests/leaks
+
 .PHONY: python-lint
 python-lint: $(PYTHON_DEV)/$(MADE) ## check the Python SDK and examples by ruff and mypy --strict
 	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff sdk/python
 	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff sdk/python
 	cd sdk/python && ../../$(PYTHON_DEV)/bin/mypy --cache-dir ../../$(BIN)/mypy
-	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml examples tests/conformance tests/contract tests/fence
-	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml examples tests/conformance tests/contract tests/fence
-	$(PYTHON_DEV)/bin/mypy --strict --cache-dir $(BIN)/mypy examples/*/*.py tests/conformance/testdata/*.py tests/contract/testdata/*.py
+	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml $(PYTHON_USERS)
+	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml $(PYTHON_USERS)
+	$(PYTHON_DEV)/bin/mypy --strict --cache-dir $(BIN)/mypy examples/*/*.py tests/{conformance,contract,impatient,leaks}/testdata/*.py
 
 # The clients for Node.js and Java. A driver is the program through which tests/conformance uses one.
 NODE_TOOLS := sdk/node/node_modules/.installed
@@ -350,6 +352,12 @@ node-test: node-driver ## run only the tests of the client for Node.js
 	$(GO) test -count=1 -run '^TestNode' ./tests/clients
 java-test: java-driver ## run only the tests of the client for Java
 	$(GO) test -count=1 -run '^TestJava' ./tests/clients
+
+LEAKS ?= 15m
+
+.PHONY: leaks
+leaks: python-venv node-driver java-driver programs ## check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
 
 TENANT_BIN := $(CURDIR)/$(BIN)/tenant
 

@@ -26,6 +26,7 @@ jobs:
           - run: make release-test
             packages: libarchive-tools mmdebstrap
           - run: make openapi-test sdk-docs
+          - run: make leaks LEAKS=1h
           - run: make vulncheck
     runs-on: ubuntu-latest
     timeout-minutes: 180
