@@ -271,7 +271,7 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 	return Leader{Value: info.Metadata[valueKey], Token: info.Token, Owner: info.Owner, Agent: info.Agent}, nil
 }
 
-// leaderNow is Leader, but retries while the cluster has no leader or no quorum.
+// leaderNow is Leader, but retries while the agent reaches no leader or no quorum.
 func (e *Election) leaderNow(ctx context.Context) (Leader, error) {
 	for {
 		now, err := e.Leader(ctx)
