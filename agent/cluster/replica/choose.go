@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// askTimeout limits succession.Answers, and applyWithin limits succession.HasApplied.
+	// askTimeout limits succession.Answers, and applyWithin limits succession.HasApplied. A far voter
+	// gets its round trip in addition.
 	askTimeout  = 500 * time.Millisecond
 	applyWithin = 3 * time.Second
 	// applyPause is the time between two questions to a voter that is still applying its log.
@@ -82,7 +83,7 @@ func (s *Server) check(ctx context.Context, check succession.Check, v succession
 	if check == succession.HasApplied {
 		goal, timeout = index, applyWithin
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout+s.roundTrip(server))
 	defer cancel()
 	blocked := make(chan bool)
 	go func() { blocked <- len(s.unreachable(ctx, []consensus.Server{server})) > 0 }()

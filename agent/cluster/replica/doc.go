@@ -9,6 +9,6 @@
 // answers other agents' requests for its Raft status, and queries the other voters on behalf of
 // package consensus.
 //
-// Goroutines: those of consensus, those of the leaderships, and one that checks the paths to the
-// other followers. Stop waits for all of them.
+// Goroutines: those of consensus, those of the leaderships, and one that tries the paths to the
+// other followers after the start. Stop waits for all of them.
 package replica

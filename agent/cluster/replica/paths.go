@@ -40,7 +40,7 @@ func (p paths) describe(voters []succession.Voter, all int) {
 // askToConnect has these voters try a new connection to every other voter.
 // Answers from another term are ignored, because a transfer would depose a newer leader.
 func (s *Server) askToConnect(ctx context.Context, term uint64, voters []consensus.Server) paths {
-	ctx, cancel := context.WithTimeout(ctx, 2*s.connectTimeout())
+	ctx, cancel := context.WithTimeout(ctx, 2*s.connectTimeout()+2*s.roundTrip(voters...)) // the question, and their attempts
 	defer cancel()
 	out := make(paths)
 	for i, a := range membership.Each(voters, func(m consensus.Server) *linkpb.TermAnswer {
@@ -57,7 +57,7 @@ func (s *Server) askToConnect(ctx context.Context, term uint64, voters []consens
 // unreachable returns the ids of those servers whose hosts accept no new connection from this one.
 func (s *Server) unreachable(ctx context.Context, servers []consensus.Server) (ids []string) {
 	for i, blocked := range membership.Each(servers, func(m consensus.Server) bool {
-		ctx, cancel := withRunningTimeout(ctx, s.connectTimeout())
+		ctx, cancel := withRunningTimeout(ctx, s.connectTimeout()+s.roundTrip(m))
 		defer cancel()
 		places := membership.Addresses(s.cfg.Gossip, string(m.ID), m.Address)
 		return !slices.Contains(membership.Each(places, func(at string) bool { return s.blocked(ctx, at) }), false)
@@ -107,4 +107,15 @@ func withRunningTimeout(ctx context.Context, timeout time.Duration) (context.Con
 	}
 }
 
+// connectTimeout limits an attempt to connect to a near host.
 func (s *Server) connectTimeout() time.Duration { return s.cfg.Consensus.ElectionTimeout / 2 }
+
+// roundTrip returns the longest round trip to these voters, or 0 if they are near.
+func (s *Server) roundTrip(voters ...consensus.Server) (longest time.Duration) {
+	if node := s.Node(); node != nil {
+		for _, m := range voters {
+			longest = max(longest, node.Peer(m.ID).RoundTrip)
+		}
+	}
+	return longest
+}

@@ -16,15 +16,23 @@ type standing struct {
 func (s *Server) Report(b *linkpb.Beat) {
 	b.PreferredWaitNanos = s.history.Waits(s.cfg.Clock())
 	s.mu.Lock()
-	node, caughtUp, unreached := s.node, s.standing.caughtUp, s.unreached
+	node, caughtUp := s.node, s.standing.caughtUp
 	s.mu.Unlock()
 	if node == nil {
 		b.CatchingUp = true
 		return
 	}
 	b.Applied, b.CatchingUp = s.changes.Index(), !caughtUp
-	b.Unverified, b.Unreached = !node.LogVerified(), unreached
+	b.Unverified = !node.LogVerified()
+	for _, m := range s.otherVoters(node) {
+		if node.Peer(m.ID).Missed >= unreachedAfter {
+			b.Unreached = append(b.Unreached, string(m.ID))
+		}
+	}
 }
+
+// unreachedAfter is how many questions in a row a voter must miss before the leader is told.
+const unreachedAfter = 2
 
 // Heard takes the leader's verdict from the answer to a heartbeat.
 func (s *Server) Heard(b *linkpb.BeatAnswer) {

@@ -101,7 +101,7 @@ type Server struct {
 	changing     chan struct{}
 	stores       *hraft.Stores   // nil: the server does not run
 	opened       *consensus.Node // nil: the server does not run
-	stopWatching func()          // ends watchPeers, and waits for it
+	stopWatching func()          // ends tryPaths, and waits for it
 
 	mu        sync.Mutex // guards the rest
 	clusterID string
@@ -109,7 +109,6 @@ type Server struct {
 	joins     bool            // the server was started because a leader added it; see Replica
 	leading   *leading        // nil: the server does not lead
 	standing  standing
-	unreached []string // see watchPeers
 
 	triesPaths atomic.Bool    // see TriesPaths
 	deposed    sync.WaitGroup // counts the goroutines started for current and past terms as leader
@@ -164,13 +163,12 @@ func (s *Server) start(clusterID string, added bool, record func() error) error 
 	}
 	s.stores, s.opened = stores, node
 	s.mu.Lock()
-	s.standing, s.unreached = standing{caughtUp: !added && !node.HasState()}, nil // a founder lacks nothing
+	s.standing = standing{caughtUp: !added && !node.HasState()} // a founder lacks nothing
 	s.mu.Unlock()
 	s.triesPaths.Store(true)
 	s.set(clusterID, node)
 	ctx, cancel := context.WithCancel(context.Background()) // Stop cancels it
 	var watching sync.WaitGroup
-	watching.Go(func() { s.watchPeers(ctx, node) })
 	watching.Go(func() { s.tryPaths(ctx, node) })
 	s.stopWatching = func() {
 		cancel()
