@@ -219,8 +219,9 @@ export class Session {
 
   // No timer runs between an I/O callback and the setImmediate that it awaits. To ping between two
   // such chunks of work, this runs in each turn of the event loop. With unref, it causes no turn.
+  // Under Bun it would, and so use a whole core; but Bun does run timers between such chunks.
   #watchTurns(): void {
-    this.#watching = this.#requests.size > 0;
+    this.#watching = this.#requests.size > 0 && !process.versions.bun;
     if (!this.#watching) return;
     setImmediate(() => {
       if (this.#opened && this.#noteTurn() >= this.#nextPing) this.#tick();
