@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.FutureTask;
 import java.util.regex.Pattern;
 
 /**
@@ -24,7 +25,7 @@ public final class Client implements AutoCloseable {
   // A class whose initializer meets a full heap stays broken, so these do not wait for a lock call.
   static {
     try {
-      for (Class<?> type : List.of(Request.class, Event.class, Span.class)) {
+      for (Class<?> type : List.of(Request.class, Dispatcher.class, FutureTask.class, Span.class)) {
         MethodHandles.lookup().ensureInitialized(type);
       }
     } catch (IllegalAccessException e) {

@@ -103,10 +103,7 @@ public final class Lock implements AutoCloseable {
     }
     String late = "the minimum time of " + this + " is not confirmed yet";
     RaftLockException refusal =
-        wanted
-            .answer()
-            .completeOnTimeout(new RaftLockException("", late), Session.PATIENCE_MS, MILLISECONDS)
-            .join();
+        Waits.await(wanted.answer(), Session.PATIENCE_MS, new RaftLockException("", late));
     synchronized (session) {
       token();
       if (refusal == null) {

@@ -1,13 +1,13 @@
 package com.github.raftlock;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
-import static java.util.concurrent.TimeUnit.SECONDS;
 
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
 
 /**
  * The application's work under one hold, as docs/work.md describes it. Whatever ends or threatens
@@ -20,7 +20,7 @@ final class ManagedWork {
   final Thread thread;
   private final Request hold;
   private final CountDownLatch finished = new CountDownLatch(1);
-  private final CompletableFuture<Boolean> overdue = new CompletableFuture<>();
+  private final CompletableFuture<Void> unwatched = new CompletableFuture<>();
   private volatile boolean told;
   private volatile boolean returned;
   private boolean toldOfEnd; // the session's monitor guards it
@@ -69,8 +69,9 @@ final class ManagedWork {
   void tell() {
     if (!told && !returned) {
       told = true;
-      Event.run(this::interrupt); // an interrupt can close a channel, and wait for that
-      overdue.completeOnTimeout(true, OVERDUE_SECONDS, SECONDS).thenAccept(this::warnIfOverdue);
+      Dispatcher.INTERRUPTS.run(this::interrupt);
+      Future<?> overdue = Dispatcher.WARNINGS.runAfter(OVERDUE_SECONDS, this::warnOverdue);
+      unwatched.thenRun(() -> overdue.cancel(false));
     }
   }
 
@@ -80,7 +81,7 @@ final class ManagedWork {
    */
   void tellOfEnd() {
     if (told && !toldOfEnd) {
-      Event.run(this::interrupt);
+      Dispatcher.INTERRUPTS.run(this::interrupt);
     }
     toldOfEnd = true;
     tell();
@@ -93,7 +94,7 @@ final class ManagedWork {
   /** Reports whether the thread was interrupted from here, and takes that interrupt back. */
   synchronized boolean returned() {
     returned = true;
-    overdue.complete(false);
+    unwatched.complete(null);
     if (interrupted) {
       Thread.interrupted();
     }
@@ -111,7 +112,7 @@ final class ManagedWork {
   /** Waits until the work has finished, or the grace, which began at this nanoTime, has ended. */
   void awaitWithin(Duration grace, long began) throws InterruptedException {
     finished.await(began + grace.toNanos() - System.nanoTime(), NANOSECONDS);
-    overdue.complete(false);
+    unwatched.complete(null);
     if (!returned) {
       String text =
           ": the work did not return within the grace of %d ms, and goes on without the lock";
@@ -126,11 +127,9 @@ final class ManagedWork {
     }
   }
 
-  private void warnIfOverdue(boolean isOverdue) {
-    if (isOverdue) {
-      String text = ": the work in thread \"%s\" has not returned %d s after it was interrupted";
-      Event.run(() -> warn(hold + text.formatted(thread.getName(), OVERDUE_SECONDS)));
-    }
+  private void warnOverdue() {
+    String text = ": the work in thread \"%s\" has not returned %d s after it was interrupted";
+    warn(hold + text.formatted(thread.getName(), OVERDUE_SECONDS));
   }
 
   // java.util.logging drops its handlers as soon as the JVM begins to shut down.

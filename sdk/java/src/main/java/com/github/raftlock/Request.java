@@ -172,6 +172,6 @@ final class Request {
 
   private void warn(String what) {
     String text = this + ": " + what;
-    Event.run(() -> Session.LOG.log(Level.WARNING, text));
+    Dispatcher.WARNINGS.run(() -> Session.LOG.log(Level.WARNING, text));
   }
 }

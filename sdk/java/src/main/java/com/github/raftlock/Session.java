@@ -238,7 +238,8 @@ final class Session {
     }
     unsent.removeIf(lock -> lock.id != 0 || lock.unlocked);
     hangUp("the client failed with " + cause);
-    Event.run(() -> LOG.log(Level.WARNING, "the client failed, and connects again", cause));
+    Dispatcher.WARNINGS.run(
+        () -> LOG.log(Level.WARNING, "the client failed, and connects again", cause));
     failure = null;
   }
 

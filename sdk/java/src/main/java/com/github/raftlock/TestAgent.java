@@ -11,7 +11,10 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeoutException;
 
 /**
  * A real agent for the tests of an application, with faults on command. It runs the program that
@@ -76,7 +79,10 @@ public final class TestAgent implements AutoCloseable {
     lock.token(); // a handle that has ended must not cost the next holder its lock
     CompletableFuture<String> lost = lock.lost();
     command(Map.of("do", "lose", "lock", lock.name()));
-    lost.orTimeout(TIMEOUT_SECONDS, SECONDS).join();
+    if (Waits.await(lost, SECONDS.toMillis(TIMEOUT_SECONDS), null) == null) {
+      throw new CompletionException(
+          new TimeoutException(lock + " was not lost: is it a lock of this agent?"));
+    }
   }
 
   /** Takes the lock away from its holders, who learn of it a moment later. */
@@ -109,7 +115,8 @@ public final class TestAgent implements AutoCloseable {
   public void close() {
     clients.forEach(client -> client.session.close());
     askToStop();
-    process.onExit().completeOnTimeout(process, TIMEOUT_SECONDS, SECONDS).join().destroyForcibly();
+    Waits.uninterruptibly(() -> process.waitFor(TIMEOUT_SECONDS, SECONDS));
+    process.destroyForcibly();
   }
 
   private void askToStop() {
@@ -128,17 +135,14 @@ public final class TestAgent implements AutoCloseable {
   }
 
   private synchronized Json exchange(String line) {
-    CompletableFuture<Process> watchdog = new CompletableFuture<>();
-    watchdog
-        .completeOnTimeout(process, TIMEOUT_SECONDS, SECONDS)
-        .thenAccept(Process::destroyForcibly);
+    Future<?> watchdog = Dispatcher.INTERRUPTS.runAfter(TIMEOUT_SECONDS, process::destroyForcibly);
     try {
       process.getOutputStream().write(line.getBytes(UTF_8));
       process.getOutputStream().flush();
       return Json.decode(Objects.toString(process.inputReader(UTF_8).readLine(), ""));
     } catch (IOException e) {
       askToStop();
-      String why = log.completeOnTimeout("", TIMEOUT_SECONDS, SECONDS).join();
+      String why = Waits.await(log, SECONDS.toMillis(TIMEOUT_SECONDS), "");
       close();
       throw new UncheckedIOException("raftlock-sidecar --test has stopped:\n" + why, e);
     } finally {

@@ -39,6 +39,12 @@ final class Driver {
       case "knows" -> {
         return "yes";
       }
+      case "busy" -> {
+        // With fewer threads than this, CompletableFuture would not use the pool.
+        System.setProperty("java.util.concurrent.ForkJoinPool.common.parallelism", "2");
+        new FullPools();
+        return "busy";
+      }
       case "try" -> {
         return client.tryLock(words[1]).map(this::held).orElse("taken");
       }
