@@ -1,5 +1,7 @@
 package com.github.raftlock;
 
+import static com.github.raftlock.Waits.uninterruptibly;
+
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
@@ -7,6 +9,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.Condition;
 
 /**
@@ -24,7 +27,26 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   private final Client client;
   private final String name;
   private final Map<Thread, Map<String, Hold>> holds;
-  private volatile boolean warned;
+  private final Failures failedTries = new Failures();
+  private final Failures failedWaits = new Failures();
+
+  /**
+   * Logs the first of a run of failures with one reason. Spring's leader initiator polls with
+   * tryLock and hides its exceptions, so nothing else would tell why nobody leads.
+   */
+  private static final class Failures {
+    private final AtomicReference<String> reason = new AtomicReference<>();
+
+    void add(RaftLockException failure) {
+      if (!failure.reason().equals(reason.getAndSet(failure.reason()))) {
+        Session.LOG.log(Level.WARNING, failure.getMessage());
+      }
+    }
+
+    void end() {
+      reason.set(null);
+    }
+  }
 
   /** A thread's hold. Unlocking it needs no memory, so a full heap cannot leave it behind. */
   static final class Hold {
@@ -84,12 +106,7 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
       return true;
     }
     long leftMs = waitMs - TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - began);
-    try {
-      return leftMs > 0 && enter(client.lock(name, within(leftMs)));
-    } catch (RaftLockException e) {
-      rethrowUnlessTimeout(e);
-      return false;
-    }
+    return leftMs > 0 && waitFor(leftMs);
   }
 
   /** Undoes one lock of this thread. The last one releases the lock. */
@@ -135,7 +152,7 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
     Hold hold = holdOrNull();
     boolean held = hold != null && hold.lock.isValid();
     if (hold != null && !held) {
-      hold.disowned = true;
+      disown(hold);
     }
     return held;
   }
@@ -209,59 +226,57 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
     if (hold == null || hold.disowned || !hold.lock.hold.isRevoked || !hold.lock.isValid()) {
       return false;
     }
-    hold.disowned = true;
+    disown(hold);
     return true;
+  }
+
+  // A thread that hears this may never unlock. So this also forgets such threads that have ended.
+  private void disown(Hold hold) {
+    if (!hold.disowned) {
+      hold.disowned = true;
+      holds.keySet().removeIf(thread -> !thread.isAlive());
+    }
   }
 
   private boolean tryOnce(long timeoutMs) throws InterruptedException {
     try {
       Optional<Lock> lock = client.tryLock(name, within(timeoutMs));
-      warned = false;
+      failedTries.end();
       return lock.isPresent() && enter(lock.get());
     } catch (RaftLockException e) {
-      rethrowUnlessTimeout(e);
-      if (!warned) { // once for each outage, because callers poll
-        warned = true;
-        Session.LOG.log(Level.WARNING, e.getMessage());
+      failedTries.add(e);
+      if (!isTimeout(e)) {
+        throw e;
       }
       return false;
     }
+  }
+
+  private boolean waitFor(long timeoutMs) throws InterruptedException {
+    boolean granted = false;
+    try {
+      granted = enter(client.lock(name, within(timeoutMs)));
+    } catch (RaftLockException e) {
+      if (!isTimeout(e)) {
+        failedWaits.add(e);
+        throw e;
+      }
+    }
+    failedWaits.end();
+    return granted;
   }
 
   private static LockOptions within(long ms) {
     return new LockOptions().timeout(Duration.ofMillis(ms));
   }
 
-  private static void rethrowUnlessTimeout(RaftLockException e) {
-    if (!e.reason().equals("TIMEOUT")) {
-      throw e;
-    }
+  private static boolean isTimeout(RaftLockException e) {
+    return e.reason().equals("TIMEOUT");
   }
 
   private static void checkInterrupt() throws InterruptedException {
     if (Thread.interrupted()) {
       throw new InterruptedException();
-    }
-  }
-
-  private interface Attempt {
-    boolean run() throws InterruptedException;
-  }
-
-  private static boolean uninterruptibly(Attempt attempt) {
-    boolean interrupted = false;
-    try {
-      while (true) {
-        try {
-          return attempt.run();
-        } catch (InterruptedException e) {
-          interrupted = true;
-        }
-      }
-    } finally {
-      if (interrupted) {
-        Thread.currentThread().interrupt();
-      }
     }
   }
 }

@@ -26,6 +26,11 @@ public final class Log extends Handler implements AutoCloseable {
     return line;
   }
 
+  /** Counts the lines with this text that await has not passed. */
+  public long count(String part) {
+    return lines.stream().filter(line -> line.contains(part)).count();
+  }
+
   @Override
   public void publish(LogRecord entry) {
     lines.add(new SimpleFormatter().formatMessage(entry));

@@ -5,14 +5,21 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.lang.ref.WeakReference;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
 
 @Timeout(120)
 class MutexTest {
@@ -120,6 +127,55 @@ class MutexTest {
       System.gc();
       assertTrue(log.await("dropped without close()").startsWith("lock \"dropped\""));
     }
+  }
+
+  @Test
+  void refusalsOfPollingCallerAreLoggedOnce(@TempDir Path dir) throws Exception {
+    String policy =
+        """
+        rules: [{locks: denied, who: anyone, may: []}, {who: anyone, may: [take]}]
+        quotas: [{who: anyone, waiting: 1}]
+        """;
+    Path file = Files.writeString(dir.resolve("policy.yaml"), policy);
+    try (TestAgent strict = new TestAgent("--policy-file", file.toString());
+        Log log = new Log()) {
+      Client poller = strict.client();
+      Callable<?> queue = () -> List.of(poller.lock("crowded"), poller.lock("crowded"));
+      Session.daemon("test", new FutureTask<>(queue)).start();
+      log.await("this thread waits for");
+      for (String name : List.of("denied", "crowded")) {
+        Mutex refused = poller.mutex(name);
+        for (int i = 0; i < 3; i++) {
+          assertThrows(RaftLockException.class, () -> refused.tryLock(1, TimeUnit.MINUTES));
+        }
+        assertEquals(1, log.count("lock \"" + name + "\": "), name);
+      }
+    }
+  }
+
+  @Test
+  void threadsThatEndWithLostHoldsAreForgotten() throws Exception {
+    Runnable request =
+        () -> {
+          mutex.lock();
+          agent.lose("m");
+          while (mutex.isHeldByCurrentThread()) {
+            Thread.yield();
+          }
+        };
+    WeakReference<Thread> first = runInThread(request);
+    runInThread(request);
+    while (!first.refersTo(null)) {
+      System.gc();
+      Thread.sleep(10);
+    }
+  }
+
+  private static WeakReference<Thread> runInThread(Runnable task) throws InterruptedException {
+    Thread thread = new Thread(task);
+    thread.start();
+    thread.join();
+    return new WeakReference<>(thread);
   }
 
   @Test

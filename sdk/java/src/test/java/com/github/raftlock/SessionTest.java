@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.github.raftlock.shedlock.RaftLockProvider;
 import io.opentelemetry.api.trace.Span;
 import io.opentelemetry.api.trace.SpanContext;
 import io.opentelemetry.api.trace.TraceFlags;
@@ -20,12 +21,14 @@ import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
+import net.javacrumbs.shedlock.core.LockConfiguration;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
@@ -113,6 +116,18 @@ class SessionTest {
     pass(1);
     log.await("lock \"a\" with token 7: lost: it was not renewed within the TTL");
     assertFalse(lock.isValid());
+  }
+
+  @Test
+  void refusedExtensionOfShedLockIsLogged() throws Exception {
+    var task = new LockConfiguration(Instant.now(), "a", HOUR, Duration.ZERO);
+    var call = threads.submit(() -> new RaftLockProvider(client).lock(task).orElseThrow());
+    accept(1);
+    say("{'op':'held','id':" + expect("lock").number("id") + ",'token':7}");
+    assertThrows(RaftLockException.class, () -> call.get().extend(HOUR, HOUR));
+    assertEquals(1, log.count("the minimum time stays as it was"));
+    say("{'op':'bye','reason':'OK'}"); // the provider has a session of its own
+    log.await(": lost: ");
   }
 
   @Test

@@ -4,6 +4,7 @@ import com.github.raftlock.Client;
 import com.github.raftlock.Lock;
 import com.github.raftlock.LockOptions;
 import com.github.raftlock.RaftLockException;
+import java.lang.System.Logger.Level;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -25,6 +26,7 @@ import net.javacrumbs.shedlock.core.SimpleLock;
  * has no close method on purpose: Spring would call that while tasks still run.
  */
 public final class RaftLockProvider implements ExtensibleLockProvider {
+  private static final System.Logger LOG = System.getLogger("com.github.raftlock");
   private static final Duration MIN_TTL = Duration.ofSeconds(3); // outlasts an election
   private static final Duration MAX_TTL = Duration.ofHours(24);
   private static final Duration LONGEST = Duration.ofDays(36_500);
@@ -157,6 +159,7 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
         if (e.reason().equals("LOST") || e.reason().equals("NOT_HELD")) {
           return Optional.empty();
         }
+        LOG.log(Level.WARNING, e.getMessage()); // KeepAliveLockProvider hides it, and stops
         throw e;
       }
     }
