@@ -50,7 +50,7 @@ func TestNodeReadme(t *testing.T) {
 	p.write("report.mts", fromReadme(t, "node", block("js")))
 	p.write("cron.mts", nodeExample(t, "A cron job")+"await nightly();")
 	p.write("leader.mts", strings.Replace(nodeExample(t, "One leader"), "for (;;)", "process.kill(process.pid); for (;;)", 1))
-	p.run(filepath.Join(nodeSDK, "node_modules", ".bin", "tsc"), "--strict", "--target", "es2022", "--module", "nodenext",
+	p.run("node", filepath.Join(nodeSDK, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2022", "--module", "nodenext",
 		"--typeRoots", filepath.Join(nodeSDK, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "report.mts", "cron.mts", "leader.mts")
 	p.expect(report, "node", "report.mjs")
 	p.expect(`^running the job with token \d+\n$`, "node", "cron.mjs")
