@@ -20,6 +20,8 @@ type driver struct {
 	lines             *bufio.Reader
 	// log is the file with its standard error.
 	log string
+	// group is the id of its process group.
+	group int
 }
 
 func startDriver(command []string, dir string) (*driver, error) {
@@ -45,7 +47,7 @@ func startDriver(command []string, dir string) (*driver, error) {
 	if err != nil {
 		return nil, errors.Join(err, commands.Close(), answers.Close())
 	}
-	return &driver{Process: process, commands: commands, answers: answers, lines: bufio.NewReader(answers), log: log.Name()}, nil
+	return &driver{Process: process, commands: commands, answers: answers, lines: bufio.NewReader(answers), log: log.Name(), group: cmd.Process.Pid}, nil
 }
 
 // send sends a command. If the driver has exited, the next answer reports that.

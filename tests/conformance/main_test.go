@@ -35,10 +35,10 @@ func TestMain(m *testing.M) {
 	os.Exit(devagent.Main(m, root, &bin))
 }
 
-// driveGoSDK has the commands that the contention test and the benchmarks need.
+// driveGoSDK has the commands that the contention test, the benchmarks and the scenarios of busy.go need.
 func driveGoSDK() {
 	var session *raftlock.Session
-	var lock *raftlock.Lock
+	locks := map[string]*raftlock.Lock{}
 	ctx := context.Background()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var err error
@@ -48,18 +48,26 @@ func driveGoSDK() {
 			session, err = raftlock.NewSession(ctx, raftlock.WithSocket(words[1]), raftlock.WithTTL(milliseconds(words[2])))
 		case "lock":
 			waiting, cancel := context.WithTimeout(ctx, milliseconds(words[2]))
-			if lock, err = session.Lock(waiting, words[1]); err == nil {
+			if locks[words[1]], err = session.Lock(waiting, words[1]); err == nil {
 				var token uint64
-				token, err = lock.Token()
+				token, err = locks[words[1]].Token()
 				answer = fmt.Sprint("held ", token)
 			}
 			cancel()
 		case "check":
-			if answer = "lost"; lock.Valid() {
+			if answer = "lost"; locks[words[1]].Valid() {
 				answer = "valid"
 			}
 		case "unlock":
-			err = lock.Unlock(ctx)
+			err = locks[words[1]].Unlock(ctx)
+		case "close":
+			err = session.Close(ctx)
+		case "knows":
+			if answer = "no"; words[1] == "busy" {
+				answer = "yes"
+			}
+		case "busy": // Go has no pool that blocked work can fill
+			answer = "busy"
 		}
 		if err != nil {
 			answer = fmt.Sprintf("failed %q", err)
@@ -81,6 +89,8 @@ func driverOf(t testing.TB, client string) []string {
 	case "python":
 		python, env := devagent.Python(t, root)
 		return append(append([]string{"env"}, env...), python, "testdata/sdk_driver.py")
+	case "asyncio":
+		return append(driverOf(t, "python"), client)
 	case "page":
 		return pageDriver(t, pageClient)
 	}

@@ -15,9 +15,14 @@ import (
 // question may give any answer, or exit.
 func (t *trial) needs(command string) {
 	t.driver.send("knows", command)
+	t.skipUnless("yes", command)
+}
+
+// skipUnless skips the scenario for lack of the command, unless the driver's next answer is want.
+func (t *trial) skipUnless(want, command string) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.patience())
 	defer cancel()
-	if answer, _ := t.driver.answer(ctx); answer != "yes" {
+	if answer, _ := t.driver.answer(ctx); answer != want {
 		t.skipped = fmt.Sprintf("the driver does not know the command %q", command)
 		runtime.Goexit()
 	}

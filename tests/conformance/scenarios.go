@@ -63,6 +63,8 @@ var scenarios = []scenario{
 	{name: "shared", ttl: longTTL, story: shared},
 	{name: "permits", ttl: longTTL, story: permits},
 	{name: "asked", ttl: longTTL, story: asked},
+	{name: "busy application, full pool", ttl: shortTTL, story: fullPool},
+	{name: "busy application, CPU time", ttl: longTTL, story: quiet},
 	{name: "fork", ttl: longTTL, story: fork},
 	{name: "agent restart", ttl: longTTL, story: func(t *trial) { outage(t, t.agent) }, killsAgent: true},
 	{name: "leader failure", ttl: longTTL, story: func(t *trial) { outage(t, t.leader) }, killsAgent: true},

@@ -1,9 +1,24 @@
 // The driver for tests/conformance.
+import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline';
 import { Client, type Lock } from 'raftlock';
 
 let client = new Client();
 const locks = new Map<string, Lock>();
+let freePool = (): void => {};
+
+// Blocks the thread pool with reads of an empty pipe, and returns a function that ends them.
+function fillPool(): () => void {
+  const reads = Number(process.env.UV_THREADPOOL_SIZE ?? 64);
+  const dir = fs.mkdtempSync(`${tmpdir()}/raftlock-`);
+  execFileSync('mkfifo', [`${dir}/pipe`]);
+  const pipe = fs.openSync(`${dir}/pipe`, 'r+');
+  fs.rmSync(dir, { recursive: true });
+  for (let i = 0; i < reads; i++) fs.read(pipe, Buffer.alloc(1), 0, 1, null, () => {});
+  return () => fs.writeSync(pipe, Buffer.alloc(reads));
+}
 
 function held(lock: Lock | null): string {
   if (!lock) return 'taken';
@@ -19,7 +34,7 @@ async function run([command, name = '', ...numbers]: string[]): Promise<string> 
       await client.connect(600_000);
       return 'ok';
     case 'knows':
-      return ['try', 'share', 'permit', 'asked', 'begin'].includes(name) ? 'yes' : 'no';
+      return ['try', 'share', 'permit', 'asked', 'begin', 'busy'].includes(name) ? 'yes' : 'no';
     case 'lock':
       return held(await client.lock(name, { timeoutMs: first, holdAtLeastMs: second }));
     case 'try':
@@ -33,6 +48,9 @@ async function run([command, name = '', ...numbers]: string[]): Promise<string> 
     case 'begin':
       client.lock(name, { holdAtLeastMs: first }).catch(console.error);
       return 'ok';
+    case 'busy':
+      freePool = fillPool();
+      return 'busy';
     case 'asked':
       return locks.get(name)?.asked.aborted ? 'yes' : 'no';
     case 'check':
@@ -52,6 +70,7 @@ async function main(): Promise<void> {
   for await (const line of createInterface({ input: process.stdin })) {
     console.log(await run(line.split(' ')).catch((error) => `failed ${error}`));
   }
+  freePool();
   await client.close(); // a wait from "begin" would keep the process alive
 }
 
