@@ -19,6 +19,8 @@ const (
 	// A quiet client uses at most quietCPU in quietWindow.
 	quietCPU    = 20 * time.Millisecond
 	quietWindow = 2 * time.Second
+	// warmUpCPU is how much it may use before that.
+	warmUpCPU = 3 * time.Second
 	// clockTick is the unit of the times in /proc/PID/stat.
 	clockTick = 10 * time.Millisecond
 )
@@ -73,8 +75,8 @@ func quiet(t *trial) {
 
 // wantQuiet waits for one quiet window, because a runtime that has just started still compiles code.
 func (t *trial) wantQuiet(doing string) {
-	var used time.Duration
-	for range patience / 2 / quietWindow {
+	var used, total time.Duration
+	for end := time.Now().Add(patience); total < warmUpCPU && time.Now().Before(end); total += used {
 		before := t.cpuTime()
 		sleep(t.ctx, quietWindow)
 		if used = t.cpuTime() - before; used <= quietCPU {

@@ -45,10 +45,10 @@ func TestDriversThatClaimEveryCommandSkipTheBusyApplication(t *testing.T) {
 	}
 }
 
-func TestBusyApplicationFindsLateTimeoutsAndPolling(t *testing.T) {
+func TestBusyApplicationFindsLateTimeoutsAndSpinning(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
-	const wrapper = `while sleep 0.005; do :; done & sed -u 's/ 1000 0$/ 3100 0/' | "$@"`
+	const wrapper = `while :; do :; done & sed -u 's/ 1000 0$/ 3100 0/' | "$@"`
 	driver := slices.Concat([]string{"sh", "-c", wrapper, "sh"}, driverOf(t, "go"))
 	var out strings.Builder
 	runAll(t.Context(), &out, newCluster(t), driver, busyScenarios(t))
