@@ -52,7 +52,7 @@ func borrowFromJournal(dir string) {
 // returnToJournal undoes borrowFromJournal. If that fails, writes to the journal allocate the blocks.
 func returnToJournal(dir string) {
 	if f, err := os.OpenFile(journalDir(dir).path(), os.O_WRONLY, 0); err == nil {
-		reserve(f, 2*journalHalf)
+		reserve(f)
 		_ = f.Close()
 	}
 }

@@ -11,7 +11,10 @@ func punchHole(f *os.File, at, bytes int64) {
 	_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, bytes)
 }
 
-// reserve allocates the holes in a file's first bytes, if the file system can do that.
-func reserve(f *os.File, bytes int64) {
-	_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, bytes)
+// reserve allocates the holes in a file, if the file system can do that. It passes the file's own size
+// instead of FALLOC_FL_KEEP_SIZE, which NFS 4.2 accepts only for punching holes.
+func reserve(f *os.File) {
+	if info, err := f.Stat(); err == nil {
+		_ = unix.Fallocate(int(f.Fd()), 0, 0, info.Size())
+	}
 }

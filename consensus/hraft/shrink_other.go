@@ -6,4 +6,4 @@ import "os"
 
 func punchHole(*os.File, int64, int64) {}
 
-func reserve(*os.File, int64) {}
+func reserve(*os.File) {}
