@@ -115,7 +115,7 @@ func Open(cfg Config) (*Node, error) {
 func (n *Node) start() (err error) {
 	cfg := n.cfg.Config
 	if t, ok := cfg.Transport.(farTransport); ok {
-		t.SetRoundTrips(n.tripTo)
+		t.SetSender(hraft.Sender{TripTo: n.tripTo, Deposed: func(term uint64) bool { return n.started.Load() && !n.leads(term) }})
 	}
 	trans := transport{cfg.Transport.(preVoting), n}
 	cfg.Transport = trans

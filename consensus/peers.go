@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
 // Each voter regularly asks the others a question. Raft sends nothing between followers, so their distance,
@@ -47,7 +49,7 @@ type peer struct {
 
 // farTransport is a transport that has connections. *hraft.Transport implements it.
 type farTransport interface {
-	SetRoundTrips(func(raft.ServerID) time.Duration)
+	SetSender(hraft.Sender)
 	KeepSpares(raft.ServerID, raft.ServerAddress)
 	WatchQuestion(raft.ServerID, raft.ServerAddress) (ended func())
 }

@@ -49,11 +49,16 @@ type appendConn struct {
 	request []byte // the last request; its buffer is reused
 }
 
-// send sends an append and waits for its answer.
-func (s *appendSender) send(to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+// send sends an append and waits for its answer. It drops one whose leader is deposed by the time there is
+// a working connection: the follower would take it for a sign of life, and put off the election.
+func (s *appendSender) send(to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse, deposed func(term uint64) bool) error {
 	c, err := s.take(to)
 	if err != nil {
 		return err
+	}
+	if deposed(q.Term) {
+		s.keep(to, c)
+		return raft.ErrLeadershipLost
 	}
 	err = c.exchange(q, a)
 	if err != nil && !errors.Is(err, errUseLibrary) {

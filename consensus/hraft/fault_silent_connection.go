@@ -22,7 +22,7 @@ import (
 // server that is too busy for the handshake keeps its connections. So does a snapshot. Both time
 // limits allow for the round trip to the server.
 //
-// Tests: TestForgottenConnections, TestSlowServerGetsFewConnections.
+// Tests: TestForgottenConnections, TestForgottenSpares, TestSlowServerGetsFewConnections.
 
 const (
 	// silentAfter is how long a message may stay unanswered before a new connection is tried, and how

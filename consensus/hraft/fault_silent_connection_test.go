@@ -1,6 +1,7 @@
 package hraft
 
 import (
+	"errors"
 	"net"
 	"os"
 	"sync/atomic"
@@ -104,6 +105,46 @@ func TestForgottenConnections(t *testing.T) {
 					x.Errorf("an append and a vote took %v, want %v: %v", took, want, err)
 				}
 			})
+		})
+	}
+}
+
+// A NAT forgets the spares to a server on another continent.
+func TestForgottenSpares(t *testing.T) {
+	const trip = 300 * time.Millisecond
+	for name, c := range map[string]struct {
+		asked, deposed bool
+		most           time.Duration
+		want           error
+	}{
+		"an append finds out":         {most: 7 * trip},
+		"a question has found out":    {asked: true},
+		"the leader has stepped down": {deposed: true, most: 7 * trip, want: raft.ErrLeadershipLost},
+	} {
+		testAppends(t, func(x *appendsTest) {
+			synctest.Wait() // the transport's goroutines have read the streams
+			library := &forgetful{Stream: x.library.Stream, handshake: handshakeTrips * trip}
+			appends := &forgetful{Stream: x.appends.Stream, handshake: handshakeTrips * trip}
+			x.library.Stream, x.appends.Stream = library, appends
+			x.leader.SetSender(Sender{
+				TripTo:  func(raft.ServerID) time.Duration { return trip },
+				Deposed: func(uint64) bool { return c.deposed },
+			})
+			defer x.follower(x.appendsNet.listen("follower"), echo)()
+			x.leader.KeepSpares("id", "follower")
+			time.Sleep(time.Second)
+			library.forgotten.Add(1)
+			appends.forgotten.Add(1)
+			if c.asked {
+				ended := x.leader.WatchQuestion("id", "follower")
+				time.Sleep(2 * time.Second)
+				ended()
+			}
+			began := time.Now()
+			_, err := x.send(&raft.AppendEntriesRequest{Term: 1})
+			if took := time.Since(began); took > c.most || !errors.Is(err, c.want) {
+				x.Errorf("%s: got %v after %v, want %v within %v", name, err, took, c.want, c.most)
+			}
 		})
 	}
 }

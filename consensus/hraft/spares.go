@@ -32,7 +32,7 @@ func (t *Transport) KeepSpares(id raft.ServerID, at raft.ServerAddress) {
 // cannot show by itself that a firewall has forgotten it.
 func (t *Transport) WatchQuestion(id raft.ServerID, at raft.ServerAddress) (ended func()) {
 	addr, _ := t.addressOf(id, at)
-	return t.conns.watch(serverAt(id, addr), t.tripTo(id))
+	return t.conns.watch(serverAt(id, addr), t.sender.TripTo(id))
 }
 
 // renewSpares is for a server whose connections are about to be closed, which often precedes an election.

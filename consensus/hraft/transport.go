@@ -31,7 +31,7 @@ type Transport struct {
 	receiver *receiver
 	conns    *connections
 	address  func(raft.ServerID) (string, bool)
-	tripTo   func(raft.ServerID) time.Duration
+	sender   Sender
 
 	librarySpares, appendSpares *spareStream
 
@@ -64,15 +64,22 @@ func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok 
 		librarySpares: library, appendSpares: appends,
 		appends:  &appendSender{stream: appends, peers: make(map[raft.ServerAddress]appendPeer)},
 		receiver: startReceiver(streams.Appends, inner.Consumer(), log),
-		tripTo:   func(raft.ServerID) time.Duration { return 0 },
+		sender:   Sender{TripTo: func(raft.ServerID) time.Duration { return 0 }, Deposed: func(uint64) bool { return false }},
 	}
 	conns.renewSpares = t.renewSpares
 	return t
 }
 
-// SetRoundTrips hands in the round trip to each server, which is 0 for a near one. Call it before the
-// first message is sent. tripTo must not block.
-func (t *Transport) SetRoundTrips(tripTo func(raft.ServerID) time.Duration) { t.tripTo = tripTo }
+// Sender is what a Transport needs to know about its own server. Neither function may block.
+type Sender struct {
+	// TripTo returns the round trip to another server, or 0 if that is near.
+	TripTo func(raft.ServerID) time.Duration
+	// Deposed reports whether the server has stopped leading in a term.
+	Deposed func(term uint64) bool
+}
+
+// SetSender must be called before the first message is sent, if at all.
+func (t *Transport) SetSender(s Sender) { t.sender = s }
 
 // Consumer returns the channel from which raft takes the messages of other servers.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.receiver.messages }
@@ -91,7 +98,7 @@ func (t *Transport) Close() error {
 // transport.
 func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	return t.exchange(id, at, func(to raft.ServerAddress) error {
-		if err := t.appends.send(to, q, a); !errors.Is(err, errUseLibrary) {
+		if err := t.appends.send(to, q, a, t.sender.Deposed); !errors.Is(err, errUseLibrary) {
 			return err
 		}
 		return t.NetworkTransport.AppendEntries(id, to, q, a)
@@ -126,7 +133,7 @@ func (t *Transport) addressOf(id raft.ServerID, configured raft.ServerAddress) (
 // exchange is reach for idempotent messages: it retries if a pooled connection was closed or is silent.
 func (t *Transport) exchange(id raft.ServerID, configured raft.ServerAddress, call func(raft.ServerAddress) error) error {
 	return t.reach(id, configured, func(to raft.ServerAddress) error {
-		defer t.conns.watch(to, t.tripTo(id))()
+		defer t.conns.watch(to, t.sender.TripTo(id))()
 		return onOpenConnection(func() error { return call(to) })
 	})
 }
