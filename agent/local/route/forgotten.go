@@ -16,7 +16,8 @@ const (
 	// pingAfter is how long the link must be silent before it is pinged, and how long the ping must
 	// stay unanswered before the leader is asked on another connection.
 	pingAfter = 500 * time.Millisecond
-	// promptAnswer is how soon the leader must answer on the other connection.
+	// promptAnswer is how soon the leader must answer on the other connection at first. Later tries
+	// get askTimeout, which a far leader needs.
 	promptAnswer = 250 * time.Millisecond
 	// pingGrace is how long the ping gets after that answer. A leader that wakes from a pause answers
 	// both at about the same time.
@@ -64,15 +65,15 @@ func (s *search) answersOnlyElsewhere(ctx context.Context, conn link.UpConn, out
 		sleep(unanswered, d)
 		return unanswered.Err() == nil && out.silence() >= time.Since(began)
 	}
-	for tries, wait := 0, pingAfter; silentFor(wait); tries++ {
-		asking, cancel := context.WithTimeout(unanswered, promptAnswer)
+	for tries, wait, timeout := 0, pingAfter, promptAnswer; silentFor(wait); tries++ {
+		asking, cancel := context.WithTimeout(unanswered, timeout)
 		a := s.askWhoLeads(asking, leader.Address)
 		cancel()
 		if a.GetServerId() == leader.ServerID && a.GetTerm().GetLeading() {
 			return silentFor(pingGrace)
 		}
 		// The other connection may have been forgotten too. Its timeout has replaced it.
-		wait = s.retryDelay(tries)
+		wait, timeout = s.retryDelay(tries), askTimeout
 	}
 	return false
 }
