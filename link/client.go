@@ -148,7 +148,7 @@ func (c *Client) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (Up
 		return nil, nil, fmt.Errorf("link to %s: %w", addr, ErrClosed)
 	}
 	defer c.calls.Done()
-	cc, disconnect, err := c.connectLink(addr)
+	cc, pooled, disconnect, err := c.connectLink(addr)
 	if err != nil {
 		return nil, nil, fmt.Errorf("link to %s: %w", addr, err)
 	}
@@ -164,6 +164,9 @@ func (c *Client) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (Up
 	if !opening() && err == nil {
 		err = context.Cause(ctx)
 	}
+	if pooled != nil && !errors.Is(err, ErrRefused) { // after a refusal, it serves the next question
+		c.peers.takeOver(pooled)
+	}
 	if err != nil {
 		u.end(err)
 		return nil, welcome, fmt.Errorf("link to %s: %w", addr, err)
@@ -173,12 +176,12 @@ func (c *Client) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (Up
 
 // connectLink returns the connection for a new link. An agent has usually just asked the leader whether
 // it leads, and taking over that connection saves three round trips: TCP, TLS and HTTP/2.
-func (c *Client) connectLink(addr string) (conn *grpc.ClientConn, disconnect func(), err error) {
-	if p := c.peers.takeOver(addr); p != nil {
-		return p.conn, func() { c.peers.release(p, false) }, nil
+func (c *Client) connectLink(addr string) (conn *grpc.ClientConn, pooled *peer, disconnect func(), err error) {
+	if p := c.peers.acquireFresh(addr); p != nil {
+		return p.conn, p, func() { c.peers.release(p, false) }, nil
 	}
 	conn, err = c.connect(addr)
-	return conn, func() { _ = conn.Close() }, err
+	return conn, nil, func() { _ = conn.Close() }, err
 }
 
 func (c *Client) addLink(u *upConn) bool {

@@ -364,3 +364,22 @@ func TestLinkTakesOverAConnection(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusedLinkLeavesTheConnectionInThePool(t *testing.T) {
+	bubble(t, func(t *testing.T, n *testNet, c *Client) {
+		defer n.serving(t, "a", &handler{admit: func(*linkpb.Hello) *linkpb.Welcome {
+			return &linkpb.Welcome{Refusal: linkpb.Welcome_REFUSAL_NOT_LEADER}
+		}})()
+		for range 3 {
+			if _, err := c.Ask(t.Context(), "a", question()); err != nil {
+				t.Fatal(err)
+			}
+			if _, _, err := c.Dial(t.Context(), "a", hello()); !errors.Is(err, ErrRefused) {
+				t.Fatalf("got %v, want a refusal", err)
+			}
+		}
+		if n.dials != 1 {
+			t.Errorf("%d connections, want 1", n.dials)
+		}
+	})
+}

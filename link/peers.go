@@ -84,20 +84,27 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 	return p, nil
 }
 
-// takeOver removes the connection to an address from the pool, if it has just carried an answer.
-// Otherwise it returns nil. The caller must give the peer back with release, which closes it.
-func (ps *peers) takeOver(addr string) *peer {
+// acquireFresh is like acquire, but returns nil unless the connection has just carried an answer.
+func (ps *peers) acquireFresh(addr string) *peer {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.known[addr]
 	if p == nil || p.answers.Load() == 0 || time.Since(p.created)-time.Duration(p.answeredAt.Load()) > takeOverWithin {
 		return nil
 	}
-	delete(ps.known, addr)
-	ps.retired[p] = true
 	p.questions++
 	p.idle.Stop()
 	return p
+}
+
+// takeOver removes a peer from the pool, if it is in use. The last call of release closes it.
+func (ps *peers) takeOver(p *peer) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.known[p.addr] == p && p.questions > 0 {
+		delete(ps.known, p.addr)
+		ps.retired[p] = true
+	}
 }
 
 // leastRecentlyUsed returns the least recently used peer that no question uses now; nil

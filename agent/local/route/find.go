@@ -113,8 +113,10 @@ func (s *search) reportNoLeader(p *poll) {
 // agents asked is used.
 //
 // If an agent names another server as leader, in a term greater than above, findLeader asks that
-// server too. The hint alone is not trusted: a server accepts links only once it claims leadership
-// itself.
+// server too. The hint alone is not trusted: the server must claim the leadership itself.
+//
+// Another server's claim counts as soon as it has won the vote. It accepts links only after its first
+// commit, but that takes about as long as its answer and this agent's hello need to travel.
 func (r *Router) findLeader(ctx context.Context, addresses []string, voters int, above uint64) *poll {
 	ctx, cancel := context.WithCancel(ctx)
 	type answer struct {
@@ -161,8 +163,9 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 			p.answered++
 		}
 		p.voters = max(p.voters, int(term.Voters))
+		claims := term.Leading || term.LeaderId == x.ServerId && x.at != r.cfg.Address
 		switch {
-		case term.Leading && term.Term > above && term.Term >= p.leader.term:
+		case claims && term.Term > above && term.Term >= p.leader.term:
 			p.leader = target{x.at, term.Term}
 		case term.Term > named.term || term.Term == named.term && term.Term > above && named.address == "":
 			named = target{term.LeaderAddress, term.Term}

@@ -123,3 +123,15 @@ func TestWinnerNeedsNoSecondPoll(t *testing.T) {
 		t.Errorf("found %+v", p)
 	}
 }
+
+func TestWinnerIsFoundBeforeItsFirstCommit(t *testing.T) {
+	for winnerNames, want := range map[string]target{"winner": {"winner", 3}, "": {}} {
+		r := New(Config{Raft: noRaft{}, ClusterID: func() string { return "c" }, Network: answering{answers: map[string]*linkpb.TermAnswer{
+			"winner": {Member: true, Term: 3, Voters: 3, LeaderId: winnerNames},
+			"other":  {Member: true, Term: 3, Voters: 3, LeaderId: "winner", LeaderAddress: "winner"},
+		}}})
+		if p := r.findLeader(t.Context(), []string{"other"}, 3, 0); p.leader != want {
+			t.Errorf("the winner names %q as the leader: found %+v, want %+v", winnerNames, p.leader, want)
+		}
+	}
+}

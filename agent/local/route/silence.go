@@ -19,7 +19,7 @@ const (
 // awaitSuccessor returns a leader with a higher term, as soon as the current one is silent and a
 // voter knows its successor. It returns the zero value when ctx ends.
 //
-// A server claims to lead only after a majority has stored an entry of its term. Until then the
+// A server claims to lead only after a majority has voted for it. Until then the
 // link stays open, because the old leader may answer again.
 func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) {
 	for due := out.silent.C; next.address == ""; {
