@@ -591,15 +591,15 @@ search: programs $(PYTHON_DEV)/$(MADE) ## look for unknown bugs with fresh seeds
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
 # docs/promise.md.
-DEPTH   ?= 3
+DEPTH   ?= 2
 LIMIT   ?= 1h
 WALK    ?= 1m
 PROMISE := $(GO) test -v -vet=off -count=1 -timeout 0 -tags stepwise ./sim/promise
 
 .PHONY: promise promise-random promise-holes
-promise: ## check the lease promise in all schedules with up to DEPTH (3) choices, for at most LIMIT (1h)
-	$(PROMISE) -run '^(TestEveryMoveIsMade|TestAllSchedules)$$' -depth $(DEPTH) -limit $(LIMIT)
-promise-random: ## check it in random schedules for WALK (1m); SEED=n begins with that one
+promise: ## check the lease promise in 50,000 random schedules, and in all with up to DEPTH (2) choices for at most LIMIT (1h)
+	$(PROMISE) -run '^(TestEveryMoveIsMade|TestAllSchedules|TestRandomSchedules)$$' -depth $(DEPTH) -limit $(LIMIT) -seed 1 -schedules 50000 -walk 1h
+promise-random: ## check it in fresh random schedules for WALK (1m); SEED=n begins with that one
 	$(PROMISE) -run '^TestRandomSchedules$$' -walk $(WALK) $(SEED:%=-seed %)
 promise-holes: ## check that the search can find each hole that a release had
 	$(PROMISE) -run '^TestKnownHolesAreFound$$' -walk 20m

@@ -83,5 +83,13 @@ func (w Stepwise) Hold(l *Lock) (seq, token uint64, deadline time.Duration) {
 	return l.seq, l.token, w.s.deadlineOf(l)
 }
 
+// Converting reports whether an upgrade or downgrade of the lock is unanswered.
+func (w Stepwise) Converting(l *Lock) bool { return l.convert != nil }
+
+// TTLs returns the range of the TTLs that the session takes for possible.
+func (w Stepwise) TTLs() (low, high time.Duration) {
+	return w.s.ttls.low(), max(w.s.ttls.high(), w.s.ttls.requested)
+}
+
 // Deadline returns the session's holder deadline.
 func (w Stepwise) Deadline() time.Duration { return w.s.deadline }

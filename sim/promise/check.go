@@ -3,6 +3,7 @@
 package promise
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -39,7 +40,28 @@ func (w *world) check() string {
 	if until := drift.client.timeAt(w.app.deadline()); w.sessionMayEndBefore(until) {
 		return fmt.Sprintf("the client counts on its session until %v, but a leader may end it sooner", shown(until))
 	}
-	return w.checkAgent()
+	return cmp.Or(w.checkAgent(), w.checkSDK())
+}
+
+// checkSDK checks what the Go SDK knows of the log. A mistake in that breaks the promise only several
+// choices later, which few schedules reach.
+func (w *world) checkSDK() string {
+	c := w.sdk()
+	s, alive := w.leader.state().Session(w.scenario.session)
+	if c == nil || !alive {
+		return ""
+	}
+	ttl := time.Duration(s.TTLNanos)
+	if low, high := c.sdk.TTLs(); ttl < low || ttl > high {
+		return fmt.Sprintf("the client counts on a TTL of %v to %v, but the log has %v", low, high, ttl)
+	}
+	for lock, name := range names {
+		h, inLog := c.hold(lock), w.locks[lock].holder(w.scenario.session).GetToken()
+		if h.token != 0 && h.deadline > w.clientClock() && h.token != inLog && !c.sdk.Converting(c.handles[lock]) {
+			return fmt.Sprintf("the client counts on token %d for %s, but the log has %d", h.token, name, inLog)
+		}
+	}
+	return ""
 }
 
 // checkHold checks that a valid lock is in the log, and that no leader may take it before its deadline.

@@ -5,6 +5,8 @@ package promise
 import (
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/local/watch"
 	"github.com/raftlock/raftlock/consensus"
@@ -27,12 +29,19 @@ type server struct {
 	stuckWith int
 	// sweepDue is true if the sweeper's timer has fired, and expiring while it confirms.
 	sweepDue, expiring bool
+	endings            endings
 }
 
 // entry is a committed entry.
 type entry struct {
 	term uint64
 	data []byte
+}
+
+func (e entry) commands() []*command.Command {
+	var decoded command.Entry
+	must(proto.Unmarshal(e.data, &decoded))
+	return decoded.Commands
 }
 
 // elect makes a new leader, which commits the first n of the old one's uncommitted entries.
@@ -74,6 +83,9 @@ func (s *server) begin() {
 func (w *world) commit() entry {
 	e := entry{w.leader.Term(), w.leader.proposer.Commit()}
 	w.log = append(w.log, e)
+	if w.owner != nil {
+		w.leader.endings.noteEntry(e)
+	}
 	w.readLog()
 	return e
 }

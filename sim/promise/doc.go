@@ -13,5 +13,5 @@
 //
 // To add an event, add a row to events. If it needs new state, add a field to world: hash.go finds it.
 // Nothing has to be undone, because each schedule is played from the beginning, in a new world.
-// The test flags -scenario and -choice aim random schedules at the new event, as holes_test.go does.
+// The test flags -scenario and -choice aim random schedules at the new event.
 package promise

@@ -64,6 +64,7 @@ var events = []event{
 	{"give up", atRest,
 		func(w *world) bool { return w.owner != nil && w.owner.call != nil },
 		func(w *world) { w.owner.call.GiveUp(); w.owner.call = nil }},
+	{"repeat endings", atRest, (*world).mayRepeatEndings, (*world).repeatEndings},
 
 	// Other hosts.
 	{"revoke", atRest,

@@ -46,14 +46,15 @@ func (h *hasher) sum(w *world) uint64 {
 		}
 	}
 	if w.owner != nil { // the leader looks for the owner's last hold in its recent changes
-		sum = mix(sum, lastFreed(w.leader, ownerID))
+		sum = mix(sum, lastChange(w.leader, w.leader.changes.Freed))
+		sum = mix(sum, lastChange(w.leader, w.leader.changes.Taken))
 	}
 	return sum
 }
 
-func lastFreed(s *server, id fsm.ID) (index uint64) {
+func lastChange(s *server, changedSince func(fsm.ID, uint64) (changed, known bool)) (index uint64) {
 	for index = s.changes.Index(); index > 0; index-- {
-		if freed, _ := s.changes.Freed(id, index-1); freed {
+		if changed, _ := changedSince(ownerID, index-1); changed {
 			break
 		}
 	}

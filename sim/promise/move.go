@@ -8,10 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"google.golang.org/protobuf/proto"
-
-	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // A move takes a world from one state to the next.
@@ -129,9 +125,7 @@ var (
 // describe shortens a message for a trace. Its deadlines stay readings of their own clocks.
 func describe(what any) string {
 	if e, ok := what.(entry); ok {
-		var decoded command.Entry
-		must(proto.Unmarshal(e.data, &decoded))
-		what = decoded.Commands
+		what = e.commands()
 	}
 	text := nanos.ReplaceAllStringFunc(dull.ReplaceAllString(fmt.Sprint(what), ""), func(field string) string {
 		n, _ := strconv.ParseInt(nanos.FindStringSubmatch(field)[1], 10, 64)

@@ -168,6 +168,7 @@ func (w *world) speaksLines() bool { return w.stream != nil && w.stream.socket !
 
 func (c *conn) deliver() *link.Up {
 	f := pop(&c.up)
+	c.to.endings.noteFrame(f)
 	c.end.Handle(f)
 	return f
 }

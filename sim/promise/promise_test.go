@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
@@ -24,6 +25,7 @@ var (
 	limit   = flag.Duration("limit", time.Hour, "stop trying all schedules after this time")
 	only    = flag.String("scenario", "", "try only the scenarios whose name has this text")
 	walkFor = flag.Duration("walk", time.Second, "try random schedules for this long")
+	count   = flag.Uint64("schedules", math.MaxUint64, "try random schedules from at most this many seeds")
 	first   = flag.Uint64("seed", 0, "the first random schedule (default: a fresh one)")
 	kinds   []string
 )
@@ -104,6 +106,9 @@ func TestRandomSchedules(t *testing.T) {
 		group.Go(func() error {
 			for ctx.Err() == nil && time.Since(begun) < *walkFor {
 				seed := from + drawn.Add(1) - 1
+				if seed-from >= *count {
+					break
+				}
 				if s, _ := scenarioOf(seed); !slices.Contains(wanted, s) {
 					continue
 				}

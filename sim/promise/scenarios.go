@@ -59,16 +59,19 @@ var scenarios = []*scenario{
 	withSDK("holding, long TTL", longTTL, nil, opens, acquires),
 	withSDK("waiting", longTTL, nil, rivalTakes, opens, acquires),
 	withSDK("sharing", shortTTL, shared, rivalShares, opens, acquires),
+	withSDK("before a minimum time", shortTTL, kept, opens),
 	withSDK("minimum time", shortTTL, kept, opens, acquires, ticks),
 
 	withLines("holding", slowHost, nil, opens, acquires),
 	withLines("holding, fast agent", fastAgent, nil, opens, acquires),
 	withLines("waiting", fastAgent, nil, rivalTakes, opens, acquires),
+	withLines("before a minimum time", slowHost, kept, opens),
 	withLines("minimum time", slowHost, kept, opens, acquires, ticks),
 
 	withOwner("holding, short TTL", shortTTL, nil, takes, ticks),
 	withOwner("holding, long TTL", longTTL, nil, takes, ticks, ticks),
 	withOwner("sharing", shortTTL, shared, rivalShares, takes),
+	withOwner("shared hold has expired", shortTTL, shared, rivalShares, takes, ticks, ticks, ticks),
 	withOwner("minimum time", shortTTL, kept, takes, ticks),
 }
 
