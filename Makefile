@@ -320,7 +320,7 @@ MVN        := mvn --batch-mode --no-transfer-progress -Dmaven.repo.local='$(CURD
 # npm ignores a failed download of the compiler's binary, so this runs it once.
 $(NODE_TOOLS): sdk/node/package-lock.json
 	@$(HOST) node
-	cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund --fetch-retry-maxtimeout=2000 --fetch-retry-mintimeout=1000 && node_modules/.bin/tsc --version
+	cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund --fetch-retry-maxtimeout=2000 --fetch-retry-mintimeout=1000 && npm run --silent tsc -- --version
 	@touch $@
 
 # These two fail if a tool is missing, or if its registry cannot be reached.
@@ -340,7 +340,7 @@ endef
 
 .PHONY: node-driver java-driver
 node-driver: node-tools
-	cd sdk/node && npm pack --loglevel=warn && node_modules/.bin/tsc --project test
+	cd sdk/node && npm pack --loglevel=warn && npm run --silent tsc -- --project test
 	$(call driver,node,node "$$sdk/build/driver.js")
 java-driver:
 	@$(HOST) java maven
@@ -358,6 +358,10 @@ LEAKS ?= 15m
 .PHONY: leaks
 leaks: python-venv node-driver java-driver programs ## check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
+
+.PHONY: runtimes-test
+runtimes-test: ## test the clients on their oldest and newest runtimes, and under Bun and Deno; RUNTIMES='node bun' chooses
+	GO='$(GO)' tools/runtimes.sh $(RUNTIMES)
 
 TENANT_BIN := $(CURDIR)/$(BIN)/tenant
 

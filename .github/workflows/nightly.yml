@@ -25,6 +25,10 @@ jobs:
             packages: postgresql
           - run: make release-test
             packages: libarchive-tools mmdebstrap
+          - run: make runtimes-test RUNTIMES=go
+          - run: make runtimes-test RUNTIMES=python
+          - run: make runtimes-test RUNTIMES='node bun deno'
+          - run: make runtimes-test RUNTIMES=java
           - run: make openapi-test sdk-docs
           - run: make leaks LEAKS=1h
           - run: make vulncheck

@@ -89,7 +89,7 @@ func compileTypeScript(t *testing.T, program string) string {
 	); err != nil {
 		t.Fatal(err)
 	}
-	tsc := exec.CommandContext(t.Context(), filepath.Join(sdk, "node_modules", ".bin", "tsc"), "--strict", "--target", "es2022", "--module", "nodenext",
+	tsc := exec.CommandContext(t.Context(), "node", filepath.Join(sdk, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2022", "--module", "nodenext",
 		"--typeRoots", filepath.Join(sdk, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "program.mts")
 	tsc.Dir = project
 	if out, err := tsc.CombinedOutput(); err != nil {
