@@ -53,8 +53,8 @@ func TestRunTellsAnObstacleThatLasts(t *testing.T) {
 		spoil func(*fakeagent.Agent)
 		says  string
 	}{
-		{"no quorum", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_QUORUM) }, "no quorum"},
-		{"no leader", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_LEADER) }, "no leader"},
+		{"no quorum", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_QUORUM) }, "the agent reaches no quorum"},
+		{"no leader", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_LEADER) }, "the agent reaches no leader"},
 		{"no agent", (*fakeagent.Agent).Close, "no agent answers"},
 		{"an agent that restarts", func(a *fakeagent.Agent) {
 			a.SetStatus(&raftlockv1.StatusResponse{Doing: "returning to its cluster"})
