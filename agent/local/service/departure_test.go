@@ -1,0 +1,40 @@
+package service
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// A release outlasts its cancelled request, but not for long. One that is dropped is logged.
+func TestReleaseOutlastsItsCaller(t *testing.T) {
+	withAdmin(t, func(t *testing.T, a *scripted, admin *Admin) {
+		var log strings.Builder
+		s := admin.s
+		s.log = slog.New(slog.NewTextHandler(&log, nil))
+		release := func(goneAfter uint64) error {
+			s.cfg.Departure = func(context.Context) func() (uint64, bool) {
+				return func() (uint64, bool) { return goneAfter, true }
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel()
+			_, err := s.Release(ctx, &api.ReleaseRequest{Lock: "x", Owner: "o", Token: 5})
+			return err
+		}
+		if err := release(a.client.Position()); err != nil || log.Len() > 0 {
+			t.Errorf("a caller that has just gone: %v; the log has %q", err, &log)
+		}
+		if err := release(0); err == nil || len(a.proposed) != 1 || !strings.Contains(log.String(), "dropped a release") {
+			t.Errorf("a caller that went at an unknown time: %v; proposed %v; the log has %q", err, a.proposed, &log)
+		}
+		a.client.LinkDown()
+		began := time.Now()
+		if err := release(a.client.Position()); err == nil || time.Since(began) != releaseLinger {
+			t.Errorf("without a leader: %v after %v", err, time.Since(began))
+		}
+	})
+}
