@@ -1,12 +1,20 @@
 package main
 
 import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // compared has the clients of the benchmarks. They take turns, and Go is the baseline.
@@ -99,13 +107,81 @@ func BenchmarkKilledHolder(b *testing.B) {
 	}
 }
 
+// BenchmarkCPU reports the CPU time that a lock and its release cost each client's process, and the
+// same for redis-py's Lock. In each iteration, the clients take turns with a batch of such pairs. The
+// result is from the median batch.
+func BenchmarkCPU(b *testing.B) {
+	const batch, compiledAfter = 100, 3000
+	c := newCluster(b)
+	_, follower, err := c.roles(b.Context())
+	if err != nil {
+		b.Fatal(err)
+	}
+	python, env := devagent.Python(b, root)
+	redis := startRedis(b, c.Dir)
+	drivers := map[string]*driver{}
+	for client, socket := range map[string]string{"python": follower.Socket, "asyncio": follower.Socket, "redis": redis, "redis-asyncio": redis} {
+		drivers[client] = openCommand(b, c, slices.Concat([]string{"env"}, env, []string{python, "testdata/pairs_driver.py", client}), socket)
+	}
+	for _, client := range compared {
+		drivers[client] = openDriver(b, c, client, follower)
+	}
+	for client, d := range drivers {
+		pairs := batch
+		if client == "node" || client == "java" {
+			pairs = compiledAfter
+		}
+		timed(b, d, "ok", "pairs", client, pairs)
+	}
+	times := map[string][]time.Duration{}
+	for b.Loop() {
+		for client, d := range drivers {
+			before := cpuTime(b, d)
+			timed(b, d, "ok", "pairs", client, batch)
+			times[client] = append(times[client], (cpuTime(b, d)-before)/batch)
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	for client := range drivers {
+		b.ReportMetric(medianMs(times[client]), client+"-ms")
+	}
+	b.ReportMetric(medianMs(times["python"])/medianMs(times["redis"]), "python/redis")
+	b.ReportMetric(medianMs(times["asyncio"])/medianMs(times["redis-asyncio"]), "asyncio/redis")
+}
+
+// cpuTime returns the user and system time of all threads of a driver. /proc has it only in steps of 10 ms.
+func cpuTime(b *testing.B, d *driver) time.Duration {
+	clock := int32(^d.PID()<<3 | 2) // what clock_getcpuclockid returns on Linux
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(used.Nano())
+}
+
+func startRedis(b *testing.B, dir string) (socket string) {
+	needs.Programs(b, "redis-server")
+	socket = filepath.Join(dir, "redis.sock")
+	devagent.Run(b, exec.Command("redis-server", "--port", "0", "--unixsocket", socket, "--dir", dir, "--save", ""))
+	ctx, cancel := context.WithTimeout(b.Context(), startWithin)
+	defer cancel()
+	if !poll(ctx, func() bool { _, err := os.Stat(socket); return err == nil }) {
+		b.Fatal("redis-server has not created its socket")
+	}
+	return socket
+}
+
 func openDriver(b *testing.B, c *cluster, client string, at *agent) *driver {
-	d, err := startDriver(driverOf(b, client), c.Dir)
+	return openCommand(b, c, driverOf(b, client), at.Socket)
+}
+
+func openCommand(b *testing.B, c *cluster, command []string, socket string) *driver {
+	d, err := startDriver(command, c.Dir)
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(d.stop)
-	timed(b, d, "ok", "open", at.Socket, (10 * time.Second).Milliseconds())
+	timed(b, d, "ok", "open", socket, (10 * time.Second).Milliseconds())
 	return d
 }
 
