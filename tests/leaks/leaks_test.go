@@ -30,11 +30,11 @@ var duration = flag.Duration("for", 0, "repeat the calls for this long, of which
 type usage map[string]int
 
 // The allowances say by how much a usage may rise, however long the test runs. They cover compiled
-// code, pools and the calls of the running elections. A client's counts are lower than the number of
-// calls of one way in one round.
+// code, pools, the calls of the running elections, and the connections of a new leader. The counts are
+// lower than the number of calls of one way in one round.
 var (
 	clientAllowance = usage{"heap": 1 << 20, "threads": 20, "goroutines": 20, "tasks": 20, "timers": 20, "descriptors": lanes}
-	agentsAllowance = usage{"heap": 6 << 20, "threads": 40, "goroutines": 40, "descriptors": 40, "sessions": lanes, "state": 16 << 10}
+	agentsAllowance = usage{"heap": 8 << 20, "threads": 40, "goroutines": 100, "descriptors": 100, "sessions": lanes, "state": 16 << 10}
 )
 
 // bin is the directory with the programs.
@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 func TestNothingGrows(t *testing.T) {
 	needs.Long(t)
 	workers := startWorkers(t)
-	l := startLoad(t, workers)
+	l := startLoad(t, workers, min(*duration/100, 5*time.Second))
 	subjects := subjectsOf(l)
 	warmUp := *duration / 5
 	repeat(warmUp, l.round)

@@ -1,6 +1,7 @@
 package leaks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,13 +42,15 @@ type load struct {
 	voters    []*devagent.Member
 	forwarder *devagent.Member
 	rival     *raftlock.Client
+	// grantFor is how long each pass goes on taking free locks.
+	grantFor time.Duration
 	// serial numbers the steps. It is a part of each lock's name.
 	serial int
 }
 
-func startLoad(t *testing.T, workers []*worker) *load {
+func startLoad(t *testing.T, workers []*worker, grantFor time.Duration) *load {
 	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 3, Env: []string{fixedGC}})
-	l := &load{t: t, workers: workers, voters: slices.Clone(c.Hosts)}
+	l := &load{t: t, workers: workers, grantFor: grantFor, voters: slices.Clone(c.Hosts)}
 	l.forwarder = c.AddHost(t, "--role", "forwarder")
 	var err error
 	l.rival, err = raftlock.NewClient(raftlock.WithSocket(c.Leader(t).Socket), raftlock.WithTTL(longTTL))
@@ -75,7 +78,7 @@ func (l *load) round() {
 	l.step(l.expiry)
 	l.use(longTTL, l.voters...)
 	for range passes {
-		l.step(func() error { return l.all("granted", lanes, grantsEach) })
+		l.step(l.grants)
 		l.step(l.handOver)
 		for _, way := range []string{"refused", "timeout", "cancelled"} {
 			l.step(func() error { return l.behindRival(way) })
@@ -119,6 +122,16 @@ func (l *load) expiry() error {
 	l.forwarder.Pause()
 	defer l.forwarder.Resume()
 	return errors.Join(held, l.end("lost"))
+}
+
+// grants lets each worker take free locks at its own pace, so that a slow client does not hold up the others.
+func (l *load) grants() error {
+	return l.each(func(w *worker) (err error) {
+		repeat(l.grantFor, func() {
+			err = cmp.Or(err, w.call("granted", fmt.Sprintf("%s%d/", l.prefix(w), w.locks), lanes, grantsEach))
+		})
+		return err
+	})
 }
 
 func (l *load) behindRival(way string) error {
