@@ -40,7 +40,9 @@ func pythonCommand(file string) func(*testing.T) []string {
 		if exec.Command(python, "-c", "import ctypes; ctypes.CDLL(None).mallinfo2").Run() != nil {
 			needs.LeaveOut(t, "glibc 2.33")
 		}
-		return append(append([]string{"env", "PYTHONMALLOC=malloc"}, env...), python, filepath.Join("testdata", file))
+		// The worker asks malloc, which would count the free blocks in each thread's cache as used.
+		malloc := []string{"env", "PYTHONMALLOC=malloc", "GLIBC_TUNABLES=glibc.malloc.tcache_count=0"}
+		return append(append(malloc, env...), python, filepath.Join("testdata", file))
 	}
 }
 
