@@ -281,12 +281,12 @@ func leaveNoSpace(t *testing.T, data string) {
 	must(t, errors.Join(db.Close(), f.Close(), fill(filepath.Join(data, "ballast"))))
 }
 
-// starve lets a process run for a moment four times a second, until ctx ends. The pauses are well above
+// starve lets a process run for a moment six times a second, until ctx ends. The pauses are well above
 // the 100 ms from which a host is slow, and well below the heartbeat timeout.
 func starve(ctx context.Context, p *process) {
 	for ctx.Err() == nil {
 		_ = p.cmd.Process.Signal(syscall.SIGSTOP)
-		pass(250 * time.Millisecond)
+		pass(170 * time.Millisecond)
 		_ = p.cmd.Process.Signal(syscall.SIGCONT)
 		pass(time.Millisecond)
 	}
