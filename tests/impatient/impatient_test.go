@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -81,15 +82,16 @@ func TestNoRivalGetsAPromisedLock(t *testing.T) {
 }
 
 // releaseAndAcquire lets all workers release and acquire, while an agent stalls. A long stall lasts until
-// all have sent both requests, however slow the host is. After a short one, some give up while the agent catches up.
+// all have sent both requests, within a bound: the release of a session's lock can outlast its caller's
+// patience. After a short one, some give up while the agent catches up.
 func releaseAndAcquire(t *testing.T, workers []*worker, stalled *devagent.Member, long bool) {
-	var stalling, releasing sync.WaitGroup
+	var stalling sync.WaitGroup
 	defer stalling.Wait()
-	releasing.Add(len(workers))
+	var released atomic.Int32
 	stalled.Pause()
 	stalling.Go(func() {
-		if long {
-			releasing.Wait()
+		for i := 0; long && i < 4 && int(released.Load()) < len(workers); i++ {
+			time.Sleep(impatience)
 		}
 		time.Sleep(impatience / 2)
 		stalled.Resume()
@@ -98,7 +100,7 @@ func releaseAndAcquire(t *testing.T, workers []*worker, stalled *devagent.Member
 		if w.try(ctx, w.release) != nil {
 			w.failedReleases++
 		}
-		releasing.Done()
+		released.Add(1)
 		return w.insist(ctx)
 	})
 }
