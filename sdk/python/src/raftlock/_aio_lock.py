@@ -299,7 +299,9 @@ async def _wait(event: Event, timeout: float | None) -> bool:
 
 async def take_steps(steps: Steps) -> None:
     """Drive a Steps generator, awaiting each event that it yields."""
-    with contextlib.suppress(StopIteration):
+    try:
         event, seconds = next(steps)
         while True:
             event, seconds = steps.send(await _wait(event, seconds))
+    except StopIteration:
+        pass

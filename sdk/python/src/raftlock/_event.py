@@ -17,7 +17,7 @@ class Event(threading.Event):
     """
 
     def __init__(self) -> None:
-        super().__init__()
+        # The base class would only add a Condition, which is unused here and slow to make.
         self._flag = False
         self._waiters: list[threading.Lock] = []  # each is taken until the event is set
         self._calls: list[Callable[[], None]] = []
@@ -46,8 +46,10 @@ class Event(threading.Event):
         """Set the event and call the registered functions."""
         self._flag = True
         for waiter in tuple(self._waiters):
-            with contextlib.suppress(RuntimeError):  # another call has released it
+            try:
                 waiter.release()
+            except RuntimeError:
+                pass  # another call has released it
         for call in tuple(self._calls):
             call()
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -470,10 +469,12 @@ class Lock(BaseHandle):
 
 def take_steps(steps: Steps, wait: Callable[[Event, float | None], bool]) -> None:
     """Drive a Steps generator, blocking on each event that it yields."""
-    with contextlib.suppress(StopIteration):
+    try:
         event, seconds = next(steps)
         while True:
             event, seconds = steps.send(wait(event, seconds))
+    except StopIteration:
+        pass
 
 
 def enter(locks: Sequence[BaseHandle]) -> None:

@@ -8,7 +8,6 @@ and uWSGI replace or support.
 
 from __future__ import annotations
 
-import contextlib
 import selectors
 import struct
 import time
@@ -38,6 +37,9 @@ _STREAM = 1  # the id of the only HTTP/2 stream on the connection
 _HEADER_BYTES = 9
 _FRAME_BYTES_MAX = _HEADER_BYTES + (16 << 10)  # h2 does not allow the agent to send longer ones
 _GOAWAY = 7
+# Received data is reported to h2 in portions of this size. h2 reopens its window of 64 KiB when half of it is
+# reported, so the agent is never left without room.
+_ACKNOWLEDGE_BYTES = 4 << 10
 _PREFIX = struct.Struct(">BI")  # before each message: 1 if it is compressed, then its length
 
 
@@ -79,6 +81,7 @@ class Rpc:
         self._unsent = b""  # bytes that are not written to the socket yet
         self._received = b""  # the received part of an incomplete frame
         self._answers = bytearray()  # received answers; the last may be incomplete
+        self._unacknowledged = 0  # see _ACKNOWLEDGE_BYTES
         self._headers: dict[bytes, bytes] = {}  # the headers and trailers of the response
         self._end: RpcError | None = None
         try:
@@ -92,7 +95,7 @@ class Rpc:
             raise
         except OSError as err:
             raise RpcError(UNAVAILABLE, err.strerror or str(err), unsent=True) from None
-        self._selector.register(self._socket, selectors.EVENT_READ)
+        self._key = self._selector.register(self._socket, selectors.EVENT_READ)
         if method == "Session":
             first = self._http.data_to_send()
             self._unsent = first[send_with_pidfd(self._socket, first) :]
@@ -144,10 +147,12 @@ class Rpc:
         """Wait for the socket to be ready, then read and write. Return at once if the call is over."""
         if self._end is None:
             events = selectors.EVENT_READ | (selectors.EVENT_WRITE if self._unsent else 0)
-            self._selector.modify(self._socket, events)
-            if any(key.fileobj is self._socket for key, _ in self._selector.select(seconds)):
-                self._receive()
-                self._send()
+            if events != self._key.events:
+                self._key = self._selector.modify(self._socket, events)
+            for key, _ in self._selector.select(seconds):
+                if key.fileobj is self._socket:
+                    self._receive()
+                    self._send()
 
     def _send(self) -> None:
         if self._end is not None:
@@ -163,8 +168,10 @@ class Rpc:
         if self._unsent:
             # Ignore send errors. A full socket is retried later, and _receive reports a broken socket after
             # it has read the remaining data.
-            with contextlib.suppress(OSError):
+            try:
                 self._unsent = self._unsent[self._socket.send(self._unsent) :]
+            except OSError:
+                pass
 
     def _receive(self) -> None:
         try:
@@ -195,7 +202,10 @@ class Rpc:
     def _handle(self, event: object) -> None:
         if isinstance(event, DataReceived):
             self._answers += event.data
-            self._http.acknowledge_received_data(event.flow_controlled_length, _STREAM)
+            self._unacknowledged += event.flow_controlled_length
+            if self._unacknowledged >= _ACKNOWLEDGE_BYTES:
+                self._http.acknowledge_received_data(self._unacknowledged, _STREAM)
+                self._unacknowledged = 0
         elif isinstance(event, ResponseReceived | TrailersReceived):
             self._headers.update(event.headers)
         elif self._end is None:

@@ -59,6 +59,10 @@ class Span:
             self._span.end()
 
 
+_NO_SPAN = Span(None, None)
+_NO_SPAN_BLOCK = contextlib.nullcontext(_NO_SPAN)
+
+
 def _carrier(context: Any = None) -> dict[str, str]:
     carrier: dict[str, str] = {}
     if _propagator is not None:
@@ -73,14 +77,17 @@ def current_metadata() -> list[tuple[str, str]]:
 
 def request_span(name: str) -> contextlib.AbstractContextManager[Span]:
     """Start a span that ends with the with block. If the block fails, the span says why."""
-    return finishing(start_span(name))
+    span = start_span(name)
+    return _NO_SPAN_BLOCK if span is _NO_SPAN else finishing(span)
 
 
 def start_span(name: str) -> Span:
     """Start a span below the current one. The caller must pass it to finishing, or abandon it."""
     if _otel is None:
-        return Span(None, None)
+        return _NO_SPAN
     recorded = _otel.get_tracer("raftlock").start_span(name, kind=_otel.SpanKind.CLIENT)
+    if recorded is _otel.INVALID_SPAN:  # OpenTelemetry is installed, but not set up
+        return _NO_SPAN
     carrier = _carrier(_otel.set_span_in_context(recorded))  # propagated even for unsampled spans
     if "traceparent" not in carrier:
         return Span(recorded, None)

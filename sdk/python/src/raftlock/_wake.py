@@ -20,6 +20,7 @@ class Wake(threading.Condition):
 
     fd = -1
     _pipe = -1  # the end of the pipe that notify_all writes to
+    _notified = False  # fd may be readable
 
     def open(self) -> None:
         """Create fd if there is none. Raises OSError."""
@@ -39,6 +40,7 @@ class Wake(threading.Condition):
 
     def notify_all(self) -> None:
         """Wake all waiting threads, those that wait for the condition and those that wait for fd."""
+        self._notified = True
         super().notify_all()
         if self._pipe >= 0:
             with contextlib.suppress(BlockingIOError):  # a full pipe is readable already
@@ -52,7 +54,12 @@ class Wake(threading.Condition):
         In this order no wake-up is missed: a notify_all that comes after the check for
         work makes fd readable again.
         """
-        with contextlib.suppress(BlockingIOError):
+        if not self._notified:
+            return  # a system call would hand the GIL to a thread that then waits for the mutex
+        self._notified = False
+        try:
             while self._pipe >= 0:
                 os.readv(self.fd, [bytearray(512)])  # until it is empty
             os.eventfd_read(self.fd)
+        except BlockingIOError:
+            pass

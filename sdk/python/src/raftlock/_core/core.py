@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from raftlock._clock import SECOND, Clock
 from raftlock._core.converting import Converting
@@ -154,7 +154,8 @@ class Core:
         message = pb.SessionRequest()
         message.CopyFrom(template)
         message.ack_mark, above = self.requests.acks.for_message()
-        message.ack_above.extend(above)
+        if above:
+            message.ack_above.extend(above)
         return message
 
     # The end of a stream.
@@ -280,9 +281,10 @@ class Core:
             raise StreamOver(str(self.err))
         # Check the old deadlines first: a renewal in this response must not revive an expired lock.
         self.holds.lose_expired(now)
-        if any(st.state == pb.Standing.STATE_HELD and not st.token for st in _standings(response)):
-            raise StreamOver("the agent reported a held lock without a fencing token")
         kind = response.WhichOneof("response")
+        for standing in _standings(response, kind):
+            if not standing.token and standing.state == pb.Standing.STATE_HELD:
+                raise StreamOver("the agent reported a held lock without a fencing token")
         if kind == "attached":
             self._attached(response.attached, now)
         elif kind == "answer":
@@ -409,11 +411,10 @@ class Core:
         self._ready()
 
 
-def _standings(response: pb.SessionResponse) -> Iterator[pb.Standing]:
-    """Yield every Standing (the status of one acquire) in a response."""
-    yield response.answer.standing
-    yield response.update.standing
-    yield response.converted.standing
-    yield from response.reconciled.standings
-    for answer in response.reconciled.answers:
-        yield answer.standing
+def _standings(response: pb.SessionResponse, kind: str | None) -> list[pb.Standing]:
+    """Return every Standing (the status of one acquire) in a response of this kind."""
+    if kind in ("answer", "update", "converted"):
+        return [getattr(response, kind).standing]
+    if kind == "reconciled":
+        return [*response.reconciled.standings, *(answer.standing for answer in response.reconciled.answers)]
+    return []

@@ -129,7 +129,8 @@ class Holds:
         if hold.state is State.OVER:
             return
         hold.stop_renewals()
-        self._requests.end_conversion(hold.seq, err or ReleasedError())
+        if hold.seq in self._requests.conversions:
+            self._requests.end_conversion(hold.seq, err or ReleasedError())
         # The next three lines call no function, so Ctrl-C cannot interrupt them halfway.
         hold.state, hold.err = State.OVER, err
         if hold.seq in self._requests.holds:

@@ -69,7 +69,7 @@ class Locking:
         self._requests.check_room()
 
         def make_message(seq: int) -> pb.SessionRequest:
-            acquire = pb.Acquire(seq=seq, lock=hold.name, priority=priority, metadata=metadata)
+            acquire = pb.Acquire(seq=seq, lock=hold.name, priority=priority, metadata=metadata or None)
             setattr(acquire, "try", try_)  # "try" is a keyword, so acquire.try is not possible
             if terms is None:
                 return pb.SessionRequest(acquire=acquire, trace=trace)

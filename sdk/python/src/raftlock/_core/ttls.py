@@ -50,7 +50,7 @@ class TTLs:
 
     def low(self) -> int:
         """The smallest TTL that may be in force."""
-        return min(t for t in (self.current, self.requested, self.unknown_low) if t)
+        return min(self.current, self.requested or NEVER, self.unknown_low or NEVER)
 
     def high(self) -> int:
         """The largest TTL from which the agent may have computed a deadline.
