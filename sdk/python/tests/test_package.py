@@ -18,18 +18,17 @@ HERE = Path(__file__).parents[1]
 
 def lower_bounds():
     text = (HERE / "pyproject.toml").read_text()
-    return dict(re.findall(r'"([a-z0-9-]+)>=([\d.]+)"', text.split("[tool.")[0]))
+    return re.findall(r'"([a-z0-9-]+)>=([\d.]+)([^"]*)"', text.split("[tool.")[0])
 
 
 def test_the_oldest_that_is_claimed_is_what_is_tested():
-    pinned = dict(
-        re.findall(r"^([a-z0-9-]+)==([\d.]+)$", (HERE / "requirements/oldest.txt").read_text(), re.M)
-    )
+    pinned = (HERE / "requirements/oldest.txt").read_text().splitlines()
     claimed = lower_bounds()
-    assert set(claimed) == {"hatchling", "protobuf", "googleapis-common-protos", "h2", "opentelemetry-api"}
-    for name, version in claimed.items():
+    names = {name for name, _, _ in claimed}
+    assert names == {"hatchling", "protobuf", "googleapis-common-protos", "h2", "opentelemetry-api"}
+    for name, version, marker in claimed:
         want = version if version.count(".") == 2 else version + ".0"
-        assert pinned[name] == want, name
+        assert f"{name}=={want}{marker}" in pinned
 
 
 def test_generated_code_is_no_newer_than_the_oldest_protobuf():
