@@ -15,7 +15,9 @@ def work(n):
     with client.lock("greenlets", timeout=50) as held:
         seen.append(held.token)
 seen = []
-held = client.lock("greenlets", timeout=50)
+# The others wait for a plain lock: the client would warn if they waited 5 s for a handle of this process.
+client.acquire("greenlets", "first", ttl=60, wait=50)
+held = client.lock("greenlets/renewed", timeout=50)
 others = [threading.Thread(target=work, args=(n,)) for n in range(3)]
 for other in others:
     other.start()
@@ -25,6 +27,7 @@ while held.deadline < end:  # it is renewed while this greenlet sleeps
     time.sleep(0.01)
 assert held.valid() and not seen
 held.release()
+client.release("greenlets", "first", timeout=50)
 for other in others:
     other.join()
 assert sorted(seen) == seen and len(seen) == 3
