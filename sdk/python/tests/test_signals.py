@@ -73,3 +73,25 @@ def test_a_signal_handler_in_a_call_is_refused(call):
 def test_signals_that_ask_a_handle_stop_nothing(agent):
     process = script(STORM, agent.socket)
     assert outputs(process) == ("True True\n", "")
+
+
+DEAD_AGENT = """
+import signal, socket, raftlock
+from raftlock import _rpc
+def connect(_):
+    ours, agents = socket.socketpair()
+    agents.close()
+    return ours
+_rpc.connect = connect
+signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+with raftlock.Client() as client:
+    for call in (client.get, client.lock):
+        try:
+            call("a", timeout=0)
+        except raftlock.WaitTimeout:
+            print("alive")
+"""
+
+
+def test_a_write_to_a_dead_agent_raises_no_sigpipe() -> None:
+    assert outputs(script(DEAD_AGENT))[0] == "alive\nalive\n"

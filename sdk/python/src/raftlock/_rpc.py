@@ -21,7 +21,7 @@ from h2.events import DataReceived, ResponseReceived, StreamEnded, StreamReset, 
 from h2.exceptions import H2Error
 
 from raftlock._abort import Abort
-from raftlock._socket import connect, disconnect, send_with_pidfd
+from raftlock._socket import SEND_FLAGS, connect, disconnect, send_with_pidfd
 
 SERVICE = "/raftlock.v1.RaftLock/"
 # The largest response is Reconciled, which lists every wait and held lock of a session.
@@ -169,7 +169,7 @@ class Rpc:
             # Ignore send errors. A full socket is retried later, and _receive reports a broken socket after
             # it has read the remaining data.
             try:
-                self._unsent = self._unsent[self._socket.send(self._unsent) :]
+                self._unsent = self._unsent[self._socket.send(self._unsent, SEND_FLAGS) :]
             except OSError:
                 pass
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
+import struct
 
 from raftlock._clock import MACOS
 from raftlock._errors import InvalidError
@@ -17,6 +18,8 @@ from raftlock._errors import InvalidError
 SOCKET_PATH_MAX = 103 if MACOS else 107
 SOCKETS = ("/run/raftlock.sock", "/run/raftlock/raftlock.sock")
 _SYS_PIDFD_OPEN = 434
+# If the application has restored the default action of SIGPIPE, writing to a dead agent must not kill it.
+SEND_FLAGS: int = getattr(socket, "MSG_NOSIGNAL", 0)
 
 
 def socket_path(given: str | None) -> str:
@@ -82,7 +85,8 @@ def send_with_pidfd(connection: socket.socket, first: bytes) -> int:
     try:
         pidfd = _open_pidfd()
         try:
-            return socket.send_fds(connection, [first], [pidfd])
+            rights = socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("i", pidfd)
+            return connection.sendmsg([first], [rights], SEND_FLAGS)  # socket.send_fds ignores its flags
         finally:
             os.close(pidfd)
     except (OSError, ImportError):
