@@ -34,12 +34,12 @@ async def timeout() -> None:
 
 
 async def several() -> None:
+    await failed_task_group()  # first: since Python 3.13 it cancels a task whose count is raised
     await timeout_without_uncancel()
     asyncio.current_task().cancel()
     with contextlib.suppress(asyncio.CancelledError):
         await asyncio.sleep(30)
     asyncio.current_task().uncancel()
-    await failed_task_group()
 
 
 async def lose(lock: raftlock.AsyncLock | raftlock.Lock) -> None:
