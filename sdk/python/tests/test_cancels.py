@@ -174,3 +174,44 @@ def test_timeouts_end_as_usual(agent: Agent, disturb: Step) -> None:
             assert change.what == "current"
 
     run(agent, test)
+
+
+def test_a_task_group_that_fails_while_it_is_told_to_stop(agent: Agent) -> None:
+    """Since Python 3.13, the group then takes the client's cancellation back, and makes one of its own."""
+    terms = []
+
+    async def child(term: raftlock.AsyncLock) -> None:
+        with contextlib.suppress(asyncio.CancelledError):
+            await lose(term)
+        raise OSError("the query was aborted")
+
+    async def work(term: raftlock.AsyncLock) -> None:
+        terms.append(term)
+        if len(terms) == 2:
+            raise KeyError("the second term")
+        async with asyncio.TaskGroup() as group:
+            group.create_task(child(term))
+
+    with pytest.raises(KeyError, match="second term"):
+        run(agent, lambda client: raftlock.AsyncElection(client, "cancels/group").run(work))
+
+
+def test_a_block_that_takes_back_the_cancellation_of_its_loss_can_be_stopped(agent: Agent) -> None:
+    async def test(client: raftlock.AsyncClient) -> None:
+        lost = asyncio.Event()
+
+        async def block() -> None:
+            async with client.lock("cancels/back") as held:
+                with contextlib.suppress(asyncio.CancelledError):
+                    await lose(held)
+                running.uncancel()
+                lost.set()
+                await asyncio.sleep(30)
+
+        running = asyncio.create_task(block())
+        await asyncio.wait_for(lost.wait(), 30)
+        running.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await running
+
+    run(agent, test)

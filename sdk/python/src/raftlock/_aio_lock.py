@@ -238,8 +238,8 @@ class _Block:
         for lost in self._losses:
             lost.forget(self._callback)
         del self._callback  # it refers to this block
-        if self._cancelled and self.cancels.internal:  # else the block has called uncancel itself
-            self.cancels.task.uncancel()
+        if self._cancelled:
+            self.cancels.take_back()
         self.cancels.close()
         return self._cancelled and kind is asyncio.CancelledError and not self.cancels.stopped()
 

@@ -34,8 +34,8 @@ class Cancels:
         task = asyncio.current_task()
         assert task is not None
         self.task = task
-        self.internal = 0  # how many of them were not undone by uncancel
-        # The value of `internal` at each cancellation by the task itself or a child task. These mean a stop,
+        self._internal = 0  # how many of them were not undone by uncancel
+        # The value of _internal at each cancellation by the task itself or a child task. These mean a stop,
         # and are noted only to match them with their uncancel.
         self._direct: list[int] = []
         self._before = task.cancelling()
@@ -48,7 +48,13 @@ class Cancels:
     def stopped(self) -> bool:
         """Whether there was a cancellation that is not internal. Any thread can call this."""
         count = self.task.cancelling() if self._at_close is None else self._at_close
-        return count - self.internal > self._before
+        return count - self._internal > self._before
+
+    def take_back(self) -> None:
+        """Undo an internal cancellation, unless the task has done so itself."""
+        # A TaskGroup that fails while it is cancelled replaces that cancellation by a direct one.
+        if self._internal or self._direct:
+            self.task.uncancel()
 
     def close(self) -> None:
         """Ignore later cancellations. Calling close again does no harm."""
@@ -61,15 +67,15 @@ class Cancels:
         if task_id != id(self.task) or number < self._number:
             return
         if asyncio.current_task(self.task.get_loop()) is None:
-            self.internal += 1
+            self._internal += 1
         else:
-            self._direct.append(self.internal)
+            self._direct.append(self._internal)
 
     def _note_uncancel(self) -> None:
-        if self._direct and self._direct[-1] == self.internal:
+        if self._direct and self._direct[-1] == self._internal:
             self._direct.pop()
-        elif self.internal:
-            self.internal -= 1
+        elif self._internal:
+            self._internal -= 1
 
 
 class _Wrappers:
