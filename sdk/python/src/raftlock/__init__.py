@@ -38,6 +38,7 @@ it runs again.
 
 Threads: a client has one session for each TTL that it was asked for, and each session
 has two daemon threads. close() ends them. A leader's work or a scheduled job has one more.
+AsyncClient makes calls without a session in threads of its own, which end with the calls.
 
 Fork: in a forked child the parent's handles do nothing. They are not valid, and
 releasing them, leaving their block or garbage-collecting them has no effect. The
@@ -67,8 +68,8 @@ marked * are also builtin TimeoutErrors.
     +-- RateLimitedError      this user sends requests too fast
     +-- LimitError            a limit of the cluster or of the client is reached
     +-- DeniedError           wrong secret, or this process has no permission
-    +-- NoLeaderError*        timed out while the cluster had no leader
-    +-- NoQuorumError*        timed out while no majority of the voters was reachable
+    +-- NoLeaderError*        timed out while the agent reached no leader
+    +-- NoQuorumError*        timed out while the agent reached too few voters
     +-- CancelledError        the request was cancelled before it was answered
     |   +-- WaitTimeout*      the call's timeout passed
     +-- NotWaitingError       the request is no longer in the lock's queue

@@ -231,7 +231,8 @@ class Client(Calls):
     ) -> Lock:
         """Take the lock if it is free, else raise HeldError, which says who holds it.
 
-        timeout limits the wait for the agent's answer; the call never waits for the lock.
+        The call never waits for the lock, but it does wait for an agent and a leader: until the timeout,
+        and by default without limit. So pass a timeout in a request handler.
         The other parameters are those of lock.
         """
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)

@@ -226,7 +226,7 @@ class Election:
                     yield now
 
     def _find_leader(self, left: Callable[[], float | None]) -> Leader | None:
-        """Call self.leader(), retrying while the Raft cluster has no leader or no quorum."""
+        """Call self.leader(), retrying while the agent reaches no leader or no quorum."""
         while left() != 0:
             with contextlib.suppress(NoLeaderError, NoQuorumError):
                 return self.leader(timeout=left())
@@ -280,6 +280,9 @@ class AsyncElection:
         work is cancelled where Election.run sets `ended`, unless it releases the term itself. The rest is the
         same. Cancelling does not stop a thread of asyncio.to_thread: the work must stop it and wait for it
         (see docs/leader.md).
+
+        run ends even if the work swallows this task's cancellation, unless that came from a callback of the
+        work itself, as with a timeout or a task group.
         """
         if not callable(work):
             raise TypeError(f"work must be an async function, got {work!r}")
@@ -356,7 +359,7 @@ class AsyncElection:
                     yield now
 
     async def _find_leader(self, left: Callable[[], float | None]) -> Leader | None:
-        """Call self.leader(), retrying while the Raft cluster has no leader or no quorum."""
+        """Call self.leader(), retrying while the agent reaches no leader or no quorum."""
         while left() != 0:
             with contextlib.suppress(NoLeaderError, NoQuorumError):
                 return await self.leader(timeout=left())

@@ -105,13 +105,13 @@ class NotWaitingError(RaftLockError):
 
 
 class NoLeaderError(RaftLockError, TimeoutError):
-    """The call timed out while the agent had no leader."""
+    """The call timed out while the agent reached no leader."""
 
     reason, text = "NO_LEADER", "no leader"
 
 
 class NoQuorumError(RaftLockError, TimeoutError):
-    """The call timed out while no majority of the voters was reachable."""
+    """The call timed out while the agent reached too few voters."""
 
     reason, text = "NO_QUORUM", "no quorum"
 
