@@ -22,12 +22,9 @@ type leaderFault struct {
 }
 
 var leaderFaults = []leaderFault{
-	{name: "kill", do: func(_ *Cluster, m *Member) { m.Host.Crash() }},
-	{name: "cut", do: func(c *Cluster, m *Member) { c.W.Net.Isolate(m.Host) }},
-	{name: "stop", do: func(c *Cluster, m *Member) {
-		c.must("hand over", m.Agent().HandOver(context.Background()))
-		m.Host.Crash()
-	}},
+	{name: "kill", do: killAgent},
+	{name: "cut", do: cutOffHost},
+	{name: "stop", do: stopAgent},
 	{name: "hand-over", stays: true, do: func(c *Cluster, m *Member) {
 		c.must("hand over", m.Agent().HandOver(context.Background()))
 	}},
@@ -116,8 +113,10 @@ func farFailover(t *testing.T, seed uint64, voters int, trip time.Duration, faul
 	return f
 }
 
-// No host loses a lock of 10 s with the leader, up to a round trip of 300 ms. RAFTLOCK_SCHEDULES says how
-// often each case is tried, and RAFTLOCK_RTT_MS sets another round trip.
+// No host loses a lock of 10 s with the leader, up to a round trip of 300 ms. Unlike TestOutages, this has
+// uneven distances, restarted voters and a tenant's sidecar.
+//
+// RAFTLOCK_SCHEDULES says how often each case is tried, and RAFTLOCK_RTT_MS sets another round trip.
 func TestStoryFarFailover(t *testing.T) {
 	needs.Long(t)
 	trip := time.Duration(setting(t, "RAFTLOCK_RTT_MS", 300)) * time.Millisecond

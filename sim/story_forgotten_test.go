@@ -2,10 +2,13 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // A NAT forgets the connections of one host. Nobody waits for more than three seconds or loses a lock,
@@ -103,6 +106,42 @@ func TestStorySlowLeaderKeepsItsLinks(t *testing.T) {
 				cfg.Consensus = func(cfg *consensus.Config) { // no election comes in between
 					cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = 5*time.Second, 5*time.Second, 5*time.Second
 					cfg.ApplyTimeout = 15 * time.Second
+				}
+			})
+		})
+	}
+}
+
+// Between continents, a NAT forgets the connections of one host, which keeps its lock. Later the leader is
+// killed, and one election is enough: no forgotten connection was kept for it.
+func TestStoryForgottenFarAway(t *testing.T) {
+	needs.Long(t)
+	for name, host := range map[string]func(*Cluster) *Member{
+		"forwarder": func(c *Cluster) *Member { return c.Forwarders[0] },
+		"follower":  (*Cluster).anyFollower,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := NewCluster(New(t, setting(t, "RAFTLOCK_SEED", 1)), clusterApart(3, 300*time.Millisecond))
+				defer c.Close()
+				c.WaitLeader(2 * time.Minute)
+				time.Sleep(10 * time.Second)
+				m, leader := host(c), c.Leader()
+				a, term := c.open(m, "a", outageTTL), leader.node().Term()
+				held := c.lock(a, "lock-held")
+				for i, fault := range []func(){func() { c.W.Net.Forget(m.Host) }, leader.Host.Crash} {
+					began := c.W.Now()
+					fault()
+					c.lock(a, fmt.Sprint("lock-", i))
+					took := c.W.Now() - began
+					t.Logf("fault %d: %v", i, took)
+					time.Sleep(outageTTL)
+					if took > 6*time.Second || !held.Valid() {
+						c.Fatal("fault %d: the next lock took %v; the old one is still held: %v", i, took, held.Valid())
+					}
+				}
+				if now := c.Leader().node().Term(); now != term+1 {
+					c.Fatal("term %d follows term %d", now, term)
 				}
 			})
 		})
