@@ -3,6 +3,8 @@
 package promise
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/fsm/command"
@@ -24,15 +26,19 @@ func (e *endings) noteFrame(f *link.Up) {
 
 func (e *endings) noteEntry(committed entry) {
 	for _, c := range committed.commands() {
-		if string(c.Session) == string(ownerID[:]) && (c.GetEnd() != nil || c.GetRelease() != nil) {
+		ends := string(c.Session) == string(ownerID[:]) && (c.GetEnd() != nil || c.GetRelease() != nil)
+		if ends && !slices.ContainsFunc(e.ofLeader, func(known *command.Command) bool { return proto.Equal(known, c) }) {
 			e.ofLeader = append(e.ofLeader, c)
 		}
 	}
 }
 
+// queuedMax keeps repetitions from filling the leader's queue.
+const queuedMax = 16
+
 func (w *world) mayRepeatEndings() bool {
-	e := w.leader.endings
-	return len(e.ofOwner)+len(e.ofLeader) > 0 && w.owner.token != 0 && w.link != nil && w.link.to == w.leader
+	n := len(w.leader.endings.ofOwner) + len(w.leader.endings.ofLeader)
+	return n > 0 && w.leader.proposer.Queued()+n <= queuedMax && w.owner.token != 0 && w.link != nil && w.link.to == w.leader
 }
 
 func (w *world) repeatEndings() {
