@@ -54,6 +54,15 @@ func driveGoSDK() {
 				answer = fmt.Sprint("held ", token)
 			}
 			cancel()
+		case "pairs":
+			for n, _ := strconv.Atoi(words[2]); n > 0 && err == nil; n-- {
+				waiting, cancel := context.WithTimeout(ctx, patience)
+				var lock *raftlock.Lock
+				if lock, err = session.Lock(waiting, words[1]); err == nil {
+					err = lock.Unlock(ctx)
+				}
+				cancel()
+			}
 		case "check":
 			if answer = "lost"; locks[words[1]].Valid() {
 				answer = "valid"

@@ -53,6 +53,9 @@ async function run([command, name = '', ...numbers]: string[]): Promise<string> 
       return 'busy';
     case 'asked':
       return locks.get(name)?.asked.aborted ? 'yes' : 'no';
+    case 'pairs': // for BenchmarkCPU
+      for (let n = Number(first); n > 0; n--) await (await client.lock(name, { timeoutMs: 20_000 })).unlock();
+      return 'ok';
     case 'check':
       return locks.get(name)?.valid() ? 'valid' : 'lost';
     case 'unlock':

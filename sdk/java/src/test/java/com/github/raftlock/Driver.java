@@ -68,6 +68,11 @@ final class Driver {
         var options = new LockOptions().holdAtLeast(millis(words[2]));
         Session.daemon("driver", new FutureTask<>(() -> client.lock(words[1], options))).start();
       }
+      case "pairs" -> { // for BenchmarkCPU
+        for (int n = Integer.parseInt(words[2]); n > 0; n--) {
+          client.lock(words[1], new LockOptions().timeout(Duration.ofSeconds(20))).close();
+        }
+      }
       case "check" -> {
         return locks.get(words[1]).isValid() ? "valid" : "lost";
       }
