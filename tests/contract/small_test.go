@@ -4,9 +4,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
@@ -29,18 +29,7 @@ func TestNode(t *testing.T) {
 func TestJava(t *testing.T) {
 	needsDriver(t, "java", "Java (make java-driver)")
 	classes := t.TempDir()
-	path := []string{classes, filepath.Join(root, "sdk", "java", "target", "classes")}
-	for _, library := range []string{
-		"net/javacrumbs/shedlock/shedlock-core/6.*", "org/slf4j/slf4j-api/2.*",
-		"org/springframework/integration/spring-integration-core/6.*",
-	} {
-		jars, _ := filepath.Glob(filepath.Join(root, ".bin", "maven", library, "*[0-9].jar"))
-		if len(jars) == 0 {
-			t.Fatalf("make java-driver has not downloaded %s", library)
-		}
-		path = append(path, jars[0])
-	}
-	classPath := strings.Join(path, ":")
+	classPath := classes + ":" + devagent.JavaClassPath(t, root)
 	javac := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", classPath, "-d", classes, "testdata/Worker.java")
 	if out, err := javac.CombinedOutput(); err != nil {
 		t.Fatalf("javac: %v\n%s", err, out)
