@@ -264,7 +264,7 @@ export class Session {
       this.#until = Math.max(this.#until, message.until);
       this.#suspendedAtRenewal = suspended();
     } else if (message.op === 'reach') {
-      this.trouble = message.reason === 'OK' ? '' : message.message || message.reason;
+      this.trouble = message.reason === 'OK' ? '' : message.message || `the agent reports ${message.reason}`;
     } else if (message.op === 'bye') {
       const socket = this.#socket;
       this.#tick(); // for a hold whose deadline has passed, that is the cause

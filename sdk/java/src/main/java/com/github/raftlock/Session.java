@@ -444,7 +444,9 @@ final class Session {
         locks.values().forEach(hold -> expire(hold, now)); // a passed deadline stays (duty 4)
         until = Math.max(until, message.number("until"));
       }
-      case "reach" -> trouble = reason.equals("OK") ? "" : what;
+      case "reach" ->
+          trouble =
+              reason.equals("OK") ? "" : message.text("message", "the agent reports " + reason);
       case "bye" -> {
         if (hangUpAt != 0 || EXPIRY.contains(reason)) {
           forget("AGAIN", what);
