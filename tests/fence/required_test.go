@@ -38,6 +38,7 @@ func TestRequired(t *testing.T) {
 		t.Run(way+"/rows", func(t *testing.T) { checkRows(t, s) })
 	}
 	t.Run("keys", func(t *testing.T) { checkKeys(t, direct) })
+	t.Run("large values", func(t *testing.T) { checkLargeValues(t, direct) })
 	t.Run("partitions", func(t *testing.T) { checkPartitions(t, direct) })
 	t.Run("wrong triggers", func(t *testing.T) { checkWrongTriggers(t, direct) })
 	t.Run("upgrade", func(t *testing.T) { checkUpgrade(t, direct) })
@@ -129,6 +130,18 @@ func checkKeys(t *testing.T, s store) {
 		{"a generated key", generated + fenceOrder(2), "INSERT INTO keyed VALUES (1);", ok},
 		{"another generated key", generated + fenceOrder(1), "INSERT INTO keyed VALUES (1);", unfenced},
 	})
+}
+
+// An update must not store the large values of the other columns again.
+func checkLargeValues(t *testing.T, s store) {
+	const size = "SELECT pg_relation_size(reltoastrelid) FROM pg_class WHERE oid = 'documents'::regclass;"
+	c := s.connect(t)
+	before := c.run(`BEGIN;
+		CREATE TABLE documents AS SELECT 1 AS id, 0 AS n, string_agg(md5(i::text), '') AS body FROM generate_series(1, 3000) i;
+		CREATE TRIGGER fenced BEFORE UPDATE ON documents FOR EACH ROW EXECUTE FUNCTION raftlock_required('order-', 'id');` + size)
+	if after := c.run(fenceOrder(1) + "UPDATE documents SET n = 1;" + size + "ROLLBACK;"); after != before {
+		t.Errorf("the large values took %s bytes before the update, and %s after it", before, after)
+	}
 }
 
 // Partitions inherit row triggers only. The manual says so.

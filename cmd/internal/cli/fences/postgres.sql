@@ -35,6 +35,7 @@ BEGIN
     setting text := 'raftlock.fenced_' || (resource_lock & 63)::text;
     marks text := coalesce(current_setting(setting, true), '');
     mark text;
+    ignored text; -- an assignment is faster than PERFORM
   BEGIN
     IF (octet_length(name) BETWEEN 1 AND 1024) IS NOT TRUE THEN
       RAISE SQLSTATE 'RL002' USING MESSAGE = 'the resource must have 1 to 1024 bytes, got ' || coalesce(octet_length(name)::text, '<NULL>');
@@ -48,7 +49,7 @@ BEGIN
     END IF;
 
     -- If the client stalls, the server ends this transaction, and the next holder goes on.
-    PERFORM set_config('idle_in_transaction_session_timeout',
+    ignored := set_config('idle_in_transaction_session_timeout',
       ceil(1000 * extract(epoch FROM least(idle, callers_idle)))::bigint::text, true);
 
     SELECT token INTO highest FROM raftlock_tokens WHERE resource = name;
@@ -87,7 +88,7 @@ BEGIN
     -- Resources share 64 settings: a single one is slow to search, and a connection never forgets a setting's name.
     mark := concat('<', pg_current_xact_id(), ' ', resource_lock, '>');
     IF strpos(marks, mark) = 0 THEN
-      marks := set_config(setting, marks || mark, true);
+      ignored := set_config(setting, marks || mark, true);
     END IF;
   END $fence$;
 
@@ -99,6 +100,7 @@ BEGIN
     names text[];
     name text;
     resource_lock bigint;
+    updated record;
   BEGIN
     IF TG_WHEN = 'INSTEAD OF' OR NOT (TG_NARGS = 1 AND TG_ARGV[0] <> '' OR TG_NARGS = 2 AND TG_LEVEL = 'ROW') THEN
       RAISE SQLSTATE 'RL002' USING MESSAGE = concat('the trigger "', TG_NAME, '" on "', TG_TABLE_NAME,
@@ -107,7 +109,9 @@ BEGIN
     ELSIF TG_NARGS = 1 THEN
       names := TG_ARGV;
     ELSIF TG_OP = 'UPDATE' THEN -- it may move the row from one resource to another
-      names := ARRAY[TG_ARGV[0] || (to_jsonb(OLD) ->> TG_ARGV[1]), TG_ARGV[0] || (to_jsonb(NEW) ->> TG_ARGV[1])];
+      -- to_jsonb(NEW) would load all large values into NEW, and the update would then store them again.
+      updated := NEW;
+      names := ARRAY[TG_ARGV[0] || (to_jsonb(OLD) ->> TG_ARGV[1]), TG_ARGV[0] || (to_jsonb(updated) ->> TG_ARGV[1])];
     ELSE
       names := ARRAY[TG_ARGV[0] || (to_jsonb(coalesce(NEW, OLD)) ->> TG_ARGV[1])];
     END IF;
