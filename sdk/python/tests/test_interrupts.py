@@ -34,9 +34,11 @@ class InterruptAt:
     def __init__(self, session, n):
         self.session, self.left, self.wait = session, n, session.wait
 
-    def step(self, frame, event, _):
+    def step(self, frame, event, function):
         if frame.f_code.co_filename not in OURS or frame.f_code.co_name == "_abandon":
             return
+        if event == "c_return" and function.__name__ == "__enter__" and sys.version_info >= (3, 15):
+            return  # a with statement reports this call, but runs no handler after it
         if event in ("call", "c_return"):
             self.left -= 1
             if self.left == 0:

@@ -4,7 +4,7 @@ import signal
 import threading
 
 import pytest
-from conftest import outputs, script
+from conftest import Agent, outputs, script
 from fake import story
 
 from raftlock._mutex import new_mutex, non_reentrant
@@ -95,3 +95,23 @@ with raftlock.Client() as client:
 
 def test_a_write_to_a_dead_agent_raises_no_sigpipe() -> None:
     assert outputs(script(DEAD_AGENT))[0] == "alive\nalive\n"
+
+
+INTERRUPTS = """
+import gc, signal, sys, raftlock
+gc.disable()  # a finalizer would swallow the interrupt
+signal.signal(signal.SIGALRM, signal.default_int_handler)
+with raftlock.Client(sys.argv[1]) as client, client.lock("interrupts", timeout=30) as held:
+    for _ in range(1000):
+        try:
+            signal.setitimer(signal.ITIMER_REAL, 0.0001)
+            while True:
+                held.valid()
+        except KeyboardInterrupt:
+            pass
+    print(held.valid())
+"""
+
+
+def test_signals_that_raise_leave_no_mutex_taken(agent: Agent) -> None:
+    assert outputs(script(INTERRUPTS, agent.socket)) == ("True\n", "")

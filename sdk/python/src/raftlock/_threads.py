@@ -20,6 +20,7 @@ from weakref import WeakValueDictionary
 
 from raftlock._abort import Abort
 from raftlock._errors import WaitTimeout
+from raftlock._mutex import new_mutex
 from raftlock._process import this_process
 from raftlock._timeouts import ONE_TRY, time_limit
 
@@ -35,7 +36,7 @@ class Pool:
     def __init__(self, size: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._size = size
-        self._mutex = threading.Lock()  # guards the next two
+        self._mutex = new_mutex()  # guards the next two
         self._queue: OrderedDict[Future[Any], Callable[[], object]] = OrderedDict()
         self._threads = 0
         self._answered_at = 0.0  # when a call last ended with anything but a timeout
