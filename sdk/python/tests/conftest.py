@@ -15,6 +15,7 @@ import pytest
 
 import raftlock
 
+BOOTTIME = getattr(time, "CLOCK_BOOTTIME", 7)  # some builds of Python lack the name
 ROOT = Path(__file__).resolve().parents[3]
 os.environ.setdefault("RAFTLOCK_SIDECAR", str(ROOT / "bin" / "raftlock-sidecar"))
 

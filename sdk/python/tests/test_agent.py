@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 import pytest
-from conftest import eventually, outputs, script
+from conftest import BOOTTIME, eventually, outputs, script
 
 import raftlock
 from raftlock import _reads
@@ -23,7 +23,7 @@ def test_lock_and_release(client):
         assert info.metadata == {"job": "1"}
         assert info.ttl == 10
         assert 0 < held.left() < 10
-        assert held.deadline <= time.clock_gettime(time.CLOCK_BOOTTIME) + 10
+        assert held.deadline <= time.clock_gettime(BOOTTIME) + 10
         with pytest.raises(raftlock.HeldError):
             client.try_lock("a", timeout=30)
     assert not client.get("a").held

@@ -2,12 +2,12 @@
 
 import os
 
-from conftest import outputs, script
+from conftest import Agent, outputs, script
 
 ON_A_MAC = """
 import asyncio, ctypes, os, sys, time
-time.CLOCK_MONOTONIC_RAW = time.CLOCK_BOOTTIME  # the clock of this agent
-del time.CLOCK_BOOTTIME, ctypes.CDLL
+time.CLOCK_MONOTONIC_RAW = vars(time).pop("CLOCK_BOOTTIME", 7)  # the clock of this agent
+del ctypes.CDLL
 for name in dir(os):
     if name.startswith(("eventfd", "EFD_", "pidfd")):
         delattr(os, name)
@@ -36,6 +36,18 @@ def test_macos(agent, tmp_path):
     assert (outputs(process)[1], process.returncode) == ("", 0)
 
 
+WITHOUT_THE_NAME = "import asyncio, os, sys, time; vars(time).pop('CLOCK_BOOTTIME', 0)\n"
+
+
+def test_a_python_for_linux_that_lacks_the_name_of_the_clock(agent: Agent) -> None:
+    text = """
+import raftlock
+with raftlock.Client(sys.argv[1]) as client, client.lock("clock", timeout=30) as held:
+    print(held.valid())
+"""
+    assert outputs(script(WITHOUT_THE_NAME + text, agent.socket)) == ("True\n", "")
+
+
 def test_windows_is_told_what_to_use():
-    process = script("import os, time; del time.CLOCK_BOOTTIME, os.register_at_fork; import raftlock")
+    process = script(WITHOUT_THE_NAME + "del os.register_at_fork; sys.platform = 'win32'; import raftlock")
     assert "ImportError: raftlock needs Linux or macOS" in outputs(process)[1]

@@ -11,7 +11,7 @@ from concurrent import futures
 
 import grpc
 import pytest
-from conftest import eventually
+from conftest import BOOTTIME, eventually
 from google.protobuf import any_pb2
 from google.rpc import error_details_pb2, status_pb2
 
@@ -26,7 +26,7 @@ SERVICE = "raftlock.v1.RaftLock"
 
 
 def clock():
-    return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+    return time.clock_gettime_ns(BOOTTIME)
 
 
 class Served:

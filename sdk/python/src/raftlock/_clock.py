@@ -16,10 +16,10 @@ Clock = Callable[[], int]
 SECOND = 1_000_000_000
 
 MACOS = sys.platform == "darwin"
-try:
-    _CLOCK = time.CLOCK_MONOTONIC_RAW if MACOS else time.CLOCK_BOOTTIME
-except AttributeError:
-    raise ImportError(f"raftlock needs Linux or macOS, not {sys.platform}; on Windows, use WSL 2") from None
+if not MACOS and sys.platform != "linux" and not hasattr(time, "CLOCK_BOOTTIME"):
+    raise ImportError(f"raftlock needs Linux or macOS, not {sys.platform}; on Windows, use WSL 2")
+# A Python that was built with old headers, such as some of conda's, lacks the name of Linux's clock 7.
+_CLOCK = time.CLOCK_MONOTONIC_RAW if MACOS else getattr(time, "CLOCK_BOOTTIME", 7)
 
 
 def boottime() -> int:
