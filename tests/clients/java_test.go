@@ -12,6 +12,9 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
+// JVMs that start together can lock each other's statistics file, and warn of that on standard output.
+const noPerfData = "-XX:-UsePerfData"
+
 func needsMaven(t *testing.T) {
 	needs.Long(t)
 	needsBuilt(t, "java", "Java (make java-driver)")
@@ -52,9 +55,9 @@ func TestJavaFromSource(t *testing.T) {
 	p.write("Forgets.java", `class Forgets { public static void main(String[] args) throws Exception {
 		new com.github.raftlock.Client(null, java.time.Duration.ofHours(1)).lock("forgotten"); } }`)
 	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-d", ".", "-sourcepath", filepath.Join(root, "sdk/java/src/main/java"), "Report.java", "Recipes.java", "Forgets.java")
-	p.expect(report, "java", "-cp", ".", "Report")
-	p.expect(`^cleaning up with token \d+\ncounting with token \d+\n(planning with token \d+\n)+$`, "java", "-cp", ".", "Recipes")
-	p.run("java", "-cp", ".", "Forgets")
+	p.expect(report, "java", noPerfData, "-cp", ".", "Report")
+	p.expect(`^cleaning up with token \d+\ncounting with token \d+\n(planning with token \d+\n)+$`, "java", noPerfData, "-cp", ".", "Recipes")
+	p.run("java", noPerfData, "-cp", ".", "Forgets")
 	p.expectFree("forgotten")
 }
 
@@ -74,7 +77,7 @@ func TestJavaPackage(t *testing.T) {
 	p.run(append(maven("compile"), "--offline")...)
 	version := fromReadme(t, "java", `<version>(.*)</version>`)
 	jar := filepath.Join(root, ".bin/maven/com/github/raftlock/raftlock", version, "raftlock-"+version+".jar")
-	p.expect(report, "java", "-cp", "target/classes:"+jar, "Report")
+	p.expect(report, "java", noPerfData, "-cp", "target/classes:"+jar, "Report")
 	p.expect(`Client\.java`, "jar", "tf", strings.TrimSuffix(jar, ".jar")+"-sources.jar")
 	p.expect(`Client\.html`, "jar", "tf", strings.TrimSuffix(jar, ".jar")+"-javadoc.jar")
 }
