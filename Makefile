@@ -345,7 +345,7 @@ node-driver: node-tools
 java-driver:
 	@$(HOST) java maven
 	$(MVN) install -DskipTests
-	$(call driver,java,java -cp "$$sdk/target/classes:$$sdk/target/test-classes" com.github.raftlock.Driver)
+	$(call driver,java,java -XX:-UsePerfData -cp "$$sdk/target/classes:$$sdk/target/test-classes" com.github.raftlock.Driver)
 
 .PHONY: node-test java-test
 node-test: node-driver ## run only the tests of the client for Node.js
