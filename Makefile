@@ -562,6 +562,10 @@ hunt-soon: ## make hunt for a dozen rules that are caught quickly
 sim: ## run random schedules of faults on a simulated cluster (SEEDS=100 SEED=first)
 	$(simulate) ./sim/replay -seeds $(SEEDS) $(SEED:%=-first %)
 
+.PHONY: outages
+outages: ## check the whole table of docs/outages.md on a simulated cluster
+	RAFTLOCK_OUTAGES=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOutage' ./sim
+
 .PHONY: soak
 soak: ## make sim for a long time (SOAK=8h SEED=first)
 	$(simulate) ./sim/replay -for $(SOAK) $(SEED:%=-first %)

@@ -20,6 +20,7 @@ jobs:
           - run: make search SEARCH=20m
           - run: make promise DEPTH=5 LIMIT=2h
           - run: make promise-random promise-holes WALK=1h
+          - run: make outages
           - run: make race TEST_TIMEOUT=90m
           - run: make adapters-test
             packages: postgresql
