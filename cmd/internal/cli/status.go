@@ -144,7 +144,7 @@ func summarize(s raftlock.Status) summary {
 			v.text = "no: no quorum" + missing + "; " + s.Doing
 		}
 	case health.NoQuorum:
-		v.text = "no: no quorum, bring voters back" + missing + "; holds stay valid to their deadlines"
+		v.text = "no: no quorum, bring voters back" + missing + "; if they run, this host is cut off; holds stay valid to their deadlines"
 		v.lost = len(v.gone) > 0 && slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent })
 	case health.NoLeader:
 		v.text = "no: no leader at the moment" + missing
