@@ -46,6 +46,7 @@ var (
 
 // The steps of scripts. The world comes to rest after each.
 func opens(w *world)       { w.resume(dial) }
+func linkStalls(w *world)  { w.delay(linkUp) }
 func acquires(w *world)    { w.app.acquire(0) }
 func takes(w *world)       { w.ownerTakes() }
 func ticks(w *world)       { w.tick() }
@@ -55,6 +56,7 @@ func rivalShares(w *world) { w.fromElsewhere(plainTake(rival, rivalTTL, shared))
 var scenarios = []*scenario{
 	withSDK("new, short TTL", shortTTL, nil),
 	withSDK("new, long TTL", longTTL, nil),
+	withSDK("two opens in flight", shortTTL, nil, linkStalls, opens, (*world).breakStream),
 	withSDK("holding, short TTL", shortTTL, nil, opens, acquires),
 	withSDK("holding, long TTL", longTTL, nil, opens, acquires),
 	withSDK("waiting", longTTL, nil, rivalTakes, opens, acquires),
