@@ -75,3 +75,20 @@ func TestStorySuccessorIsNear(t *testing.T) {
 		})
 	}
 }
+
+// Both preferred voters are slow only while they lead. They do not pass the leadership back and forth.
+func TestStorySuccessorWasNoSlowLeader(t *testing.T) {
+	preferring(t, func(c *Cluster, _ *Member, term uint64) {
+		for range 80 {
+			for _, m := range c.Voters[1:] {
+				delay := 20 * time.Millisecond
+				if m == c.Leader() {
+					delay = 300 * time.Millisecond
+				}
+				m.Host.Disk.SetDelay(delay)
+			}
+			time.Sleep(time.Second)
+		}
+		c.mustStillLead(c.Voters[0], term+2)
+	}, "v2", "v3")
+}

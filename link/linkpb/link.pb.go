@@ -1376,7 +1376,7 @@ type Beat struct {
 	// The ids of the other voters that do not answer this one.
 	Unreached []string `protobuf:"bytes,32,rep,name=unreached,proto3" json:"unreached,omitempty"`
 	// How long each voter with --prefer-leader must be healthy before it leads again, by server id. It
-	// has those to which this agent has lately handed over.
+	// has those to which this agent has lately handed over, and its own id if it was lately a slow leader.
 	PreferredWaitNanos map[string]uint64 `protobuf:"bytes,33,rep,name=preferred_wait_nanos,json=preferredWaitNanos,proto3" json:"preferred_wait_nanos,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Only from a tenant's sidecar: the first four bytes of the hash of the login token that is now in its
 	// file. 0: unknown.

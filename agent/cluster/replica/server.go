@@ -116,7 +116,8 @@ type Server struct {
 
 // New makes a Server. It starts nothing.
 func New(cfg Config) *Server {
-	return &Server{cfg: cfg, changes: watch.NewReplica(), history: succession.NewHistory(), changing: make(chan struct{}, 1)}
+	history := succession.NewHistory(string(cfg.Consensus.ServerID))
+	return &Server{cfg: cfg, changes: watch.NewReplica(), history: history, changing: make(chan struct{}, 1)}
 }
 
 // Start opens the stores and starts the server, as a member of the given cluster. If the

@@ -29,7 +29,7 @@ func (l *leading) voters(members *linkpb.MembersAnswer) (self succession.Voter, 
 		v := succession.Voter{
 			ID: m.ServerId, Name: a.Name, Address: m.Address, Incarnation: a.Incarnation,
 			NotCounted: m.WhyNotCounted(), Silent: m.Silent, Unlinked: !l.server.linked(m.ServerId, agents), Stalled: m.Stalled,
-			Leaving: a.Leaving || a.Server.GetForwarder(), Preferred: a.Server.GetPreferLeader(),
+			Leaving: a.Leaving || a.Server.GetForwarder(), Preferred: a.Server.GetPreferLeader(), LedSlowly: a.PreferredWaitNanos[m.ServerId] > 0,
 			Reports: m.Vitals != nil, NoRoom: m.NoRoom, Slow: vitals.Faster(members.Servers, m) != nil, Faster: slices.Contains(faster, m),
 		}
 		if v.Name == "" {

@@ -13,11 +13,15 @@ const (
 	backOffMax = time.Minute
 	// forgivenAfter is how long a hand-over to a preferred voter is remembered, beyond the wait that it causes.
 	forgivenAfter = time.Hour
+	// ledSlowlyFor is how long a server reports that it was a slow leader.
+	ledSlowlyFor = 10 * time.Minute
 )
 
 // History remembers one server's attempts to hand over, and says when it may make the next. All times
 // are readings of one clock. Its methods are safe for concurrent use.
 type History struct {
+	self string // the server's id
+
 	mu sync.Mutex // guards the rest
 
 	// These are about the present term.
@@ -27,7 +31,7 @@ type History struct {
 
 	// These outlast it.
 	backOff pause
-	waits   map[string]pause // by the server id of a preferred voter
+	waits   map[string]pause // by server id; see Waits
 }
 
 // cause is something that must last for a reason's delay. A preference is about one process of one
@@ -45,8 +49,8 @@ type failure struct {
 type pause struct{ length, until time.Duration }
 
 // NewHistory returns the history of a server that has never led.
-func NewHistory() *History {
-	return &History{failures: make(map[string]failure), waits: make(map[string]pause)}
+func NewHistory(serverID string) *History {
+	return &History{self: serverID, failures: make(map[string]failure), waits: make(map[string]pause)}
 }
 
 // Elected begins a term as the leader.
@@ -123,6 +127,9 @@ func (h *History) Tries(why Reason, to Voter, now time.Duration) {
 		length := min(max(2*h.backOff.length, backOffMin), backOffMax)
 		h.backOff = pause{length, now + length}
 	}
+	if why == Slow {
+		h.waits[h.self] = pause{PreferredAfter, now + ledSlowlyFor}
+	}
 	if why == Preference {
 		length := 2 * to.PreferredAfter()
 		h.waits[to.ID] = pause{length, now + length + forgivenAfter}
@@ -151,6 +158,9 @@ func (h *History) Failures(id string, has uint64) (count int, hangs bool) {
 //
 // A preferred voter may be well only while it does not lead. With a fixed wait it would cause elections
 // for ever, and a lease that is longer than the wait would never end. So each hand-over doubles the wait.
+//
+// A server that was lately a slow leader also lists itself, with the usual wait. Otherwise two preferred
+// or near voters that are slow only while they lead would choose each other for ever.
 func (h *History) Waits(now time.Duration) map[string]uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -29,7 +29,7 @@ func TestDue(t *testing.T) {
 		{name: "it is another process", event: func(v *Voter) { v.Incarnation++ }, why: Preference, at: 66 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := NewHistory()
+			h := NewHistory("self")
 			for now := time.Duration(0); now < min(c.at+5*time.Second, never); now += time.Second {
 				v := ideal("a", func(v *Voter) { v.Wait = c.wait })
 				if now == 5*time.Second && c.event != nil {
@@ -56,7 +56,7 @@ func TestRetries(t *testing.T) {
 		Full:        {later: true},
 		Unreachable: {later: true},
 	} {
-		why, h := Reason(i), NewHistory()
+		why, h := Reason(i), NewHistory("self")
 		h.Tries(why, ideal("a"), 0)
 		got := allowed{atOnce: h.Allows(why, 0), later: h.Allows(why, time.Hour)}
 		if why != Drain && !h.Allows(Drain, 0) {
@@ -70,7 +70,7 @@ func TestRetries(t *testing.T) {
 }
 
 func TestBackOffDoublesUntilASuccessorWorks(t *testing.T) {
-	h := NewHistory()
+	h := NewHistory("self")
 	var tries []int
 	for second := range 210 {
 		if second == 200 {
@@ -87,7 +87,7 @@ func TestBackOffDoublesUntilASuccessorWorks(t *testing.T) {
 }
 
 func TestFailuresLastForATerm(t *testing.T) {
-	h := NewHistory()
+	h := NewHistory("self")
 	expect := func(id string, has uint64, wantCount int, wantHangs bool) {
 		t.Helper()
 		if count, hangs := h.Failures(id, has); count != wantCount || hangs != wantHangs {
@@ -103,10 +103,21 @@ func TestFailuresLastForATerm(t *testing.T) {
 	expect("a", 0, 0, false)
 }
 
+func TestSlowLeaderListsItself(t *testing.T) {
+	for why := range Reason(len(rules)) {
+		h := NewHistory("self")
+		h.Tries(why, ideal("a"), 0)
+		soon, later := h.Waits(9 * time.Minute)["self"], h.Waits(10 * time.Minute)["self"]
+		if (soon > 0) != (why == Slow) || later > 0 {
+			t.Errorf("%v: its own wait is %v, and then %v", why, time.Duration(soon), time.Duration(later))
+		}
+	}
+}
+
 // A doubled wait is for one voter only. It is forgotten, but not before it can have passed.
 func TestDoubledWaitIsForgotten(t *testing.T) {
 	const doubled = 128 * time.Minute
-	h := NewHistory()
+	h := NewHistory("self")
 	h.Tries(Preference, Voter{ID: "sick", Wait: doubled / 2}, 0)
 	h.Elected()
 	for _, c := range []struct {

@@ -20,6 +20,7 @@ type Voter struct {
 	Reports    bool          // it reports its speed and its room
 	NoRoom     bool          // its disk has no room for the state, while a majority's disks have
 	Slow       bool          // a majority is much faster
+	LedSlowly  bool          // it has lately handed over because it was slow; see History.Waits
 	Faster     bool          // the leader is slow, and this voter is much faster
 	Preferred  bool          // it has --prefer-leader
 	Wait       time.Duration // the longest wait for it in any agent's History.Waits
@@ -64,6 +65,7 @@ func compare(a, b Voter) int {
 		falseFirst(a.Blocked, b.Blocked),
 		falseFirst(a.Leaving, b.Leaving),
 		falseFirst(a.Slow, b.Slow),
+		falseFirst(a.LedSlowly, b.LedSlowly),
 		// The transfer is likely to succeed, and to be short.
 		falseFirst(a.Hangs, b.Hangs),
 		cmp.Compare(a.Failures, b.Failures),

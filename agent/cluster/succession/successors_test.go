@@ -31,6 +31,7 @@ var flaws = map[string]func(*Voter){
 	"blocked":     func(v *Voter) { v.Blocked = true },
 	"leaving":     func(v *Voter) { v.Leaving = true },
 	"slow":        func(v *Voter) { v.Slow = true },
+	"led-slowly":  func(v *Voter) { v.LedSlowly = true },
 	"hanging":     func(v *Voter) { v.Hangs = true },
 	"failed":      func(v *Voter) { v.Failures = 1 },
 	"fewer-peers": func(v *Voter) { v.Peers = 2 },
@@ -64,7 +65,7 @@ func TestDemands(t *testing.T) {
 
 // For every reason, one flaw is worse than all smaller ones together.
 func TestRanking(t *testing.T) {
-	worstFirst := strings.Fields("unlinked stalled uncounted blocked leaving slow hanging failed fewer-peers behind unpreferred late")
+	worstFirst := strings.Fields("unlinked stalled uncounted blocked leaving slow led-slowly hanging failed fewer-peers behind unpreferred late")
 	for why := range Reason(len(rules)) {
 		for i, name := range worstFirst {
 			better := ideal("better")
