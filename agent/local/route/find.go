@@ -15,6 +15,8 @@ const (
 	// askTimeout limits each question about who leads. It allows for one round trip between
 	// continents. A handshake takes longer there, but goes on, and serves a later question.
 	askTimeout = 500 * time.Millisecond
+	// farAnswer is how long an answer must take, for a first commit to be over before the next message arrives.
+	farAnswer = 20 * time.Millisecond
 	// askedMax limits how many agents are asked at once.
 	askedMax = 64
 	// If no majority answers, gossip may be out of date. So the router also asks othersAsked of the
@@ -115,7 +117,7 @@ func (s *search) reportNoLeader(p *poll) {
 // If an agent names another server as leader, in a term greater than above, findLeader asks that
 // server too. The hint alone is not trusted: the server must claim the leadership itself.
 //
-// Another server's claim counts as soon as it has won the vote. It accepts links only after its first
+// A far server's claim counts as soon as it has won the vote. It accepts links only after its first
 // commit, but that takes about as long as its answer and this agent's hello need to travel.
 func (r *Router) findLeader(ctx context.Context, addresses []string, voters int, above uint64) *poll {
 	ctx, cancel := context.WithCancel(ctx)
@@ -127,7 +129,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 	defer all.Wait()
 	defer cancel()
 	answers := make(chan answer, askedMax+1)
-	asked := make(map[string]bool)
+	asked, began := make(map[string]bool), time.Now()
 	ask := func(to string) {
 		if to == "" || asked[to] || len(asked) > askedMax {
 			return
@@ -163,7 +165,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 			p.answered++
 		}
 		p.voters = max(p.voters, int(term.Voters))
-		claims := term.Leading || term.LeaderId == x.ServerId && x.at != r.cfg.Address
+		claims := term.Leading || term.LeaderId == x.ServerId && time.Since(began) >= farAnswer
 		switch {
 		case claims && term.Term > above && term.Term >= p.leader.term:
 			p.leader = target{x.at, term.Term}

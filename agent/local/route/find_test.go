@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -124,14 +126,37 @@ func TestWinnerNeedsNoSecondPoll(t *testing.T) {
 	}
 }
 
-func TestWinnerIsFoundBeforeItsFirstCommit(t *testing.T) {
-	for winnerNames, want := range map[string]target{"winner": {"winner", 3}, "": {}} {
-		r := New(Config{Raft: noRaft{}, ClusterID: func() string { return "c" }, Network: answering{answers: map[string]*linkpb.TermAnswer{
-			"winner": {Member: true, Term: 3, Voters: 3, LeaderId: winnerNames},
-			"other":  {Member: true, Term: 3, Voters: 3, LeaderId: "winner", LeaderAddress: "winner"},
-		}}})
-		if p := r.findLeader(t.Context(), []string{"other"}, 3, 0); p.leader != want {
-			t.Errorf("the winner names %q as the leader: found %+v, want %+v", winnerNames, p.leader, want)
-		}
+// distant is a network whose answers take a round trip.
+type distant struct {
+	answering
+	trip time.Duration
+}
+
+func (n distant) Ask(ctx context.Context, at string, q *linkpb.Question) (*linkpb.Answer, error) {
+	time.Sleep(n.trip)
+	return n.answering.Ask(ctx, at, q)
+}
+
+// A near winner would only refuse the link.
+func TestFarWinnerIsFoundBeforeItsFirstCommit(t *testing.T) {
+	for name, c := range map[string]struct {
+		trip  time.Duration
+		names string
+		want  target
+	}{
+		"far":                  {farAnswer, "winner", target{"winner", 3}},
+		"near":                 {time.Millisecond, "winner", target{}},
+		"named only by others": {farAnswer, "", target{}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			voters := answering{answers: map[string]*linkpb.TermAnswer{
+				"winner": {Member: true, Term: 3, Voters: 3, LeaderId: c.names},
+				"other":  {Member: true, Term: 3, Voters: 3, LeaderId: "winner", LeaderAddress: "winner"},
+			}}
+			r := New(Config{Raft: noRaft{}, ClusterID: func() string { return "c" }, Network: distant{voters, c.trip}})
+			if p := r.findLeader(t.Context(), []string{"other"}, 3, 0); p.leader != c.want {
+				t.Errorf("%s: found %+v, want %+v", name, p.leader, c.want)
+			}
+		})
 	}
 }
