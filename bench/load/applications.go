@@ -96,6 +96,8 @@ func (a *applications) run(ctx context.Context, q Request) (Sample, error) {
 			err := a.of(w).Read(ctx, lockOf(w), q.Run == StaleReads)
 			return time.Since(begin), err
 		}
+	case Probes:
+		return a.probe(ctx, q)
 	case Wait:
 		unlock, err := a.list[0].Lock(ctx, "speed/held")
 		if err != nil {

@@ -27,6 +27,9 @@ const (
 	Reads Workload = "linearizable reads"
 	// StaleReads: the same, but any server may answer from what it has.
 	StaleReads Workload = "stale reads"
+	// Probes: each worker asks for another lock every 50 ms, without waiting for the earlier answers. So a
+	// request that is lost with the leader, and the client's timeout for it, do not lengthen a pause.
+	Probes Workload = "probes"
 	// Hold takes the lock that Wait waits for, and keeps it until the process is killed.
 	Hold Workload = "hold"
 	// Wait waits for the lock that is held by Hold, and releases it.

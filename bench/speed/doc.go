@@ -20,6 +20,9 @@
 //   - leader: the leader is killed, or stopped by SIGTERM and started again, while five clients at the other servers
 //     acquire and release locks. The failover time of a client is its longest time without a lock. The time from
 //     a kill until the first client has a lock again is measured too.
+//   - outage: the leader is killed, or frozen by SIGSTOP. Five clients at the other servers each ask for a new lock
+//     every 50 ms, so no client's timeout counts. The figures are the time from the signal until the first client has
+//     a lock, and the longest time between two grants to one client.
 //   - holder: a process that holds a lock is killed, while a process at another agent waits for the lock.
 //
 // Each client has its own connection and session, and the clients are spread over the agents. With -share 16 -at voter,

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
@@ -43,6 +45,32 @@ func (c *cluster) stopLeader(ctx context.Context, signal syscall.Signal, duratio
 	}
 	m.Sample.Elapsed = m.Sample.ResumedAfter(signalled).Sub(signalled)
 	return m.Sample, c.waitReady(ctx)
+}
+
+// loseLeader kills or freezes the process that leads, while applications probe the other servers. It is
+// started again afterwards. Elapsed is the time from the signal until the first application has a lock again.
+func (c *cluster) loseLeader(ctx context.Context, signal syscall.Signal, duration time.Duration) (load.Sample, error) {
+	leader, err := c.leader(ctx)
+	if err != nil {
+		return load.Sample{}, err
+	}
+	others := slices.DeleteFunc(c.addresses(everywhere, nil), func(address string) bool { return address == leader.address })
+	measured := c.askLater(ctx, load.Request{Run: load.Probes, Servers: others, Workers: failoverClients, Share: 1, Duration: 2 * duration})
+	wait(ctx, duration)
+	signalled := time.Now()
+	err = leader.cmd.Process.Signal(signal)
+	m := <-measured
+	_ = leader.cmd.Process.Kill() // fails if it is dead already
+	<-leader.ended
+	if err = errors.Join(err, m.err, leader.begin(), c.waitReady(ctx)); err != nil {
+		return load.Sample{}, err
+	}
+	resumed := m.Sample.ResumedAfter(signalled)
+	if resumed.IsZero() {
+		return load.Sample{}, fmt.Errorf("%w only after the clients had finished", errLeaderChanged)
+	}
+	m.Sample.Elapsed = resumed.Sub(signalled)
+	return m.Sample, nil
 }
 
 // killHolder kills a process that holds a lock. The sample's pause is the time until a process on another host,

@@ -30,10 +30,11 @@ const (
 	partStaleReads  part = "stale-reads"
 	partRun         part = "run"
 	partLeader      part = "leader"
+	partOutage      part = "outage"
 	partHolder      part = "holder"
 )
 
-var parts = []part{partAcquire, partStartUnlock, partHandOffs, partReads, partStaleReads, partRun, partLeader, partHolder}
+var parts = []part{partAcquire, partStartUnlock, partHandOffs, partReads, partStaleReads, partRun, partLeader, partOutage, partHolder}
 
 // measurement is made once in each round, with every cluster.
 type measurement struct {
@@ -67,6 +68,12 @@ func plan(opt options, cli string) (out []measurement) {
 		}},
 		measurement{part: partLeader, title: "leader restarted", figures: failoverFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.stopLeader(ctx, syscall.SIGTERM, opt.duration)
+		}},
+		measurement{part: partOutage, title: "leader killed", figures: outageFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+			return c.loseLeader(ctx, syscall.SIGKILL, opt.duration)
+		}},
+		measurement{part: partOutage, title: "leader frozen", figures: outageFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
+			return c.loseLeader(ctx, syscall.SIGSTOP, opt.duration)
 		}},
 		measurement{part: partHolder, title: "holder killed", figures: holderFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.killHolder(ctx, min(opt.duration, holdMax))

@@ -86,6 +86,10 @@ var (
 		{name: "failover ms, median client", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
 		{name: "failover ms, slowest client", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},
 	}
+	outageFigures = []figure{
+		{name: "outage ms, first client", of: func(s load.Sample) float64 { return milliseconds(s.Elapsed) }},
+		{name: "outage ms, slowest client", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},
+	}
 	killFigures = append(slices.Clone(failoverFigures),
 		figure{name: "ms until the first client has a lock", of: func(s load.Sample) float64 { return milliseconds(s.Elapsed) }})
 )
