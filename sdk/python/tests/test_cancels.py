@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import signal
 from collections.abc import Awaitable, Callable
 
 import pytest
@@ -122,6 +123,81 @@ def test_a_stop_that_the_work_swallows_ends_run(agent: Agent, disturb: Step, by:
             await running
 
     run(agent, test)
+
+
+@pytest.mark.parametrize(
+    ("by", "error"),
+    [
+        ("Ctrl-C", KeyboardInterrupt),
+        ("signal handler", asyncio.CancelledError),
+        ("outer group", ExceptionGroup),
+        ("outer timeout", TimeoutError),
+        ("child task after a loss", asyncio.CancelledError),
+    ],
+)
+def test_a_stop_in_the_context_of_the_work_ends_run(
+    agent: Agent, by: str, error: type[BaseException]
+) -> None:
+    terms = []
+
+    async def main() -> None:
+        loop, task = asyncio.get_running_loop(), asyncio.current_task()
+
+        async def fail() -> None:
+            raise KeyError
+
+        async def stop() -> None:
+            task.cancel()
+
+        async def work(term: raftlock.AsyncLock) -> None:
+            terms.append(term)
+            assert len(terms) == 1
+            if by == "Ctrl-C":
+                loop.call_soon(signal.raise_signal, signal.SIGINT)
+            elif by == "signal handler":
+                loop.add_signal_handler(signal.SIGUSR2, task.cancel)
+                signal.raise_signal(signal.SIGUSR2)
+            elif by == "outer group":
+                group.create_task(fail())
+            elif by == "outer timeout":
+                limit.reschedule(loop.time() + 0.01)
+            else:
+                with contextlib.suppress(asyncio.CancelledError):
+                    await lose(term)
+                group.create_task(stop())
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.sleep(30)
+
+        async with (
+            raftlock.AsyncClient(agent.socket) as client,
+            asyncio.timeout(None) as limit,
+            asyncio.TaskGroup() as group,
+        ):
+            await raftlock.AsyncElection(client, "cancels/context").run(work)
+
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it
+    try:
+        with pytest.raises(error):
+            asyncio.run(main())
+    finally:
+        signal.signal(signal.SIGINT, before)
+    assert len(terms) == 1
+
+
+def test_nested_task_groups_that_fail_together(agent: Agent) -> None:
+    async def fail() -> None:
+        raise KeyError
+
+    async def test(client: raftlock.AsyncClient) -> None:
+        async with client.lock("cancels/nested") as held:
+            with contextlib.suppress(ExceptionGroup):
+                async with asyncio.TaskGroup() as outer, asyncio.TaskGroup() as inner:
+                    outer.create_task(fail())
+                    inner.create_task(fail())
+            await lose(held)
+
+    with pytest.raises(raftlock.LostError):
+        run(agent, test)
 
 
 def test_a_loss_raises_lost_error(agent: Agent, disturb: Step) -> None:

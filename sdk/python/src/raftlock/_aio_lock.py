@@ -230,7 +230,7 @@ class _Block:
     def _cancel(self) -> None:
         if not self._left and not self._cancelled:
             self._cancelled = True
-            self.cancels.task.cancel()
+            self.cancels.cancel()
 
     def leave(self, kind: type[BaseException] | None) -> bool:
         """End the block. Return True if it was cancelled, and solely because a lock was lost."""

@@ -14,8 +14,11 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import sys
+import traceback
 from collections.abc import Callable
 from contextvars import ContextVar
+from types import FrameType
 from typing import Any
 
 _numbers = itertools.count(1)
@@ -27,7 +30,8 @@ _latest: ContextVar[tuple[int, int]] = ContextVar("raftlock cancels", default=(0
 class Cancels:
     """The cancellations of the current task, from now until close.
 
-    One is *internal* if it comes from a callback that the task has scheduled in that time.
+    One is *internal* if it comes from a timer or a task group that the task has started in that time, and may
+    leave the count raised. Every other one is a stop until it is undone, unless the method cancel made it.
     """
 
     def __init__(self) -> None:
@@ -35,9 +39,9 @@ class Cancels:
         assert task is not None
         self.task = task
         self._internal = 0  # how many of them were not undone by uncancel
-        # The value of _internal at each cancellation by the task itself or a child task. These mean a stop,
-        # and are noted only to match them with their uncancel.
-        self._direct: list[int] = []
+        # The others that the task's code has caused, to match them with their uncancel. Each has the value of
+        # _internal at that time, and the object whose method made it, if any.
+        self._others: list[tuple[int, object]] = []
         self._before = task.cancelling()
         self._at_close: int | None = None
         self._number = next(_numbers)
@@ -46,14 +50,18 @@ class Cancels:
         self._wrappers.observers.append(self)
 
     def stopped(self) -> bool:
-        """Whether there was a cancellation that is not internal. Any thread can call this."""
+        """Whether somebody wants the task to stop. Any thread can call this."""
         count = self.task.cancelling() if self._at_close is None else self._at_close
-        return count - self._internal > self._before
+        return count - self._internal - sum(isinstance(by, Cancels) for _, by in self._others) > self._before
+
+    def cancel(self) -> None:
+        """Cancel the task. That is a stop only for a Cancels that began later."""
+        self.task.cancel()
 
     def take_back(self) -> None:
-        """Undo an internal cancellation, unless the task has done so itself."""
-        # A TaskGroup that fails while it is cancelled replaces that cancellation by a direct one.
-        if self._internal or self._direct:
+        """Undo cancel, unless the task has done so itself."""
+        # A TaskGroup that fails while it is cancelled replaces that cancellation by one of its own.
+        if self._internal or self._others:
             self.task.uncancel()
 
     def close(self) -> None:
@@ -62,20 +70,43 @@ class Cancels:
             self._at_close = self.task.cancelling()
             self._wrappers.remove(self)
 
-    def _note_cancel(self) -> None:
+    def _note_cancel(self, caller: FrameType | None) -> None:
         task_id, number = _latest.get()
         if task_id != id(self.task) or number < self._number:
             return
-        if asyncio.current_task(self.task.get_loop()) is None:
+        if caller is not None and _may_leave_count_raised(self.task, caller):
             self._internal += 1
         else:
-            self._direct.append(self._internal)
+            self._others.append((self._internal, _owner(caller)))
 
-    def _note_uncancel(self) -> None:
-        if self._direct and self._direct[-1] == self._internal:
-            self._direct.pop()
+    def _note_uncancel(self, by: object) -> None:
+        if by is not None and (own := [other for other in self._others if other[1] is by]):
+            self._others.remove(own[0])
+        elif self._others and self._others[-1][0] == self._internal:
+            self._others.pop()
         elif self._internal:
             self._internal -= 1
+
+
+def _owner(method: FrameType | None) -> object:
+    return None if method is None else method.f_locals.get("self")
+
+
+def _may_leave_count_raised(task: asyncio.Task[Any], caller: FrameType) -> bool:
+    """Whether the caller of task.cancel is a timer, or a TaskGroup whose end the task awaits.
+
+    The context alone does not tell: a signal handler runs in the context of whatever it interrupts.
+    """
+    owner, in_task = _owner(caller), asyncio.current_task(task.get_loop()) is not None
+    if in_task or isinstance(owner, asyncio.Timeout | asyncio.Runner):
+        return False
+    if isinstance(owner, asyncio.TaskGroup):
+        return getattr(owner, "_exiting", False) and getattr(owner, "_parent_task", None) is task
+    for frame, _ in traceback.walk_stack(caller):
+        if frame.f_code.co_qualname == "Handle._run" and isinstance(_owner(frame), asyncio.TimerHandle):
+            return True
+    # uvloop's timers have no frame. This finds the timeouts of aiohttp and async-timeout there.
+    return caller.f_code.co_name in ("timeout", "_on_timeout")
 
 
 class _Wrappers:
@@ -90,12 +121,12 @@ class _Wrappers:
 
     def cancel(self, *args: Any, **kwargs: Any) -> bool:
         for observer in self.observers:
-            observer._note_cancel()
+            observer._note_cancel(sys._getframe().f_back)
         return self._cancel(*args, **kwargs)
 
     def uncancel(self) -> int:
         for observer in self.observers:
-            observer._note_uncancel()
+            observer._note_uncancel(_owner(sys._getframe().f_back))
         return self._uncancel()
 
     def remove(self, observer: Cancels) -> None:

@@ -281,8 +281,8 @@ class AsyncElection:
         same. Cancelling does not stop a thread of asyncio.to_thread: the work must stop it and wait for it
         (see docs/leader.md).
 
-        run ends even if the work swallows this task's cancellation, unless that came from a callback of the
-        work itself, as with a timeout or a task group.
+        run ends even if the work swallows this task's cancellation, unless that came from a timer or a task
+        group of the work itself.
         """
         if not callable(work):
             raise TypeError(f"work must be an async function, got {work!r}")
