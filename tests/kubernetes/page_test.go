@@ -134,7 +134,7 @@ func TestUpgradeOfTheChart(t *testing.T) {
 	for _, script := range s.blocks() {
 		s.sh(script)
 	}
-	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.5.0`)
+	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.6.0`)
 	s.sh("k scale deployment worker --replicas 3")
 	s.noLockWasLost()
 	s.wantRoles(s.namespace, "forwarder", "forwarder", "forwarder")

@@ -9,7 +9,7 @@
 #
 #   KUBE_CONTEXT=kind-kind LOAD_IMAGE='kind load image-archive' make kubernetes-test
 #
-# That replaces the images raftlock:latest, :0.2.0, :0.3.0 and :0.5.0 there, and needs helm and kubectl.
+# That replaces the images raftlock:latest, :0.2.0, :0.3.0 and :0.6.0 there, and needs helm and kubectl.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -51,7 +51,7 @@ image() { $here/image.sh "$@" >"$work/image.tar" && "${load[@]}" "$work/image.ta
 image shell raftlock-worker:latest "$work/worker"
 image agent raftlock:latest bin
 if [[ $form == all ]]; then
-	image agent raftlock:0.5.0 bin
+	image agent raftlock:0.6.0 bin
 	image agent raftlock:0.2.0 "$("$go" run ./$here/released 1f140e07)"
 	image agent raftlock:0.3.0 "$("$go" run ./$here/released 44f275b2)"
 fi
