@@ -114,7 +114,7 @@ var events = []event{
 			idle := s.proposer.Queued()+s.proposer.Uncommitted()+s.proposer.Unanswered() == 0
 			return idle && !isBeat(w.link.up[0]) && s.state().Adds(w.link.up[0].GetPropose().Command)
 		},
-		func(w *world) { w.link.end.Refuse(pop(&w.link.up).GetPropose(), command.Code_CODE_RATE_LIMITED) }},
+		(*world).rateLimit},
 	{"heartbeat overtakes", atRest,
 		func(w *world) bool {
 			return w.link != nil && slices.ContainsFunc(w.link.up, isBeat) && slices.ContainsFunc(w.link.up, isProposal)
@@ -128,6 +128,10 @@ var events = []event{
 
 func isBeat(f *link.Up) bool     { return f.GetBeat() != nil }
 func isProposal(f *link.Up) bool { return f.GetPropose() != nil }
+
+func (w *world) rateLimit() {
+	w.link.end.Refuse(pop(&w.link.up).GetPropose(), command.Code_CODE_RATE_LIMITED)
+}
 
 func (w *world) maySetTTL() bool { return w.sdk() != nil && !w.sdk().sdk.SettingTTL() }
 

@@ -53,10 +53,18 @@ func ticks(w *world)       { w.tick() }
 func rivalTakes(w *world)  { w.fromElsewhere(plainTake(rival, rivalTTL, nil)) }
 func rivalShares(w *world) { w.fromElsewhere(plainTake(rival, rivalTTL, shared)) }
 
+func openIsRefused(w *world) {
+	w.delay(dial)
+	for isBeat(w.link.up[0]) {
+		w.link.deliver()
+	}
+	w.rateLimit()
+}
+
 var scenarios = []*scenario{
 	withSDK("new, short TTL", shortTTL, nil),
 	withSDK("new, long TTL", longTTL, nil),
-	withSDK("two opens in flight", shortTTL, nil, linkStalls, opens, (*world).breakStream),
+	withSDK("first of two opens refused", shortTTL, nil, linkStalls, opens, (*world).breakStream, openIsRefused),
 	withSDK("holding, short TTL", shortTTL, nil, opens, acquires),
 	withSDK("holding, long TTL", longTTL, nil, opens, acquires),
 	withSDK("waiting", longTTL, nil, rivalTakes, opens, acquires),
