@@ -337,15 +337,15 @@ func TestVariablesAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-// Each variable that the SDK cannot use is logged, however many there are.
+// Each variable that the SDK cannot use is logged, however many there are. Its value may be a credential, and is not.
 func TestEveryWrongVariableIsLogged(t *testing.T) {
 	clean(t, map[string]string{"OTEL_TRACES_EXPORTER": "console", "OTEL_TRACES_SAMPLER": "traceidratio", "OTEL_RESOURCE_ATTRIBUTES": "garbage"})
 	t.Setenv("OTEL_TRACES_SAMPLER_ARG", "a half")
 	var log lines
 	setUp(t, Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
-	for _, want := range []string{"garbage", "a half"} {
-		if !strings.Contains(log.String(), want) {
-			t.Errorf("%q is not in the log: %s", want, &log)
+	for want, value := range map[string]string{"OTEL_RESOURCE_ATTRIBUTES": "garbage", "sampler argument": "a half"} {
+		if !strings.Contains(log.String(), want) || strings.Contains(log.String(), value) {
+			t.Errorf("the log must have %q, and not %q: %s", want, value, &log)
 		}
 	}
 }
