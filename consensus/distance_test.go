@@ -11,7 +11,7 @@ func TestElectionTrip(t *testing.T) {
 	silent := func(ms time.Duration) Peer { return Peer{RoundTrip: ms * time.Millisecond, Answered: true, Missed: 1} }
 	for name, c := range map[string]struct {
 		peers  []Peer // the leader first
-		wantMS time.Duration
+		wantMS int
 	}{
 		"no other voter":                   {nil, 0},
 		"only the leader":                  {[]Peer{at(100)}, 0},
@@ -32,7 +32,7 @@ func TestElectionTrip(t *testing.T) {
 			id := ServerID(fmt.Sprint(i))
 			n.peers.known[id] = &peer{Peer: p, server: Server{ID: id}}
 		}
-		if got, want := n.electionTrip("0"), c.wantMS*time.Millisecond; got != want {
+		if got, want := n.electionTrip("0"), time.Duration(c.wantMS)*time.Millisecond; got != want {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
