@@ -24,7 +24,6 @@ var holes = []string{
 	"sdk-ttl-refused",
 	"session-forgotten-answer",
 	"session-lost-kept",
-	"session-one-copy",
 	"session-ttl-earlier",
 }
 
