@@ -5,6 +5,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Both a resume and the application's list make the agent resend what is unanswered. If an upgrade
@@ -53,6 +54,29 @@ func TestUnseenRequestIsResentOnce(t *testing.T) {
 		}
 		if c := s.proposal().Command; c.GetAcquire() == nil {
 			t.Errorf("proposed %v, want the acquire", c)
+		}
+	})
+}
+
+// A cancel can have two copies in flight. Only the first answer counts.
+func TestCancelThatWasSentTwiceIsAnsweredOnce(t *testing.T) {
+	holdersSide(t, func(t *testing.T, s *side) {
+		a := s.opened(usualTTL)
+		a.acquire(2, "x")
+		s.applied(s.proposal(), &command.Result{Standings: []*command.Standing{{Seq: 2, Lock: "x", State: command.Standing_STATE_WAITING}}})
+		a.cancel(2)
+		first := s.proposal()
+		s.notice(a, &linkpb.Notice{Notice: &linkpb.Notice_Ending{Ending: true}})
+		s.h.Tick()
+		again := s.proposals()
+		if len(again) != 2 || again[0].Command.GetCancel() == nil {
+			t.Fatalf("proposed %v, want the cancel and a reconcile", again)
+		}
+		s.applied(first, &command.Result{})
+		a.heard()
+		s.applied(again[0], &command.Result{})
+		if heard := a.heard(); len(heard) != 0 {
+			t.Errorf("the second answer gave %v", heard)
 		}
 	})
 }
