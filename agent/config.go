@@ -46,6 +46,8 @@ type Config struct {
 	Incarnation uint64
 	// Zone is the host's availability zone, or "" if unknown. Voters are spread across zones.
 	Zone string
+	// Machine is the Kubernetes node or hypervisor that the agent runs on, or "" if it shares none.
+	Machine string
 	// PreferLeader makes a leader without this setting hand over to this agent, if it votes.
 	PreferLeader bool
 	// Software is the version of this program, as shown in the status. It may be empty.

@@ -191,7 +191,8 @@ func (d *Daemon) openAgent() error {
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
-	if cfg.Zone = d.opt.Zone; d.opt.ReplaceAfter != never {
+	cfg.Zone, cfg.Machine = d.opt.Zone, d.opt.Machine
+	if d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial = d.opt.Expect, d.opt.Initial

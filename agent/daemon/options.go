@@ -40,6 +40,9 @@ const heartbeatsMissed = 10
 // zoneBytesMax is the maximum length of a zone name.
 const zoneBytesMax = 100
 
+// machineBytesMax is the maximum length of a machine's name, which is that of a Kubernetes node's.
+const machineBytesMax = 253
+
 // replaceAfterMin is the minimum of --replace-after, so that a restart does not get a voter
 // replaced.
 const replaceAfterMin = 5 * time.Second
@@ -81,6 +84,9 @@ type Options struct {
 	// Zone says where the host is: a data center, a room or a rack. Voters are spread over
 	// the zones. Empty: unknown.
 	Zone string
+	// Machine names the Kubernetes node or hypervisor that this agent may share with others. It moves
+	// no vote, and is only for warnings. Empty: the agent has a machine of its own.
+	Machine string
 	// PreferLeader makes a leader without this setting hand over to this agent, if it votes.
 	PreferLeader bool
 	// ReplaceAfter is how long a voter must be unreachable before another agent replaces it. The
@@ -208,6 +214,8 @@ func (o Options) Validate() error {
 	o.validateNetwork(bad)
 	o.validateTenantPort(bad)
 	o.validateFounding(bad)
+	validatePlace(bad, "--zone", o.Zone, zoneBytesMax)
+	validatePlace(bad, "--machine", o.Machine, machineBytesMax)
 	o.validateReplacing(bad)
 	o.validateTimings(bad)
 	o.validateLimits(bad)
@@ -330,10 +338,14 @@ func (o Options) validateFounding(bad complain) {
 	bad(o.Role == RoleForwarder && len(o.Join) == 0, "--role forwarder needs --join: give the gossip address of another agent")
 }
 
+// validatePlace checks the name of a zone or a machine. Tables print it as one column.
+func validatePlace(bad complain, flag, name string, bytesMax int) {
+	bad(len(name) > bytesMax, "%s has %d bytes: give at most %d", flag, len(name), bytesMax)
+	bad(strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), "%s %q must be one word, without spaces or control characters", flag, name)
+	bad(!utf8.ValidString(name), "%s %q is not UTF-8: save the settings as UTF-8, or use only ASCII", flag, name)
+}
+
 func (o Options) validateReplacing(bad complain) {
-	bad(len(o.Zone) > zoneBytesMax, "--zone has %d bytes: give at most %d", len(o.Zone), zoneBytesMax)
-	bad(strings.ContainsFunc(o.Zone, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), "--zone %q must be one word, without spaces or control characters", o.Zone)
-	bad(!utf8.ValidString(o.Zone), "--zone %q is not UTF-8: save the settings as UTF-8, or use only ASCII", o.Zone)
 	bad(o.ReplaceAfter != never && o.ReplaceAfter < Delay(replaceAfterMin),
 		"--replace-after %s would replace voters that only restart: give %s or more, or off", o.ReplaceAfter, replaceAfterMin)
 }

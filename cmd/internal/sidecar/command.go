@@ -172,6 +172,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.Var(&words{to: &o.ServerPins}, "server-pin", "for --role tenant: the servers' certificates, each as sha256:HEX")
 	s.StringVar(&o.Prefix, "prefix", o.Prefix, "for --role tenant: text put before lock names; \"\" for none (default: the tenant's first prefix)")
 	s.StringVar(&o.Zone, "zone", o.Zone, "failure domain, such as a rack; voters are spread over zones")
+	s.StringVar(&o.Machine, "machine", o.Machine, "Kubernetes node or hypervisor that this agent runs on; status warns if losing one would stop the cluster")
 	s.BoolVar(&o.PreferLeader, "prefer-leader", o.PreferLeader, "as a voter, take over from a leader without this flag, after a healthy minute")
 	s.Var(&o.ReplaceAfter, "replace-after", "downtime after which a voter is replaced; the same on every agent. If unset, 10s while a starting agent waits")
 	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "shared cluster key, reloaded on change; required unless --bind is loopback")
