@@ -79,11 +79,15 @@ func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 	var pause time.Duration
 	for first := true; ctx.Err() == nil; first = false {
 		l, unresolved := j.resolveTarget(ctx, t)
-		err := cmp.Or(unresolved, j.joinMissing(ctx, l.missing, random))
+		silence, failed := j.joinMissing(ctx, l.missing, random)
 		if ctx.Err() != nil {
 			return
 		}
-		j.report(first, err)
+		if lookupIsSilent(unresolved) {
+			silence = unresolved
+		}
+		j.pool.silent.note(t, silence)
+		j.report(first, cmp.Or(unresolved, failed))
 
 		wait := cfg.JoinCheck
 		if unresolved == nil && !j.anyOutOfView(l.missing) {
@@ -127,8 +131,9 @@ func (j *joiner) resolveTarget(ctx context.Context, t target) (l targetAddresses
 	return l, err
 }
 
-// joinMissing joins the addresses in random order and returns the last error.
-func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, random *rand.Rand) (err error) {
+// joinMissing joins the addresses in random order and returns the last error. silence is the last
+// error of an address that gave no answer at all.
+func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, random *rand.Rand) (silence, err error) {
 	random.Shuffle(len(missing), func(a, b int) { missing[a], missing[b] = missing[b], missing[a] })
 	for _, at := range missing {
 		if ctx.Err() != nil || j.pool.view.Load().reachable[at] {
@@ -149,8 +154,11 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 			j.pool.log.Debug("join target does not answer", slog.String(key.Address, at.String()), slog.Any(key.Error, failed))
 			err = failed
 		}
+		if !isForeign && joinIsSilent(at, failed) {
+			silence = failed
+		}
 	}
-	return err
+	return silence, err
 }
 
 func (j *joiner) knowsForeignTarget(at netip.AddrPort) bool {

@@ -50,6 +50,7 @@ type Pool struct {
 	// enough for any number of changes, because the goroutine then reads all of them.
 	membersChanged, published chan struct{}
 	udp                       udpWatch
+	silent                    silentTargets
 
 	// mu guards the data from which the next view is made. Serf must not be called
 	// while mu is held.
@@ -250,8 +251,8 @@ func (p *Pool) Run(ctx context.Context) error {
 		// never do.
 		_, err := s.Memberlist().Join([]string{address})
 		// memberlist flattens errors to text, so get the original error from the transport.
-		if foreignTarget := network.takeForeignTarget(address); err != nil && foreignTarget != nil {
-			return foreignTarget
+		if cause := network.takeJoinError(address); err != nil && cause != nil {
+			return cause
 		}
 		return err
 	}

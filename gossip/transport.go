@@ -46,9 +46,9 @@ type transport struct {
 	packets   chan *memberlist.Packet
 	streams   chan net.Conn
 	undecided *undecided.Conns
-	// foreignTargets maps a join address to the error that showed that it belongs to another cluster.
-	// takeForeignTarget removes the entry.
-	foreignTargets sync.Map
+	// joinErrors maps a join address to the error of its dial, or to one that shows another cluster.
+	// takeJoinError removes the entry.
+	joinErrors sync.Map
 
 	shutdown sync.Once
 	closing  chan struct{} // closed when Shutdown begins
@@ -127,23 +127,22 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	})
 	if err != nil {
-		t.noteForeignTarget(a, err)
+		t.noteJoinError(a, err)
 		return nil, err
 	}
 	return &conn{Conn: c, transport: t, to: a, release: context.AfterFunc(t.running, func() { c.Close() })}, nil
 }
 
-// noteForeignTarget stores err if it shows that a join target belongs to another cluster. Joins are the
-// only dials without a node name.
-func (t *transport) noteForeignTarget(a memberlist.Address, err error) {
-	if a.Name == "" && t.isForeign(err) {
-		t.foreignTargets.Store(a.Addr, err)
+// noteJoinError stores err if it is that of a join. Joins are the only dials without a node name.
+func (t *transport) noteJoinError(a memberlist.Address, err error) {
+	if a.Name == "" {
+		t.joinErrors.Store(a.Addr, err)
 	}
 }
 
-// takeForeignTarget returns and clears the error that noteForeignTarget stored for the address, or nil.
-func (t *transport) takeForeignTarget(address string) error {
-	err, _ := t.foreignTargets.LoadAndDelete(address)
+// takeJoinError returns and clears the error that noteJoinError stored for the address, or nil.
+func (t *transport) takeJoinError(address string) error {
+	err, _ := t.joinErrors.LoadAndDelete(address)
 	found, _ := err.(error)
 	return found
 }
@@ -191,8 +190,8 @@ type conn struct {
 // Read also records an error that shows that the peer belongs to another cluster.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if err != nil {
-		c.transport.noteForeignTarget(c.to, err)
+	if err != nil && c.transport.isForeign(err) {
+		c.transport.noteJoinError(c.to, err)
 	}
 	return n, err
 }
