@@ -21,7 +21,7 @@ const AllowAll = "rules: [{who: anyone, may: [take, read, force-release]}]"
 type Config struct {
 	// Bin is the directory with the programs.
 	Bin string
-	// Voters is 1, 3 or 5. Their names are host1, host2 and so on.
+	// Voters is 1, 3 or 5. Their names are host1, host2 and so on. With 0, the caller adds all agents.
 	Voters int
 	// Dev starts the only voter with --dev. It is ready sooner, but only tenants' sidecars can join it.
 	Dev bool
@@ -154,7 +154,16 @@ func (c *Cluster) AddSidecar(t testing.TB, tenant, name string, flags ...string)
 
 // Add starts an agent, and returns when it answers. It gets a name, files and sockets; flags has
 // to say how it joins.
-func (c *Cluster) Add(ctx context.Context, name string, flags ...string) (_ *Member, err error) {
+func (c *Cluster) Add(ctx context.Context, name string, flags ...string) (*Member, error) {
+	m, err := c.Define(name, flags...)
+	if err != nil {
+		return nil, err
+	}
+	return m, m.Start(ctx)
+}
+
+// Define is like Add, but does not start the agent.
+func (c *Cluster) Define(name string, flags ...string) (_ *Member, err error) {
 	path := filepath.Join(c.Dir, name)
 	m := &Member{
 		Agent: Agent{Bin: c.config.Bin, Socket: path + ".sock", AdminSocket: path + "-admin.sock"},
@@ -168,7 +177,7 @@ func (c *Cluster) Add(ctx context.Context, name string, flags ...string) (_ *Mem
 		return nil, err
 	}
 	c.members = append(c.members, m)
-	return m, m.Start(ctx)
+	return m, nil
 }
 
 // Ready waits until each of the Hosts that is neither dead nor paused is ready, and returns the leader.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -26,6 +27,8 @@ type Member struct {
 	Agent
 	Name  string
 	Flags []string
+	// Launcher is a command that replaces itself with the agent, such as nsenter with its flags. It may be empty.
+	Launcher []string
 	// Client uses the agent's application socket. The cluster closes it.
 	Client *raftlock.Client
 
@@ -42,7 +45,8 @@ func (m *Member) Start(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(filepath.Join(m.Bin, "raftlock-sidecar"), m.Flags...)
+	words := slices.Concat(m.Launcher, []string{filepath.Join(m.Bin, "raftlock-sidecar")}, m.Flags)
+	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append([]string{}, m.env...) // nil would inherit ours
 	process, err := Spawn(cmd)
