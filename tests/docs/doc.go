@@ -29,4 +29,7 @@
 // The blocks of a page run in their order, in the module's directory. Each page has an
 // agent and a home directory of its own. What one block exports, the later blocks of the
 // page can use.
+//
+// A guide for operators shows only what they type. Its test supplies the cluster, does what the
+// prose says, and puts real paths, addresses and hashes into the blocks: see procedure_test.go.
 package docs
