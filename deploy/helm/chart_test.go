@@ -170,6 +170,12 @@ func TestBudgetKeepsTheMajority(t *testing.T) {
 	}
 }
 
+// Otherwise an emptied first pod of a grown cluster could found a second one.
+func TestFoundersFollowVoters(t *testing.T) {
+	has(t, render(t, "--set=voters=1")[voters].Spec, `EXPECT","value":"1"`, `INITIAL","value":"raftlock-0"`, "!raftlock-join")
+	has(t, render(t, "--set=voters=3")[voters].Spec, `EXPECT","value":"3"`, `INITIAL","value":"raftlock-0,raftlock-1,raftlock-2"`, "raftlock-join")
+}
+
 func TestInjectionNeedsItsAPI(t *testing.T) {
 	for flags, want := range map[string]bool{"": false, api: true, api + " --set=sidecar.injection=false": false} {
 		if _, got := render(t, strings.Fields(flags+" --namespace=locks")...)["MutatingAdmissionPolicy/raftlock-sidecar.locks"]; got != want {

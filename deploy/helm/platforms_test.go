@@ -71,9 +71,10 @@ func TestUpgradeThatEnablesTheChartMakesAKey(t *testing.T) {
 	}
 }
 
-func TestReleasedValuesChangeNoRole(t *testing.T) {
-	const released = "testdata/raftlock-0.3.0.tgz"
-	// "helm upgrade --reuse-values" renders today's templates with the old defaults.
+// withDefaultsOf returns today's chart with the defaults of a released one, which is what
+// "helm upgrade --reuse-values" renders.
+func withDefaultsOf(t *testing.T, released string) string {
+	t.Helper()
 	reused := t.TempDir()
 	defaults, err := run(t, "helm", "show", "values", released)
 	if err == nil {
@@ -85,6 +86,12 @@ func TestReleasedValuesChangeNoRole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return reused
+}
+
+func TestReleasedValuesChangeNoRole(t *testing.T) {
+	const released = "testdata/raftlock-0.3.0.tgz"
+	reused := withDefaultsOf(t, released)
 	flags := []string{api, everything, "--set=existingSecret=mine"}
 	before, after := renderChart(t, released, flags...), render(t, flags...)
 	if !reflect.DeepEqual(renderChart(t, reused, flags...), after) {

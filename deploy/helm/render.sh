@@ -20,9 +20,9 @@ render() {
 render voters.yaml 'Five voters. They need the Secret "raftlock": see "Without Helm" in docs/kubernetes.md.' \
 	service budget networkpolicy statefulset
 render daemonset.yaml 'One agent on every node. Apply it to the namespace of voters.yaml.' daemonset
-render sidecar/kustomization.yaml 'Adds a forwarder to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes.md.' kustomize
+render sidecar/kustomization.yaml 'Adds a forwarder to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes-sidecar.md.' kustomize
 component=tenant render tenant/kustomization.yaml \
-	"Adds a tenant's sidecar to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes.md." kustomize
+	"Adds a tenant's sidecar to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes-sidecar.md." kustomize
 # Kustomize reads no file outside of a component's directory.
 {
 	echo '# Copied from ../sidecar by "make generate". Do not edit.'

@@ -1,5 +1,5 @@
 # An example to run: three pods take turns with one lock. Apply it to the namespace of voters.yaml.
-# For your own pods, use the component in sidecar/ or the label: see docs/kubernetes.md.
+# For your own pods, use the component in sidecar/ or the label: see docs/kubernetes-sidecar.md.
 #
 # Locks survive one restart of the sidecar. After more crashes in a row, kubelet's back-off
 # outlasts their TTL.

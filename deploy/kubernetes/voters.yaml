@@ -142,6 +142,9 @@ spec:
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
             - name: RAFTLOCK_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # With this, status and an alert name a node that has the majority. Older images ignore it.
+            - name: RAFTLOCK_MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             # Kubernetes 1.35 and later copy this label from the node. Before, it is empty.
             - name: RAFTLOCK_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}

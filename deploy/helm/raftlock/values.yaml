@@ -7,11 +7,11 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: [] # a pod with a sidecar uses its own
 
-# 1, 3 or 5. To change it later, see "Scaling" in docs/kubernetes.md.
+# 1, 3 or 5. To change it later, see "Change the number of voters" in docs/kubernetes-operate.md.
 voters: 5
 
 # The namespaces of applications. Their sidecars have no key, and reach only the locks listed here.
-# See "Tenants" in docs/kubernetes.md.
+# See docs/kubernetes-tenants.md.
 #
 #   tenants:
 #     shop: {}                      # its lock "report" is "shop/report"
@@ -63,14 +63,20 @@ storage:
   size: 2Gi
   className: "" # the default class
 
+# "Choose a layout" in docs/kubernetes.md says which of these to set for production.
 nodes:
+  # true: no node gets more than two of five voters, or one of three. A voter stays Pending instead,
+  # so this needs at least three nodes. If you set both, it applies in place of "required".
+  noMajority: false
   # true: a voter stays Pending rather than make the spread over the nodes uneven. With zonal
   # volumes that can last until you add a node to its zone, and the budget blocks drains meanwhile.
+  # Cordoned nodes do not count, so a drain of one of three nodes gives another the majority.
   required: false
 zones:
   # The label of nodes that says which of them fail together.
   topologyKey: topology.kubernetes.io/zone
-  # true: a voter stays Pending rather than make the spread over the zones uneven.
+  # true: a voter stays Pending rather than make the spread over the zones uneven. If a zone's only
+  # node has two voters, it cannot be drained then.
   required: false
 
 # These are for the voters. Set no CPU limit: a throttled leader costs an election. No application

@@ -1,4 +1,4 @@
-# Adds a forwarder to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes.md.
+# Adds a forwarder to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes-sidecar.md.
 # Generated from deploy/helm/raftlock by "make generate". Do not edit.
 ---
 apiVersion: kustomize.config.k8s.io/v1alpha1

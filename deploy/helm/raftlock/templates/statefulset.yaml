@@ -37,7 +37,16 @@ spec:
       affinity:
         {{- include "raftlock.affinity" . | fromYaml | merge (deepCopy (default dict .Values.affinity)) | toYaml | nindent 8 }}
       topologySpreadConstraints:
-        {{- if (.Values.nodes).required }}
+        {{- /* Kubernetes allows only one strict constraint for a key. A sole voter is a majority on any node. */}}
+        {{- if and (.Values.nodes).noMajority (gt (int .Values.voters) 1) }}
+        # The skew is counted from the emptiest node, or from 0 if there are fewer nodes than minDomains.
+        # Here both are 0, so maxSkew limits the voters on a node, whichever nodes are cordoned.
+        - maxSkew: {{ div .Values.voters 2 }}
+          minDomains: {{ .Values.voters }}
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
+        {{- else if (.Values.nodes).required }}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
@@ -62,13 +71,18 @@ spec:
             {{- include "raftlock.memberEnv" . | nindent 12 }}
             - name: RAFTLOCK_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # With this, status and an alert name a node that has the majority. Older images ignore it.
+            - name: RAFTLOCK_MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             # Kubernetes 1.35 and later copy this label from the node. Before, it is empty.
             - name: RAFTLOCK_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ .Values.zones.topologyKey }}']"}}
             - {name: RAFTLOCK_EXPECT, value: "{{ .Values.voters }}"}
             # With names, a first start that is cut in two cannot make two clusters.
             - {name: RAFTLOCK_INITIAL, value: "{{ include "raftlock.voters" . }}"}
-            - {name: RAFTLOCK_JOIN, value: "raftlock-join,{{ include "raftlock.voters" . | replace "," ".raftlock," }}.raftlock"}
+            {{- /* A sole voter waits for silent addresses, and without hairpin NAT its own Service is one. */}}
+            {{- $service := ternary "raftlock" "raftlock-join" (eq (int .Values.voters) 1) }}
+            - {name: RAFTLOCK_JOIN, value: "{{ $service }},{{ include "raftlock.voters" . | replace "," ".raftlock," }}.raftlock"}
             - {name: RAFTLOCK_ADMIN_SOCKET, value: /run/raftlock/admin.sock}
             {{- if .Values.tenants }}
             - {name: RAFTLOCK_TENANTS_FILE, value: /run/tenants/tenants.yaml}
