@@ -56,6 +56,8 @@ jobs:
           path: "**/testdata/fuzz"
 
   # The tests' own cluster needs cgroups v1, so this uses the runner's kind, Helm and kubectl.
+  # It therefore skips the tests that drain or switch off nodes: TestNodesOfEachLayout,
+  # TestNodesInUnevenZones, TestNodesAfterAnUpgrade and TestNodesDieWithTheMajority.
   kubernetes:
     runs-on: ubuntu-latest
     timeout-minutes: 90
@@ -68,7 +70,7 @@ jobs:
           go-version: "1.26"
           check-latest: true
       - run: sudo apt-get update && sudo apt-get install -y busybox-static
-      - run: kind create cluster --wait 5m
+      - run: kind create cluster --config tests/kubernetes/testdata/kind.yaml --wait 5m
       - run: make kubernetes-test
         env:
           KUBE_CONTEXT: kind-kind

@@ -9,7 +9,8 @@
 #
 #   KUBE_CONTEXT=kind-kind LOAD_IMAGE='kind load image-archive' make kubernetes-test
 #
-# That replaces the images raftlock:latest, :0.2.0, :0.3.0 and :0.6.0 there, and needs helm and kubectl.
+# That replaces the images raftlock:latest, :0.2.0, :0.3.0, :0.5.0 and :0.6.0 there, and needs helm and
+# kubectl. It skips the tests named TestNodes..., which drain, label and switch off nodes.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -22,10 +23,10 @@ esac
 
 export CGO_ENABLED=0 PATH=$PWD/bin:$PWD/.bin/kubernetes/bin:$PATH
 work=$(mktemp -d /tmp/kubernetes.XXXXXX) # short, because it holds sockets
-trap '$here/cluster.sh down "$work/node"; rm -rf "$work"' EXIT
+trap '$here/cluster.sh down "$work/cluster"; rm -rf "$work"' EXIT
 
 unavailable() {
-	tail -n 5 "$work"/node/log/* 2>/dev/null || true
+	tail -n 5 "$work"/cluster/machines/*/log/* 2>/dev/null || true
 	echo 'Left out: the tests in Kubernetes, because no cluster can be started here.' \
 		"$0 says how to use another one." >&2
 	exit 69
@@ -36,12 +37,13 @@ if [[ -n ${KUBE_CONTEXT:-} ]]; then
 	hash helm kubectl busybox
 	export RAFTLOCK_KUBECONFIG=$work/kubeconfig
 	kubectl config view --minify --flatten --context "$KUBE_CONTEXT" >"$RAFTLOCK_KUBECONFIG"
+	unset RAFTLOCK_CLUSTER_STATE
 	enter=()
 else
-	{ $here/cluster.sh check && $here/install.sh .bin/kubernetes && $here/cluster.sh up "$work/node"; } || unavailable
+	{ $here/cluster.sh check && $here/install.sh .bin/kubernetes && $here/cluster.sh up "$work/cluster"; } || unavailable
 	echo "Kubernetes is up after $SECONDS s."
-	export RAFTLOCK_KUBECONFIG=$work/node/kubeconfig
-	load=("$here/cluster.sh" load "$work/node") enter=("$here/cluster.sh" run "$work/node")
+	export RAFTLOCK_KUBECONFIG=$work/cluster/kubeconfig RAFTLOCK_CLUSTER_STATE=$work/cluster
+	load=("$here/cluster.sh" load "$work/cluster") enter=("$here/cluster.sh" run "$work/cluster")
 fi
 
 image() { $here/image.sh "$@" >"$work/image.tar" && "${load[@]}" "$work/image.tar"; }
@@ -50,9 +52,10 @@ image() { $here/image.sh "$@" >"$work/image.tar" && "${load[@]}" "$work/image.ta
 "$go" test -c -vet=off -tags kubernetes -o "$work/tests" ./$here
 image shell raftlock-worker:latest "$work/worker"
 image agent raftlock:latest bin
+image agent raftlock:0.6.0 bin
 if [[ $form == all ]]; then
-	image agent raftlock:0.6.0 bin
 	image agent raftlock:0.2.0 "$("$go" run ./$here/released 1f140e07)"
 	image agent raftlock:0.3.0 "$("$go" run ./$here/released 44f275b2)"
+	image agent raftlock:0.5.0 "$("$go" run ./$here/released 364d5165)"
 fi
-"${enter[@]}" env -C $here "$work/tests" -test.v -test.parallel=3 -test.timeout=45m "${flags[@]}"
+"${enter[@]}" env -C $here "$work/tests" -test.v -test.parallel=3 -test.timeout=80m "${flags[@]}"

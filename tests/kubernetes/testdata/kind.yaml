@@ -1,0 +1,8 @@
+# The cluster of the nightly workflow. The values for production need three nodes that take pods.
+apiVersion: kind.x-k8s.io/v1alpha4
+kind: Cluster
+nodes:
+  - role: control-plane
+  - role: worker
+  - role: worker
+  - role: worker
