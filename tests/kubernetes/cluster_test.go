@@ -46,6 +46,10 @@ type site struct {
 // newSite makes the test parallel. It does not create the namespace, but deletes it afterwards.
 func newSite(t *testing.T, namespace string) *site {
 	t.Parallel()
+	return newSerialSite(t, namespace)
+}
+
+func newSerialSite(t *testing.T, namespace string) *site {
 	s := &site{T: t, namespace: namespace, dir: t.TempDir()}
 	deploy, err := filepath.Abs("../../deploy")
 	s.must(err)
@@ -113,7 +117,7 @@ func (s *site) await(limit time.Duration, check func() error) {
 		select {
 		case <-over:
 			s.Fatalf("not within %s: %v", limit, err)
-		case <-time.After(250 * time.Millisecond):
+		case <-time.After(time.Second): // each kubectl takes CPU time from the cluster
 		}
 	}
 }
@@ -138,23 +142,6 @@ func (s *site) read(path string) string {
 	return string(text)
 }
 
-var block = regexp.MustCompile("(?s)<!-- run by: (\\w+) -->\n```sh\n(.*?)```")
-
-// blocks returns the blocks of docs/kubernetes.md and docs/upgrade.md that name this test, for the test's namespace.
-func (s *site) blocks() (scripts []string) {
-	s.Helper()
-	here := strings.NewReplacer("-n locks", "-n "+s.namespace, "namespace locks", "namespace "+s.namespace, ".locks.svc", "."+s.namespace+".svc")
-	for _, found := range block.FindAllStringSubmatch(s.read("../../docs/kubernetes.md")+s.read("../../docs/upgrade.md"), -1) {
-		if found[1] == s.Name() {
-			scripts = append(scripts, here.Replace(found[2]))
-		}
-	}
-	if len(scripts) == 0 {
-		s.Fatal("no block of the page names this test")
-	}
-	return scripts
-}
-
 func (s *site) install(flags ...string) {
 	s.Helper()
 	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --create-namespace --wait " + strings.Join(flags, " "))
@@ -174,10 +161,15 @@ func (s *site) awaitReady(pods int) {
 	s.until(fmt.Sprintf(`test $(k get pods %s --no-headers | grep -c '1/1 *Running') = %d`, voters, pods))
 }
 
-func (s *site) status() (status raftlock.Status) {
+func (s *site) status() raftlock.Status {
+	s.Helper()
+	return s.statusOf("raftlock-0")
+}
+
+func (s *site) statusOf(pod string) (status raftlock.Status) {
 	s.Helper()
 	// It exits with an error if the cluster is not healthy, and prints the status all the same.
-	s.must(json.Unmarshal([]byte(s.sh("agent raftlock-0 status --json || true")), &status))
+	s.must(json.Unmarshal([]byte(s.sh("agent "+pod+" status --json || true")), &status))
 	return status
 }
 

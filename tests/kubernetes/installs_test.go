@@ -57,10 +57,9 @@ func TestGroupOfALabeledPod(t *testing.T) {
 
 func TestOwnCertificate(t *testing.T) {
 	s := newSite(t, "test-certificate")
-	s.sh("kubectl create namespace $NS")
-	want := s.sh(s.blocks()[0])
+	want := s.follow("kubernetes.md", "Argo CD")
 	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --set-json 'tenants.test-certificate-team={}' " +
-		"--set tenantsCertificate.existingSecret=raftlock-tenants," + noPods)
+		"--set existingSecret=raftlock,tenantsCertificate.existingSecret=raftlock-tenants," + noPods)
 	if pin := s.sh("k get configmap raftlock-tenants -o jsonpath={.data.pin}"); pin == "" || !strings.HasSuffix(want, pin) {
 		t.Errorf("the chart has the pin %q, and the page printed:\n%s", pin, want)
 	}

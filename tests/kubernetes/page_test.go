@@ -2,7 +2,7 @@
 
 package kubernetes
 
-// These tests type the blocks of docs/kubernetes.md. All but TestPage change the namespace's name.
+// These tests type the blocks of the manual. All but TestPage change the namespace's name.
 
 import (
 	"strings"
@@ -13,14 +13,38 @@ import (
 func TestPage(t *testing.T) {
 	s := newSite(t, "locks")
 	s.claim("shop")
-	for _, script := range s.blocks() {
-		s.sh(script)
+	install := s.steps("kubernetes.md", "Install")
+	if s.hasThreeNodes() {
+		s.sh(install[0])
+		s.wantNoMajority(5)
+	} else {
+		s.sh(install[1])
 	}
+	s.follow("kubernetes.md", "Check that it works")
+
+	const page = "kubernetes-sidecar.md"
+	check := func() {
+		if out := s.follow(page, "Check that it works"); !strings.Contains(out, "shop/web-") {
+			t.Errorf("the holder is no pod of the tenant:\n%s", out)
+		}
+		s.until("kubectl -n shop logs deployment/web -c web | grep '\"token\":'")
+		s.sh("kubectl -n shop delete deployment web; kubectl -n shop delete pods --all --grace-period 1")
+	}
+	label := s.steps(page, "Label the pods",
+		"registry.example.com/web:1.0", "raftlock-worker\n          imagePullPolicy: IfNotPresent\n          command: [worker]")
+	s.sh("kubectl create namespace shop; kubectl get mutatingadmissionpolicy raftlock-tenant.locks")
+	s.write("web.yaml", label[0])
+	s.sh(label[1])
+	check()
+
+	kustomize := s.steps(page, "With Kustomize")
+	s.write("myapp/web.yaml", strings.Replace(label[0], "metadata:\n  name: web\n", kustomize[2], 1))
+	s.write("myapp/kustomization.yaml", strings.Replace(kustomize[1], "<PIN>", s.sh(kustomize[0]), 1))
+	s.sh(kustomize[3])
+	s.sh("kubectl -n shop get deployment web -o jsonpath={..initContainers..image} | grep -x raftlock:0.6.0")
+	check()
 	if secrets := s.sh("kubectl -n shop get secrets -o name"); secrets != "" {
 		t.Errorf("the tenant's namespace has %s", secrets)
-	}
-	if log := s.sh("kubectl -n shop logs job/report -c app"); !strings.Contains(log, "shop/report-") {
-		t.Errorf("the holder is no pod of the tenant:\n%s", log)
 	}
 	s.awaitPolicy("locks", "forwarder")
 
@@ -36,10 +60,16 @@ func TestPage(t *testing.T) {
 
 func TestWithoutHelm(t *testing.T) {
 	s := newSite(t, "test-manifests")
-	for _, script := range s.blocks() {
-		s.sh(script)
-	}
+	steps := s.steps("kubernetes.md", "Without Helm")
+	s.sh(steps[0])
 	s.sh("k wait job/reporter --for condition=Complete --timeout 5m")
+	s.sh("agent raftlock-0 status --json | grep -w " + s.placement().nodes()[0])
+	if s.hasThreeNodes() {
+		s.sh(steps[1])
+		s.wantNoMajority(5)
+		// The rule outlasts the next upgrade.
+		s.sh("k apply -f deploy/kubernetes/voters.yaml; k get statefulset raftlock -o jsonpath={..minDomains} | grep -x 5")
+	}
 
 	// Without the Secret, a pod's events name it.
 	s.sh("k delete secret raftlock; k delete pod raftlock-4")
@@ -51,9 +81,10 @@ func TestKeyRotation(t *testing.T) {
 	s.install()
 	s.startWorkers(3, defaultTTL)
 	old := s.status().Keys[0].ID
-	for _, script := range s.blocks() {
-		s.sh(script)
-	}
+	steps := s.blocks("kubernetes-operate.md")
+	s.sh(steps[0])
+	s.until("agent raftlock-0 status | grep 'can be taken out'")
+	s.sh(steps[1])
 	s.until(`status=$(agent raftlock-0 status --json); ! grep ` + old + ` <<<$status`)
 	s.must(s.hasVoters(5))
 	s.noLockWasLost()
@@ -61,7 +92,11 @@ func TestKeyRotation(t *testing.T) {
 
 func TestScaling(t *testing.T) {
 	s := newSite(t, "test-scaling")
-	s.install()
+	values, settle := "--set "+production, s.wantNoMajority
+	if clusterState == "" { // its volumes may not be movable
+		values, settle = "", s.awaitReady
+	}
+	s.install(values)
 	s.startWorkers(3, defaultTTL)
 
 	s.sh("k scale statefulset raftlock --replicas 3; k wait pod raftlock-3 raftlock-4 --for delete --timeout 5m")
@@ -71,15 +106,36 @@ func TestScaling(t *testing.T) {
 	s.sh("k scale statefulset raftlock --replicas 5")
 	s.awaitReady(5)
 
-	blocks := s.blocks()
+	blocks := s.blocks("kubernetes-operate.md")
 	s.sh(blocks[0])
-	s.awaitReady(3)
+	settle(3)
 	s.must(s.hasVoters(3))
 	s.replacePod("raftlock-1", false)
-	s.awaitReady(3)
+	settle(3)
 	s.sh(blocks[1])
+	settle(5)
 	s.await(patience, func() error { return s.hasVoters(5) })
 	s.noLockWasLost()
+}
+
+func TestOneVoterGrows(t *testing.T) {
+	s := newSite(t, "test-grows")
+	s.install("--set voters=1")
+	locked := s.firstLock("raftlock-0")
+	started, err := time.Parse(time.RFC3339, s.sh("k get pod raftlock-0 -o jsonpath={..state.running.startedAt}"))
+	s.must(err)
+	took := locked.Sub(started).Round(100 * time.Millisecond)
+	if t.Logf("the first lock came %s after the pod ran", took); took > notCached {
+		t.Errorf("that is more than %s", notCached)
+	}
+	cluster := s.status().ClusterID
+	s.sh(s.steps("kubernetes-operate.md", "Change the number of voters", "5", "3")[1])
+	s.await(patience, func() error { return s.hasVoters(3) })
+	s.replacePod("raftlock-0", true)
+	s.awaitReady(3)
+	if now := s.status().ClusterID; now != cluster {
+		t.Errorf("the emptied pod has left the cluster %s for %s", cluster, now)
+	}
 }
 
 func TestRecovery(t *testing.T) {
@@ -89,9 +145,8 @@ func TestRecovery(t *testing.T) {
 	s.sh("k delete pvc data-raftlock-{2,3,4} --wait=false; k delete pod raftlock-{2,3,4}")
 	s.sincePodsRun(5, time.Now())
 	s.until("agent raftlock-0 status | grep 'no quorum'")
-	for _, script := range s.blocks() {
-		t.Log(s.sh(script))
-	}
+	s.recoverAmong("raftlock-0", "raftlock-1")
+	s.awaitReady(5)
 	s.firstLock("raftlock-0")
 	s.await(patience, func() error { return s.hasVoters(5) })
 	if restarts := s.sh(`k get pods -o jsonpath={..restartCount}`); restarts != "0 0 0 0 0" {
@@ -113,7 +168,7 @@ func TestUpgrade(t *testing.T) {
 		raftlock-sidecar key new | k create secret generic raftlock --from-file raftlock.key=/dev/stdin
 		k apply -f voters.yaml; k rollout status statefulset raftlock --timeout 5m; k apply -f application.yaml`)
 	s.checkWorkers(3)
-	for _, script := range s.blocks() {
+	for _, script := range s.blocks("upgrade-notes.md") {
 		s.sh(script)
 		s.awaitReady(5)
 		s.must(s.hasVoters(5))
@@ -131,13 +186,20 @@ func TestUpgradeOfTheChart(t *testing.T) {
 	const key = `k get secret raftlock -o jsonpath={.data}`
 	before := s.sh(key)
 
-	for _, script := range s.blocks() {
+	for _, script := range s.blocks("upgrade.md") {
 		s.sh(script)
 	}
 	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.6.0`)
 	s.sh("k scale deployment worker --replicas 3")
 	s.noLockWasLost()
 	s.wantRoles(s.namespace, "forwarder", "forwarder", "forwarder")
+	s.must(s.hasVoters(3))
+
+	for _, script := range s.blocks("rollback.md") {
+		s.sh(script)
+	}
+	s.sh("k get pod raftlock-0 -o jsonpath={.spec..image} | grep -x raftlock:0.3.0")
+	s.noLockWasLost()
 	s.must(s.hasVoters(3))
 	if s.sh(key) != before {
 		t.Error("the key has changed")
@@ -147,10 +209,11 @@ func TestUpgradeOfTheChart(t *testing.T) {
 func TestMoveToATenant(t *testing.T) {
 	s := newSite(t, "test-move")
 	s.claim("billing")
-	blocks := s.blocks()
-	move, finish, copyKey := blocks[0], blocks[1], blocks[2]
+	blocks := s.blocks("kubernetes-tenants.md")
+	move, finish := blocks[0], blocks[1]
 	s.install("--set voters=3")
-	s.sh(copyKey)
+	s.sh("kubectl create namespace billing")
+	s.follow("kubernetes-reference.md", "Sidecars with the key")
 	s.awaitPolicy("billing", "forwarder")
 	s.labelWorkers("billing", 2, "-own=invoices/POD", "-turn=report")
 	s.checkWorkers(2)

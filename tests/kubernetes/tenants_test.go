@@ -43,13 +43,12 @@ func TestTenants(t *testing.T) {
 	s.refuses(inTeamA+"get /team-b/report", `tenant team-a may not use "team-b/report"`)
 
 	// The token of another namespace is valid, and names no tenant.
-	s.write("stranger/job.yaml", strangerManifest)
-	s.write("stranger/kustomization.yaml", "resources: [job.yaml]\ncomponents: [../component]\n"+
+	s.write("myapp/job.yaml", strangerManifest)
+	s.write("myapp/kustomization.yaml", "resources: [job.yaml]\ncomponents: [raftlock]\n"+
 		"configMapGenerator: [{name: raftlock-tenant, literals: [RAFTLOCK_SERVER_PIN="+pinned+"]}]\n")
-	for _, script := range s.blocks() {
-		s.sh(script)
-	}
-	s.sh("kubectl -n team-c apply -k stranger")
+	s.sh(s.steps("kubernetes-sidecar.md", "With Kustomize")[0])
+	s.follow("kubernetes-sidecar.md", "Change the component")
+	s.sh("kubectl -n team-c apply -k myapp")
 	const stranger = "kubectl -n team-c exec job/stranger -c raftlock -- raftlock "
 	s.until(stranger + "status --want alive")
 	s.refuses(stranger+"run --wait 30s report -- raftlock version", "the namespace team-c belongs to no tenant")
@@ -63,7 +62,8 @@ func TestTenants(t *testing.T) {
 	}
 
 	// Running voters take a change of the tenants.
-	s.sh(`helm upgrade raftlock deploy/helm/raftlock -n $NS --reset-then-reuse-values --set tenants.team-b=null --set-json 'tenants.team-c={}'`)
+	s.sh(`helm upgrade raftlock deploy/helm/raftlock -n $NS --reset-then-reuse-values --set tenants.team-b=null`)
+	s.follow("kubernetes-tenants.md", "Add a tenant", "shop", "team-c")
 	s.until(stranger + "run --wait 30s report -- raftlock version")
 	s.until("kubectl -n team-b exec deployment/worker -c raftlock -- raftlock status | grep 'team-b belongs to no tenant'")
 	s.sh("agent raftlock-0 ls | grep team-a/report")

@@ -64,6 +64,32 @@ func (s *site) labelWorkers(namespace string, count int, flags ...string) {
 	s.sh("kubectl -n " + namespace + " apply -f workers.yaml")
 }
 
+// A drain leaves the pods of a DaemonSet alone, so these workers see all of it.
+const placedWorkerManifest = `
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: worker}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: worker}}
+  template:
+    metadata: {labels: {app.kubernetes.io/name: worker, raftlock.dev/sidecar: "true"}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [%s]}]}]
+      containers: [{name: app, image: raftlock-worker, imagePullPolicy: IfNotPresent, command: [worker]}]
+`
+
+// placeWorkers replaces the tenant's workers with a new one on each of these nodes.
+func (s *site) placeWorkers(nodes []string) {
+	s.Helper()
+	s.write("workers.yaml", fmt.Sprintf(placedWorkerManifest, strings.Join(nodes, ", ")))
+	s.sh("NS=" + s.workersIn[0] + "; k delete daemonset worker --ignore-not-found; k delete pods " + workers + "; k create -f workers.yaml")
+	s.checkWorkers(len(nodes))
+}
+
 // awaitPolicy waits until the API server gives a labeled pod a sidecar of that role.
 func (s *site) awaitPolicy(namespace, role string) {
 	s.Helper()
