@@ -427,6 +427,12 @@ $(PYTHON_RELEASE)/$(MADE): sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MAD
 
 RELEASE := HATCHLING='$(CURDIR)/$(PYTHON_RELEASE)/bin/hatchling' GO='$(GO)' deploy/release/build.sh
 
+.PHONY: packages
+packages: ## build the .deb and .rpm into dist/; needs only Go (ARCHITECTURES='amd64 arm64'; default: this host's)
+	@$(HOST) go
+	@$(COMPILE) ./cmd/sidecar ./cmd/raftlock
+	SYSTEMS=linux ARCHITECTURES="$${ARCHITECTURES:-$$($(GO) env GOARCH)}" $(RELEASE) $(VERSION) dist packages
+
 .PHONY: release
 release: $(PYTHON_RELEASE)/$(MADE) node-tools ## build packages, archives, images, wheels and npm packages into dist/
 	@$(HOST) go

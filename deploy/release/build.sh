@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the files of a release. "make release" calls it:
+# Builds the files of a release. "make release" and "make packages" call it:
 #
 #   deploy/release/build.sh VERSION FOLDER [PART...]
 #
@@ -8,7 +8,7 @@
 # for which systems ("linux darwin windows"). Windows gets only an archive with the CLI.
 #
 # The same commit gives the same bytes, on any host with the same Go. So all files get the
-# time SOURCE_DATE_EPOCH (in seconds since 1970; default: that of the commit).
+# time SOURCE_DATE_EPOCH (in seconds since 1970; default: that of the commit, or now without git).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -25,10 +25,10 @@ go=${GO:-go}
 host=$("$go" env GOHOSTARCH)
 export CGO_ENABLED=0 LC_ALL=C TZ=UTC
 umask 022
-export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 # What Go itself writes about the commit depends on the tags that a clone has.
 export GOFLAGS="${GOFLAGS:-} -buildvcs=false"
-commit=$(git rev-parse HEAD)
+commit=$(git rev-parse --verify HEAD 2>/dev/null || true)
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
