@@ -65,11 +65,11 @@ MODULES := . tools deploy/schematest bench/others
 ADAPTERS := sdk/go/guard/sqltest sdk/go/kubelock
 
 .PHONY: help
-help: ## list these targets
-	@awk 'BEGIN { FS = ":.*## " } /^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help: ## use: list these targets
+	@awk -f tools/help.awk $(MAKEFILE_LIST)
 
 .PHONY: build
-build: programs ## compile every package, and the commands into bin/
+build: programs ## use: compile every package, and the commands into bin/
 	@$(COMPILE) ./...
 
 # Compiles packages into Go's cache and says how far it is.
@@ -84,19 +84,19 @@ programs:
 
 # PREFIX and DESTDIR as usual.
 .PHONY: install
-install: programs ## install programs, units and completions (PREFIX=/usr DESTDIR=)
+install: programs ## use: install programs, units and completions (PREFIX=/usr DESTDIR=)
 	BIN=bin PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' deploy/install.sh
 
 .PHONY: run
-run: programs ## start one agent to try it out; prints its socket and what to type next
+run: programs ## use: start one agent to try it out; prints its socket and what to type next
 	./bin/raftlock-sidecar --dev
 
 .PHONY: demo
-demo: programs ## a cluster of seven agents on this host, until Ctrl-C
+demo: programs ## use: a cluster of seven agents on this host, until Ctrl-C
 	./bin/raftlock demo
 
 .PHONY: trace
-trace: ## one trace of a contended acquire, on real processes: printed, and as OTLP JSON for Jaeger
+trace: ## use: one trace of a contended acquire, on real processes: printed, and as OTLP JSON for Jaeger
 	@$(HOST) go cluster
 	@$(COMPILE) ./cmd/sidecar ./cmd/raftlock
 	RAFTLOCK_TRACE='$(CURDIR)/bin/trace.json' $(GO) test -count=1 -run 'TestTrace$$' -v ./sim/processes
@@ -107,57 +107,57 @@ WITHOUT ?=
 TEST = GO='$(GO)' MAKE='$(MAKE)' AT_ONCE=$(AT_ONCE) TEST_TIMEOUT=$(TEST_TIMEOUT) SEARCHES='$(SEARCHES)' WITHOUT='$(WITHOUT)' tools/test.sh
 
 .PHONY: test
-test: build ## the first tier: the packages' own tests, a dozen simulated stories, one real agent; needs only Go
+test: build ## check: the first tier: the packages' own tests, a dozen simulated stories, one real agent; needs only Go
 	@$(TEST) first
 
 .PHONY: test-all
-test-all: build ## both tiers: also the whole simulation, real clusters, the manual, old releases, all clients
+test-all: build ## check: both tiers: also the whole simulation, real clusters, the manual, old releases, all clients
 	@$(TEST) first second
 
 BASE ?= main
 
 .PHONY: repeat
-repeat: programs ## repeat the Go tests that are new or changed since BASE (main): 300 times on virtual time, else 20
+repeat: programs ## check: repeat the Go tests that are new or changed since BASE (main): 300 times on virtual time, else 20
 	RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) run ./tests/repeat -base '$(BASE)'
 
 .PHONY: deploy-check
-deploy-check: ## test the systemd units, the image and the manifests (mostly as root)
+deploy-check: ## platforms: test the systemd units, the image and the manifests (mostly as root)
 	$(GO) test -count=1 -v -timeout $(TEST_TIMEOUT) ./deploy/...
 	$(GO) -C deploy/schematest test -count=1 -timeout $(TEST_TIMEOUT) ./...
 
 .PHONY: kubernetes-test
-kubernetes-test: programs ## run docs/kubernetes.md and disrupt pods, in a throw-away Kubernetes (as root; RUN=regexp)
+kubernetes-test: programs ## platforms: run docs/kubernetes.md and disrupt pods, in a throw-away Kubernetes (as root; RUN=regexp)
 	GO='$(GO)' tests/kubernetes/run.sh all -test.run='$(RUN)'
 
 .PHONY: adapters-test
-adapters-test: ## test the lock for client-go, and tokens in SQLite and PostgreSQL (which must be installed)
+adapters-test: ## clients: test the lock for client-go, and tokens in SQLite and PostgreSQL (which must be installed)
 	for module in $(ADAPTERS); do \
 		$(GO) -C $$module mod tidy -diff; $(GO) -C $$module vet ./...; $(GO) -C $$module test -timeout $(TEST_TIMEOUT) ./...; done
 
 adapters-test: go-recipes-test
 .PHONY: go-recipes-test
-go-recipes-test: ## run the manual's recipes for controller-runtime and gocron
+go-recipes-test: ## clients: run the manual's recipes for controller-runtime and gocron
 	$(GO) -C tests/gorecipes mod tidy -diff
 	$(GO) -C tests/gorecipes test -tags recipe -count=1 -timeout 30m .
 
 adapters-test: spring-test
 .PHONY: spring-test
-spring-test: java-driver ## run the recipes for ShedLock and Spring's leader initiator in Spring
+spring-test: java-driver ## clients: run the recipes for ShedLock and Spring's leader initiator in Spring
 	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestSpring$$' ./tests/clients
 
 .PHONY: portable-test
-portable-test: ## run the code for macOS on Linux, and vet what only a Mac can run
+portable-test: ## platforms: run the code for macOS on Linux, and vet what only a Mac can run
 	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
 	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags portable -run 'TestSocket' ./sdk/go
 	GO='$(GO)' tools/vet_macos.sh
 
 # A socket's path is too long in the temporary directory of macOS.
 .PHONY: macos-test
-macos-test: programs ## run tests/portable on a Mac
+macos-test: programs ## platforms: run tests/portable on a Mac
 	TMPDIR=/tmp $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
 
 .PHONY: vulncheck
-vulncheck: ## look up the code that the programs and the Go SDK call in Go's vulnerability database
+vulncheck: ## check: look up the code that the programs and the Go SDK call in Go's vulnerability database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/... ./sdk/go/...
 
 # Without vet and debug information, less is compiled.
@@ -165,14 +165,14 @@ RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURD
 	$(GO) test -race -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
 
 .PHONY: race
-race: host-race programs $(PYTHON_DEV)/$(MADE) ## run the tests of packages with goroutines under the race detector, with -short
+race: host-race programs $(PYTHON_DEV)/$(MADE) ## check: run the tests of packages with goroutines under the race detector, with -short
 	$(RACE_TEST) -skip '^TestSpeedOfAgents$$' $(RACE_PACKAGES) # it measures speed
 
 # The simulator's other stories take a quarter of an hour under the race detector.
 RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader)
 
 .PHONY: race-soon
-race-soon: ## make race with only a few of the simulator's stories
+race-soon: ## check: make race with only a few of the simulator's stories
 	$(MAKE) race RACE_DIRS='$(filter-out sim,$(RACE_DIRS))'
 	$(RACE_TEST) -run '^($(RACE_STORIES))$$' ./sim
 
@@ -181,7 +181,7 @@ host-race:
 	@$(HOST) go cc
 
 .PHONY: lint
-lint: lint-format lint-vet python-lint node-lint java-lint lint-static ## check formatting, and run the linters and type checkers of all languages
+lint: lint-format lint-vet python-lint node-lint java-lint lint-static ## check: check formatting, and run the linters and type checkers of all languages
 
 .PHONY: lint-format
 lint-format:
@@ -262,7 +262,7 @@ $(PYTHON_OLDEST)/.installed: $(PYTHON_OLDEST)/$(MADE) $(PYTHON_SOURCES) | $(PYTH
 	@touch $@
 
 .PHONY: python-venv
-python-venv: $(PYTHON_DEV)/$(MADE) ## make .bin/python, a virtual environment with the Python SDK in it
+python-venv: $(PYTHON_DEV)/$(MADE) ## use: make .bin/python, a virtual environment with the Python SDK in it
 
 PYTEST := bin/python -m pytest -p no:cacheprovider sdk/python/tests
 
@@ -273,7 +273,7 @@ python-oldest: $(PYTHON_OLDEST)/.installed
 python-test: export PYTHONWARNINGS := ignore:This process:DeprecationWarning
 
 .PHONY: python-test
-python-test: python-venv python-oldest programs ## run only the Python SDK's tests, also with its oldest dependencies
+python-test: python-venv python-oldest programs ## clients: run only the Python SDK's tests, also with its oldest dependencies
 	failed=0; for env in $(PYTHON_DEV) $(PYTHON_OLDEST); do $$env/$(PYTEST) || failed=1; done; exit $$failed
 
 PYTHON_RECIPES := $(BIN)/python-recipes
@@ -285,7 +285,7 @@ $(PYTHON_RECIPES)/$(MADE): sdk/python/requirements/recipes.txt sdk/python/requir
 
 adapters-test: python-recipes-test
 .PHONY: python-recipes-test
-python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## run the recipes for APScheduler, Celery and uvicorn in those frameworks
+python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery and uvicorn in those frameworks
 	RAFTLOCK_SIDECAR='$(CURDIR)/bin/raftlock-sidecar' PYTHONPATH='$(CURDIR)/sdk/python/src' \
 		$(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
 
@@ -298,14 +298,14 @@ $(PYTHON_FENCE)/$(MADE): tests/fence/testdata/requirements.txt sdk/python/requir
 
 adapters-test: fence-recipes-test
 .PHONY: fence-recipes-test
-fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## run the fencing recipes for Django, SQLAlchemy, pgx and Spring
+fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## clients: run the fencing recipes for Django, SQLAlchemy, pgx and Spring
 	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_FENCE)/bin/python' \
 		$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestFrameworks$$' ./tests/fence
 
 PYTHON_USERS := examples tests/conformance tests/contract tests/fence tests/impatient tests/leaks
 
 .PHONY: python-lint
-python-lint: $(PYTHON_DEV)/$(MADE) ## check the Python SDK and examples by ruff and mypy --strict
+python-lint: $(PYTHON_DEV)/$(MADE) ## clients: check the Python SDK and examples by ruff and mypy --strict
 	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff sdk/python
 	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff sdk/python
 	cd sdk/python && ../../$(PYTHON_DEV)/bin/mypy --cache-dir ../../$(BIN)/mypy
@@ -348,25 +348,25 @@ java-driver:
 	$(call driver,java,java -XX:-UsePerfData -cp "$$sdk/target/classes:$$sdk/target/test-classes" com.github.raftlock.Driver)
 
 .PHONY: node-test java-test
-node-test: node-driver ## run only the tests of the client for Node.js
+node-test: node-driver ## clients: run only the tests of the client for Node.js
 	$(GO) test -count=1 -run '^TestNode' ./tests/clients
-java-test: java-driver ## run only the tests of the client for Java
+java-test: java-driver ## clients: run only the tests of the client for Java
 	$(GO) test -count=1 -run '^TestJava' ./tests/clients
 
 LEAKS ?= 15m
 
 .PHONY: leaks
-leaks: python-venv node-driver java-driver programs ## check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
+leaks: python-venv node-driver java-driver programs ## clients: check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
 
 .PHONY: runtimes-test
-runtimes-test: ## test the clients on their oldest and newest runtimes, and under Bun and Deno; RUNTIMES='node bun' chooses
+runtimes-test: ## clients: test the clients on their oldest and newest runtimes, and under Bun and Deno; RUNTIMES='node bun' chooses
 	GO='$(GO)' tools/runtimes.sh $(RUNTIMES)
 
 TENANT_BIN := $(CURDIR)/$(BIN)/tenant
 
 .PHONY: tenant-test
-tenant-test: python-venv node-driver java-driver programs ## run the clients' tests through a tenant's sidecar
+tenant-test: python-venv node-driver java-driver programs ## clients: run the clients' tests through a tenant's sidecar
 	$(GO) build -o '$(TENANT_BIN)/raftlock-sidecar' ./tests/tenant/standin
 	cp bin/raftlock '$(TENANT_BIN)' && cp bin/raftlock-sidecar '$(TENANT_BIN)/raftlock-sidecar.real'
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' TENANT_CLIENTS='page node java' $(GO) test -count=1 -run 'ThroughATenant' ./tests/conformance
@@ -374,9 +374,9 @@ tenant-test: python-venv node-driver java-driver programs ## run the clients' te
 	RAFTLOCK_SIDECAR='$(TENANT_BIN)/raftlock-sidecar' $(PYTHON_DEV)/$(PYTEST) -k 'not (test_agent and test_reads)' # it expects a voter
 
 .PHONY: node-lint java-lint
-node-lint: node-tools ## check the client for Node.js with Biome and tsc
+node-lint: node-tools ## clients: check the client for Node.js with Biome and tsc
 	cd sdk/node && npm run --silent lint
-java-lint: ## check the client for Java with Checkstyle and all warnings of javac
+java-lint: ## clients: check the client for Java with Checkstyle and all warnings of javac
 	@$(HOST) java maven
 	$(MVN) test-compile checkstyle:check
 
@@ -389,7 +389,7 @@ $(PYTHON_DOCS)/$(MADE): sdk/python/requirements/docs.txt sdk/python/requirements
 	@touch $@
 
 .PHONY: sdk-docs python-docs node-docs java-docs
-sdk-docs: python-docs node-docs java-docs ## build the references for Python, Node.js and Java into bin/docs
+sdk-docs: python-docs node-docs java-docs ## publish: build the references for Python, Node.js and Java into bin/docs
 python-docs: $(PYTHON_DOCS)/$(MADE)
 	PYTHONPATH=sdk/python/src $(PYTHON_DOCS)/bin/pdoc --no-show-source --output-directory $(SDK_DOCS)/python raftlock \
 		$(subst /,.,$(patsubst sdk/python/src/%.py,%,$(wildcard sdk/python/src/raftlock/[a-z]*.py)))
@@ -410,7 +410,7 @@ $(PYTHON_OPENAPI)/$(MADE): tests/openapi/testdata/requirements.txt | $(PYTHON_PI
 	@touch $@
 
 .PHONY: openapi-test
-openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## compare a real agent's answers with docs/openapi.yaml, with schemathesis
+openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agent's answers with docs/openapi.yaml, with schemathesis
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
 		$(GO) test -count=1 -v -tags schemathesis ./tests/openapi
 
@@ -428,13 +428,13 @@ $(PYTHON_RELEASE)/$(MADE): sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MAD
 RELEASE := HATCHLING='$(CURDIR)/$(PYTHON_RELEASE)/bin/hatchling' GO='$(GO)' deploy/release/build.sh
 
 .PHONY: packages
-packages: ## build the .deb and .rpm into dist/; needs only Go (ARCHITECTURES='amd64 arm64'; default: this host's)
+packages: ## use: build the .deb and .rpm into dist/; needs only Go (ARCHITECTURES='amd64 arm64'; default: this host's)
 	@$(HOST) go
 	@$(COMPILE) ./cmd/sidecar ./cmd/raftlock
 	SYSTEMS=linux ARCHITECTURES="$${ARCHITECTURES:-$$($(GO) env GOARCH)}" $(RELEASE) $(VERSION) dist packages
 
 .PHONY: release
-release: $(PYTHON_RELEASE)/$(MADE) node-tools ## build packages, archives, images, wheels and npm packages into dist/
+release: $(PYTHON_RELEASE)/$(MADE) node-tools ## publish: build packages, archives, images, wheels and npm packages into dist/
 	@$(HOST) go
 	rm -rf dist
 	$(RELEASE) $(VERSION) dist
@@ -443,7 +443,7 @@ release: $(PYTHON_RELEASE)/$(MADE) node-tools ## build packages, archives, image
 # another HOME, umask and time zone. It builds what is committed. The third is an older
 # version, to upgrade from.
 .PHONY: release-test
-release-test: release ## install, upgrade and remove the packages in fresh roots (as root; installed: mmdebstrap, bsdtar)
+release-test: release ## publish: install, upgrade and remove the packages in fresh roots (as root; installed: mmdebstrap, bsdtar)
 	$(GO) -C tools/release mod tidy -diff
 	$(GO) test -count=1 -tags release -run '^TestEveryArtifactHasItsNotices$$' ./deploy/release
 	rm -rf $(BIN)/release
@@ -457,7 +457,7 @@ release-test: release ## install, upgrade and remove the packages in fresh roots
 	deploy/release/lifecycle.sh $(BIN)/release/old dist
 
 .PHONY: kernel-test
-kernel-test: ## run tests/kernels on a real older kernel in QEMU: KERNEL=FILE (see tests/kernels/qemu.sh)
+kernel-test: ## platforms: run tests/kernels on a real older kernel in QEMU: KERNEL=FILE (see tests/kernels/qemu.sh)
 	tests/kernels/qemu.sh $(KERNEL)
 
 # python-generate,DIRECTORY: the messages that the SDK uses. The files keep their
@@ -490,18 +490,18 @@ $(GENERATORS): tools/go.mod tools/go.sum
 	@touch $@
 
 .PHONY: generate
-generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## regenerate the code of every .proto, the Kubernetes manifests and the reference pages
+generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## check: regenerate the code of every .proto, the Kubernetes manifests and the reference pages
 	$(call go-generate,.)
 	$(call python-generate,sdk/python/src/raftlock/_proto)
 	@$(MAKE) reference
 	if hash helm 2>/dev/null; then deploy/helm/render.sh deploy; else echo 'Helm is missing: deploy/kubernetes stays as it is.'; fi
 
 .PHONY: reference
-reference: ## regenerate docs/reference-*.md, from the help of the programs
+reference: ## check: regenerate docs/reference-*.md, from the help of the programs
 	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./cmd/internal/cli ./cmd/internal/sidecar
 
 .PHONY: verify
-verify: lint verify-generated verify-tidy verify-structure ## run linters, and check generated code, modules and structure; changes nothing
+verify: lint verify-generated verify-tidy verify-structure ## check: run linters, and check generated code, modules and structure; changes nothing
 
 # Generates into an empty directory and compares both ways, so that a stale
 # file is found, and one whose .proto is gone.
@@ -537,7 +537,7 @@ verify-structure:
 	$(GO) test ./tests/structure/... ./tests/mutant
 
 .PHONY: mutants
-mutants: ## remove each safety rule and check that a test notices (MUTANT=regexp)
+mutants: ## check: remove each safety rule and check that a test notices (MUTANT=regexp)
 	$(simulate) ./tests/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
 # docs/simulation.md. Seeds are random unless SEED says where to begin.
@@ -554,35 +554,35 @@ $(GO) run
 endef
 
 .PHONY: hunt
-hunt: ## remove each safety rule and check that random schedules notice (MUTANT=regexp SEEDS=100)
+hunt: ## faults: remove each safety rule and check that random schedules notice (MUTANT=regexp SEEDS=100)
 	$(simulate) ./tests/mutant/cmd/mutants -run '$(MUTANT)' -seeds $(SEEDS)
 
 # Rules that nearly every seed notices: in twenty, all of them do.
 SOON := fsm-(exclusive|end-waits|free-promote|end-promote|order|mark-wait|reentry|token-reuse|snapshot-token|plain-satisfied)|agent-(ending|expire)
 
 .PHONY: hunt-soon
-hunt-soon: ## make hunt for a dozen rules that are caught quickly
+hunt-soon: ## faults: make hunt for a dozen rules that are caught quickly
 	$(simulate) ./tests/mutant/cmd/mutants -run '^($(SOON))$$' -seeds 20
 
 .PHONY: sim
-sim: ## run random schedules of faults on a simulated cluster (SEEDS=100 SEED=first)
+sim: ## faults: run random schedules of faults on a simulated cluster (SEEDS=100 SEED=first)
 	$(simulate) ./sim/replay -seeds $(SEEDS) $(SEED:%=-first %)
 
 .PHONY: outages
-outages: ## check the whole table of docs/outages.md on a simulated cluster
+outages: ## faults: check the whole table of docs/outages.md on a simulated cluster
 	RAFTLOCK_OUTAGES=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOutage' ./sim
 
 .PHONY: soak
-soak: ## make sim for a long time (SOAK=8h SEED=first)
+soak: ## faults: make sim for a long time (SOAK=8h SEED=first)
 	$(simulate) ./sim/replay -for $(SOAK) $(SEED:%=-first %)
 
 .PHONY: replay
-replay: ## run one seed of make sim again, event by event (SEED=n OMIT=3,5)
+replay: ## faults: run one seed of make sim again, event by event (SEED=n OMIT=3,5)
 	$(if $(SEED),,$(error Say which seed to run again: make replay SEED=7))
 	$(simulate) ./sim/replay -seed $(SEED) $(OMIT:%=-omit %)
 
 .PHONY: minimise
-minimise: ## leave faults out of a failing seed while it still fails (SEED=n)
+minimise: ## faults: leave faults out of a failing seed while it still fails (SEED=n)
 	$(if $(SEED),,$(error Say which seed to minimise: make minimise SEED=7))
 	$(simulate) ./sim/replay -seed $(SEED) -minimise
 
@@ -596,7 +596,7 @@ DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel
 SEARCH ?=
 
 .PHONY: search
-search: programs $(PYTHON_DEV)/$(MADE) ## look for unknown bugs with fresh seeds: virtual time and real processes
+search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fresh seeds: virtual time and real processes
 	@failed=0; seed=$${RAFTLOCK_SEED:-$$(od -An -N5 -tu8 /dev/urandom | tr -d ' ')}; \
 	RAFTLOCK_SEED=$$seed $(PYTHON_DEV)/$(PYTEST)/test_chaos.py sdk/python/tests/test_hostile.py sdk/python/tests/test_promise.py::test_the_promise_holds >$(BIN)/search.log 2>&1 & python=$$!; \
 	RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
@@ -611,18 +611,18 @@ WALK    ?= 1m
 PROMISE := $(GO) test -v -vet=off -count=1 -timeout 0 -tags stepwise ./sim/promise
 
 .PHONY: promise promise-random promise-holes
-promise: ## check the lease promise in 50,000 random schedules, and in all with up to DEPTH (2) choices for at most LIMIT (1h)
+promise: ## faults: check the lease promise in 50,000 random schedules, and in all with up to DEPTH (2) choices for at most LIMIT (1h)
 	$(PROMISE) -run '^(TestEveryMoveIsMade|TestAllSchedules|TestRandomSchedules)$$' -depth $(DEPTH) -limit $(LIMIT) -seed 1 -schedules 50000 -walk 1h
-promise-random: ## check it in fresh random schedules for WALK (1m); SEED=n begins with that one
+promise-random: ## faults: check it in fresh random schedules for WALK (1m); SEED=n begins with that one
 	$(PROMISE) -run '^TestRandomSchedules$$' -walk $(WALK) $(SEED:%=-seed %)
-promise-holes: ## check that the search can find each hole that a release had
+promise-holes: ## faults: check that the search can find each hole that a release had
 	$(PROMISE) -run '^TestKnownHolesAreFound$$' -walk 20m
 
 # FIRE is the duration, and SEED=n selects the faults. The files of a failed run stay in .bin/fire
 # until a run passes.
 FIRE ?= 10m
 .PHONY: fire
-fire: host-fire $(PYTHON_DEV)/$(MADE) ## inject faults into real processes for FIRE (10m), and check the clients' histories
+fire: host-fire $(PYTHON_DEV)/$(MADE) ## faults: inject faults into real processes for FIRE (10m), and check the clients' histories
 	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_KEEP='$(CURDIR)/$(BIN)/fire' RAFTLOCK_FIRE=$(FIRE) RAFTLOCK_SEED=$(SEED) $(GO) test -count=1 -timeout 0 -run 'TestUnderFire$$' -v ./sim/processes
 	rm -rf $(BIN)/fire
 
@@ -633,12 +633,12 @@ host-fire:
 # go test fuzzes one target of one package at a time. It tries to shorten each interesting input, by default for a minute. A TLS
 # handshake draws random numbers, so nearly every input would seem interesting.
 .PHONY: fuzz
-fuzz: ## fuzz every target for FUZZ_TIME (20s)
+fuzz: ## faults: fuzz every target for FUZZ_TIME (20s)
 	@{ grep -rEo --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . || true; } | sort | while IFS=: read -r file target; do \
 		echo "fuzz $$(dirname "$$file") $${target#func }"; \
 		$(GO) test -run '^$$' -fuzz "^$${target#func }\$$" -fuzztime $(FUZZ_TIME) -fuzzminimizetime 100x "$$(dirname "$$file")"; \
 	done
 
 .PHONY: bench
-bench: ## run the benchmarks (BENCH=regexp)
+bench: ## check: run the benchmarks (BENCH=regexp)
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchtime $(BENCH_TIME) ./...
