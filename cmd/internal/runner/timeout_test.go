@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,29 +29,24 @@ func patienceOfRun(ttl time.Duration) time.Duration {
 // If an agent is away for 5 s, no job may be lost. And the times that the documentation
 // promises must be the real ones.
 func TestAgentMayBeAwayForAsLongAsPromised(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guarantees.md")
+	page, err := os.ReadFile("../../../docs/ttl.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct {
-		of       string
-		ttl      time.Duration
-		patience time.Duration
-	}{
-		{"an SDK's session", raftlock.DefaultTTL, left(raftlock.DefaultTTL)},
-		{"`raftlock run`", DefaultTTL, patienceOfRun(DefaultTTL)},
-		{"`raftlock run --ttl 10s`", 10 * time.Second, patienceOfRun(10 * time.Second)},
-	} {
-		row := regexp.MustCompile(fmt.Sprintf(`(?m)^\| %s \| %.0f s (?:by default )?\| (\d+) s \|$`, regexp.QuoteMeta(c.of), c.ttl.Seconds()))
-		found := row.FindSubmatch(page)
-		if found == nil {
-			t.Errorf("no row of docs/guarantees.md is %s", row)
-			continue
+	defaults := fmt.Sprintf("The default is %d s in the clients and %d s for `raftlock run`.", raftlock.DefaultTTL/time.Second, DefaultTTL/time.Second)
+	if !strings.Contains(string(page), defaults) {
+		t.Errorf("docs/ttl.md must say: %s", defaults)
+	}
+	table := "| --- |\n"
+	for _, seconds := range []int{5, 10, 20, 30, 60} {
+		ttl := time.Duration(seconds) * time.Second
+		table += fmt.Sprintf("| %d s | %d s | %d s |\n", seconds, left(ttl)/time.Second, patienceOfRun(ttl)/time.Second)
+		if patience := patienceOfRun(ttl); patience < ttl/2 {
+			t.Errorf("docs/ttl.md advises a TTL of twice the outage, but a TTL of %s leaves only %s", ttl, patience)
 		}
-		promised, err := time.ParseDuration(string(found[1]) + "s")
-		if err != nil || promised > c.patience || promised < c.patience-time.Second {
-			t.Errorf("%s: %s are promised, there are %s", c.of, promised, c.patience)
-		}
+	}
+	if !strings.Contains(string(page), table+"\n") {
+		t.Errorf("docs/ttl.md must have these rows:\n%s", table)
 	}
 	// This is the number in the help of --ttl. An election takes up to 3 s.
 	if above, below := patienceOfRun(6*time.Second), patienceOfRun(5*time.Second); above < 3*time.Second || below >= 3*time.Second {
