@@ -52,7 +52,7 @@ func TestEveryUpdateFences(t *testing.T) {
 			}
 		}
 	}
-	if found < 3 { // docs/fencing.md, and the guards for Go and Python
+	if found < 3 { // docs/fencing-reference.md, and the guards for Go and Python
 		t.Errorf("only %d statements found", found)
 	}
 }

@@ -1,4 +1,4 @@
-// Package fence tests what "raftlock fence" prints, docs/fencing.md and docs/fencing-recipes.md, on real
+// Package fence tests what "raftlock fence" prints, and the pages docs/fencing*.md, on real
 // PostgreSQL, PgBouncer, MariaDB and Redis servers. It has nothing but tests.
 //
 // Each server has a temporary directory, listens only on a Unix socket there, and ends with its test.

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	guide   = "fencing.md"
-	recipes = "fencing-recipes.md"
+	guide     = "fencing.md"
+	reference = "fencing-reference.md"
+	recipes   = "fencing-recipes.md"
 )
 
 var fencedBlock = regexp.MustCompile("(?ms)^```\\w+\n(.*?)^```$")
@@ -143,12 +144,12 @@ func (p *project) installs(migration string) {
 	}
 }
 
-// installsInMySQL expects that a migration makes a working fence from the guide's table.sql and procedure.sql.
+// installsInMySQL expects that a migration makes a working fence from the manual's table.sql and procedure.sql.
 func (p *project) installsInMySQL(migration string) {
 	p.t.Helper()
 	c := p.maria.connect(p.t)
 	c.run("DROP PROCEDURE IF EXISTS raftlock_fence; DROP TABLE IF EXISTS raftlock_tokens;")
-	p.succeeds(blocks(p.t, guide, "Install with a migration tool", 1)[0] + migration)
+	p.succeeds(blocks(p.t, reference, "Install with a migration tool", 1)[0] + migration)
 	c.run(p.maria.alone("migrated", 2))
 	c.expect(stale, p.maria.alone("migrated", 1))
 }
