@@ -25,7 +25,7 @@ type comparison struct {
 	keys []string
 	// want is the output, with "|" between its lines.
 	want string
-	// If flock's output is another one, docs/shell.md must have a row that begins with difference.
+	// If flock's output is another one, docs/shell-reference.md must have a row that begins with difference.
 	flock, difference string
 }
 
@@ -109,7 +109,7 @@ var comparisons = []comparison{
 // says why not.
 func TestRunIsLikeFlock(t *testing.T) {
 	needs.Programs(t, "flock", "setsid")
-	manual, err := os.ReadFile("../../../docs/shell.md")
+	manual, err := os.ReadFile("../../../docs/shell-reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestRunIsLikeFlock(t *testing.T) {
 	t.Parallel()
 	for _, c := range comparisons {
 		if c.difference != "" && !strings.Contains(string(manual), "\n| "+c.difference) {
-			t.Errorf("docs/shell.md has no row %q", c.difference)
+			t.Errorf("docs/shell-reference.md has no row %q", c.difference)
 		}
 		for _, terminal := range []bool{true, false} {
 			if !terminal && c.terminal || terminal && !c.terminal && testing.Short() {
