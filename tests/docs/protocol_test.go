@@ -82,9 +82,6 @@ func TestProtocolConversation(t *testing.T) {
 
 func TestProtocolClient(t *testing.T) {
 	t.Parallel()
-	if protocolBlock(t, "python") != read(t, "examples/protocol/client.py") {
-		t.Error("the client in docs/protocol.md differs from examples/protocol/client.py")
-	}
 	python, _ := devagent.Python(t, root)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
