@@ -1,7 +1,6 @@
 package observe
 
 import (
-	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,16 +49,7 @@ func expressions(t *testing.T) map[string]string {
 	for _, r := range rules(t) {
 		out[r.Alert] = r.Expr
 	}
-	var board struct {
-		Panels []struct {
-			Title   string
-			Targets []struct{ Expr string }
-		}
-	}
-	if err := json.Unmarshal(read(t, "dashboard.json"), &board); err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range board.Panels {
+	for _, p := range panels(t) {
 		for _, target := range p.Targets {
 			out[p.Title] += target.Expr + "\n"
 		}
