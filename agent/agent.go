@@ -135,7 +135,8 @@ func New(cfg Config) (*Agent, error) {
 // server returns what a leader has to know to make this agent a member of Raft.
 func (a *Agent) server() *linkpb.HelloServer {
 	return &linkpb.HelloServer{
-		Id: a.ServerID(), Address: a.cfg.Address, Zone: a.cfg.Zone, Forwarder: a.cfg.Bootstrap.Forwarder, PreferLeader: a.cfg.PreferLeader,
+		Id: a.ServerID(), Address: a.cfg.Address, Zone: a.cfg.Zone, Machine: a.cfg.Machine,
+		Forwarder: a.cfg.Bootstrap.Forwarder, PreferLeader: a.cfg.PreferLeader,
 		Version: command.VersionNewest, VersionFirst: a.bootstrap.VersionFirst(), Software: a.cfg.Software,
 	}
 }

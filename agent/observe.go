@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -55,6 +56,7 @@ func (a *Agent) observed() telemetry.State {
 		members := a.raft.Members()
 		status.HasQuorum = status.HasQuorum && a.diskObstacle(members, a.ServerID()) == ""
 		status.StateBytes, status.StateMaxBytes = members.StateBytes, members.StateMaxBytes
+		s.CriticalMachines, s.CriticalZones = critical(members.Machines()), critical(members.Zones())
 		s.Missing, s.Slow, s.NotCounted = make(map[string]bool), make(map[string]bool), make(map[string]bool)
 		for _, m := range members.Servers {
 			if name := a.nameOfMember(m); m.Voter { // a wiped host's old and new server can share a name
@@ -75,6 +77,15 @@ func (a *Agent) observed() telemetry.State {
 	}
 	s.Serving = health.Of(status).Grants()
 	return s
+}
+
+// critical says for each domain, by name, whether its loss would stop the cluster.
+func critical(domains []linkpb.Domain) map[string]bool {
+	out := make(map[string]bool, len(domains))
+	for _, d := range domains {
+		out[d.Name] = d.Critical
+	}
+	return out
 }
 
 // role returns the role of this agent, in the words that the status and the log use.

@@ -178,6 +178,7 @@ func something(t *testing.T, i *Instruments) {
 			Active: 2, Waiters: 3, Sessions: 4, Role: Voter, Raft: &Raft{Term: 5, CommitIndex: 6, Elections: 7, State: 2},
 			ClusterID: "c", Serving: true, Missing: map[string]bool{"n1": false, "n2": true}, NotCounted: map[string]bool{"n2": true},
 			Slow: map[string]bool{"n1": true}, Host: &Host{DiskDelay: time.Second, StateBytes: 1, StateMaxBytes: new(uint64(2))},
+			CriticalMachines: map[string]bool{"m1": true}, CriticalZones: map[string]bool{"east": false},
 			Tenants: []TenantUse{{Name: "shop", Sidecars: 1}}, OwnTenant: &TenantUse{Name: "shop"},
 			Holds: func() []measure.Hold {
 				return []measure.Hold{{Lock: "job/a", Age: time.Second}, {Lock: "job/b", Age: 3 * time.Second}, {Lock: "other", Age: time.Minute}}

@@ -33,6 +33,9 @@ type State struct {
 	Missing, Slow map[string]bool
 	// NotCounted is like them, for the voters that do not count.
 	NotCounted map[string]bool
+	// CriticalMachines and CriticalZones say for each machine or zone with voters whether its loss would
+	// stop the cluster. They are nil if this agent does not lead.
+	CriticalMachines, CriticalZones map[string]bool
 	// Host is nil if this agent is not a member of Raft.
 	Host *Host
 	// Tenants is empty if this agent does not lead.
@@ -62,7 +65,7 @@ type stateGauges struct {
 	term, raft, committed, elections   metric.Int64ObservableGauge
 	serving, problem, missing, cluster metric.Int64ObservableGauge
 	slow, stateBytes, stateMax         metric.Int64ObservableGauge
-	notCounted                         metric.Int64ObservableGauge
+	notCounted, machine, zone          metric.Int64ObservableGauge
 	diskDelay, cpuDelay                metric.Float64ObservableGauge
 	tenants                            tenantMetrics
 	patterns                           *patternMetrics
@@ -76,6 +79,7 @@ func (b *builder) stateGauges(patterns []Pattern) stateGauges {
 		raftTerm: &o.term, raftState: &o.raft, raftCommit: &o.committed, raftElections: &o.elections,
 		servingNow: &o.serving, problemNow: &o.problem, voterMissing: &o.missing, clusterInfo: &o.cluster,
 		voterSlow: &o.slow, voterUncounted: &o.notCounted, stateBytes: &o.stateBytes, stateMaxBytes: &o.stateMax,
+		machineCritical: &o.machine, zoneCritical: &o.zone,
 	} {
 		g, err := b.meter.Int64ObservableGauge(name, metric.WithDescription(tableRow(name).Help))
 		b.addError(err)
@@ -103,7 +107,7 @@ func (i *Instruments) Observe(look func() State) (stop func(), err error) {
 		o.observe(to, look())
 		return nil
 	}, o.tenants.with(o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections, o.serving, o.problem, o.missing, o.cluster,
-		o.slow, o.notCounted, o.stateBytes, o.stateMax, o.diskDelay, o.cpuDelay, o.patterns.oldest)...)
+		o.slow, o.notCounted, o.machine, o.zone, o.stateBytes, o.stateMax, o.diskDelay, o.cpuDelay, o.patterns.oldest)...)
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +124,13 @@ func oneIf(is bool) int64 {
 // labelled returns the option that sets the named metric's only label to value.
 func labelled(name, value string) metric.ObserveOption {
 	return metric.WithAttributes(attribute.String(tableRow(name).Labels[0].Name, value))
+}
+
+// observeEach reports 1 or 0 for each value of the named gauge's only label.
+func observeEach(to metric.Observer, gauge metric.Int64Observable, name string, values map[string]bool) {
+	for value, is := range values {
+		to.ObserveInt64(gauge, oneIf(is), labelled(name, value))
+	}
 }
 
 func (o stateGauges) observe(to metric.Observer, s State) {
@@ -142,15 +153,11 @@ func (o stateGauges) observe(to metric.Observer, s State) {
 			to.ObserveInt64(o.problem, 1, labelled(problemNow, problem))
 		}
 	}
-	for voter, missing := range s.Missing {
-		to.ObserveInt64(o.missing, oneIf(missing), labelled(voterMissing, voter))
-	}
-	for voter, notCounted := range s.NotCounted {
-		to.ObserveInt64(o.notCounted, oneIf(notCounted), labelled(voterUncounted, voter))
-	}
-	for voter, slow := range s.Slow {
-		to.ObserveInt64(o.slow, oneIf(slow), labelled(voterSlow, voter))
-	}
+	observeEach(to, o.missing, voterMissing, s.Missing)
+	observeEach(to, o.notCounted, voterUncounted, s.NotCounted)
+	observeEach(to, o.slow, voterSlow, s.Slow)
+	observeEach(to, o.machine, machineCritical, s.CriticalMachines)
+	observeEach(to, o.zone, zoneCritical, s.CriticalZones)
 	if s.OwnTenant != nil {
 		o.tenants.observeOwn(to, *s.OwnTenant)
 	}

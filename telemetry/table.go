@@ -17,7 +17,7 @@ const (
 )
 
 // Label is one label of a metric, with all its possible values. Values is empty for RPC names,
-// codes, voters, tenants, patterns and cluster ids, which are bounded but not listed here.
+// codes, voters, machines, zones, tenants, patterns and cluster ids, which are bounded but not listed here.
 type Label struct {
 	Name   string
 	Values []string
@@ -114,6 +114,9 @@ const (
 	rpcTotal       = "raftlock_rpc_total"
 	rpcSeconds     = "raftlock_rpc_duration_seconds"
 
+	machineCritical = "raftlock_machine_critical"
+	zoneCritical    = "raftlock_zone_critical"
+
 	patternGrants = "raftlock_pattern_grants_total"
 	patternOldest = "raftlock_pattern_oldest_hold_seconds"
 
@@ -199,6 +202,10 @@ var table = []Metric{
 		"At the leader, for each voter by name: 1 if it is missing, lags by over 3 s, has not verified its log, has a disk that is full or too slow for an election, or is cut off from the other followers; otherwise 0."},
 	{voterSlow, Gauge, "", []Label{{Name: "voter"}},
 		"At the leader, for each voter by name: 1 if its disk or CPU delay is above 100 ms and five times that of a majority of the voters, or above 500 ms; otherwise 0."},
+	{machineCritical, Gauge, "", []Label{{Name: "machine"}},
+		"At the leader, for each --machine that has voters: 1 if its loss would stop the cluster, because too few voters count elsewhere; otherwise 0. It is 0 in a cluster of one voter."},
+	{zoneCritical, Gauge, "", []Label{{Name: "zone"}},
+		"Like raftlock_machine_critical, for each --zone that has voters."},
 	{diskDelay, Gauge, "s", nil,
 		"How long a small durable write to the data directory takes: the median of the last 10 s. Absent on forwarders."},
 	{cpuDelay, Gauge, "s", nil,

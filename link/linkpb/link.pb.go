@@ -823,7 +823,9 @@ type HelloServer struct {
 	// The software version, for display.
 	Software string `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`
 	// A leader without this setting (--prefer-leader) should hand over to this agent, if it votes.
-	PreferLeader  bool `protobuf:"varint,8,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
+	PreferLeader bool `protobuf:"varint,8,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
+	// The machine that the agent may share with others (--machine). Up to release 0.5.0, it is empty.
+	Machine       string `protobuf:"bytes,9,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -912,6 +914,13 @@ func (x *HelloServer) GetPreferLeader() bool {
 		return x.PreferLeader
 	}
 	return false
+}
+
+func (x *HelloServer) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
 }
 
 type Welcome struct {
@@ -4751,7 +4760,9 @@ type RaftServer struct {
 	CutOff bool `protobuf:"varint,33,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// The answering leader finds that its disk is too slow for an election. Leaders up to release
 	// 0.5.0 leave it unset.
-	SlowWrites    *bool `protobuf:"varint,34,opt,name=slow_writes,json=slowWrites,proto3,oneof" json:"slow_writes,omitempty"`
+	SlowWrites *bool `protobuf:"varint,34,opt,name=slow_writes,json=slowWrites,proto3,oneof" json:"slow_writes,omitempty"`
+	// As in HelloServer, if the answering leader has had a link to its agent.
+	Machine       string `protobuf:"bytes,35,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4924,6 +4935,13 @@ func (x *RaftServer) GetSlowWrites() bool {
 		return *x.SlowWrites
 	}
 	return false
+}
+
+func (x *RaftServer) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
 }
 
 type Answer struct {
@@ -5851,7 +5869,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05agent\x18\x04 \x01(\tR\x05agent\x12 \n" +
 	"\vincarnation\x18\x05 \x01(\x04R\vincarnation\x12\x12\n" +
 	"\x04link\x18\x06 \x01(\x04R\x04link\x125\n" +
-	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\"\xe9\x01\n" +
+	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\"\x83\x02\n" +
 	"\vHelloServer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -5860,7 +5878,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\aversion\x18\x05 \x01(\rR\aversion\x12#\n" +
 	"\rversion_first\x18\x06 \x01(\rR\fversionFirst\x12\x1a\n" +
 	"\bsoftware\x18\a \x01(\tR\bsoftware\x12#\n" +
-	"\rprefer_leader\x18\b \x01(\bR\fpreferLeader\"\x9b\x03\n" +
+	"\rprefer_leader\x18\b \x01(\bR\fpreferLeader\x12\x18\n" +
+	"\amachine\x18\t \x01(\tR\amachine\"\x9b\x03\n" +
 	"\aWelcome\x12;\n" +
 	"\arefusal\x18\x01 \x01(\x0e2!.raftlock.link.v1.Welcome.RefusalR\arefusal\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1b\n" +
@@ -6204,7 +6223,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"credential\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\"\n" +
 	"\rtoken_in_file\x18\x04 \x01(\tR\vtokenInFile\x12\x12\n" +
-	"\x04pins\x18\x05 \x03(\tR\x04pins\"\xd6\x04\n" +
+	"\x04pins\x18\x05 \x03(\tR\x04pins\"\xf0\x04\n" +
 	"\n" +
 	"RaftServer\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x18\n" +
@@ -6230,7 +6249,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\ano_room\x18  \x01(\bR\x06noRoom\x12\x17\n" +
 	"\acut_off\x18! \x01(\bR\x06cutOff\x12$\n" +
 	"\vslow_writes\x18\" \x01(\bH\x00R\n" +
-	"slowWrites\x88\x01\x01B\x0e\n" +
+	"slowWrites\x88\x01\x01\x12\x18\n" +
+	"\amachine\x18# \x01(\tR\amachineB\x0e\n" +
 	"\f_slow_writes\"\xe3\x03\n" +
 	"\x06Answer\x12\x1d\n" +
 	"\n" +

@@ -331,6 +331,9 @@ type Status struct {
 	Tenants []Tenant `json:"tenants,omitempty"`
 	// TenantsFault is the first fault about tenants that the operator has to fix. Outlook has all.
 	TenantsFault string `json:"tenants_fault,omitempty"`
+	// CriticalMachines names the machines whose loss would stop the cluster now, which may be healthy
+	// nevertheless. It is empty without a quorum, with one voter, and at a tenant's sidecar.
+	CriticalMachines []string `json:"critical_machines,omitempty"`
 }
 
 // Tenant says how much of its quotas a tenant uses, as the leader counts.
@@ -407,6 +410,9 @@ type Node struct {
 	NotCounted string `json:"not_counted,omitempty"`
 	// PreferLeader: the agent has --prefer-leader.
 	PreferLeader bool `json:"prefer_leader,omitempty"`
+	// Machine is the Kubernetes node or hypervisor that the agent runs on (--machine), if the leader
+	// knows it.
+	Machine string `json:"machine,omitempty"`
 }
 
 type readConfig struct {
@@ -601,7 +607,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 		ClusterVersion: r.GetClusterVersion(), ClusterVersionPossible: r.GetClusterVersionPossible(),
 		Keys: []Key{}, Plaintext: r.GetPlaintext(), Starting: r.GetStarting(), KernelLimits: r.GetKernelLimits(),
 		Conditions: append(health.Verdict{}, health.Of(r)...), StateBytes: r.GetStateBytes(), StateMaxBytes: r.StateMaxBytes,
-		TenantsFault: r.GetTenantsFault(),
+		TenantsFault: r.GetTenantsFault(), CriticalMachines: r.GetCriticalMachines(),
 	}
 	if nanos := r.GetCertificateExpiresUnixNanos(); nanos != 0 {
 		s.CertificateExpires = time.Unix(0, nanos).UTC()
@@ -631,7 +637,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 	for _, n := range r.GetNodes() {
 		s.Nodes = append(s.Nodes, Node{Name: n.GetName(), ServerID: n.GetServerId(), Address: n.GetAddress(),
 			Role: cmp.Or(strings.ToLower(enumName(n.GetRole(), "ROLE_")), "unknown"), Leader: n.GetLeader(), Alive: n.GetAlive(),
-			Zone: n.GetZone(), Version: n.GetVersion(), PreferLeader: n.GetPreferLeader(), NotCounted: n.GetNotCounted(),
+			Zone: n.GetZone(), Machine: n.GetMachine(), Version: n.GetVersion(), PreferLeader: n.GetPreferLeader(), NotCounted: n.GetNotCounted(),
 			Slow: n.GetSlow(), LowOnSpace: health.IsLow(r.GetStateBytes(), n.StateMaxBytes)})
 	}
 	return s

@@ -29,7 +29,7 @@ const locksHeld = 10_000
 func (busy) Status(context.Context, *api.StatusRequest) (*api.StatusResponse, error) {
 	return &api.StatusResponse{Agent: "n2", ClusterId: "c", LeaderName: "n1", HasQuorum: true, QuorumSize: 2, Reach: api.Reason_REASON_OK, Nodes: []*api.Node{
 		{Name: "n1", Role: api.Node_ROLE_VOTER, Alive: true, Zone: "east"},
-		{Name: "n2", Role: api.Node_ROLE_VOTER, Alive: true},
+		{Name: "n2", Role: api.Node_ROLE_VOTER, Alive: true, Machine: evil + strings.Repeat("m", 200)},
 		{Name: "n3", Role: api.Node_ROLE_VOTER},
 		{Name: "f1", Role: api.Node_ROLE_FORWARDER, Alive: true},
 	}}, nil
@@ -88,6 +88,7 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("h1", "n3 is missing.")
 	p.Sees("#detail", "n1 leads. Locks work. If one more voter fails, nobody gets a lock.")
 	p.Sees("#agents", "leader, east")
+	p.Sees("#agents", "on "+evil)
 	p.Sees("#agents li.missing", "n3\nmissing")
 	p.Sees("#speed", "Half of the requests for locks are answered within 2 ms")
 	p.Sees("#waits", evil+" on f1, for 1 min") // the strange owner
@@ -95,6 +96,7 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#locks-title", "10,000")
 	p.Sees("#locks", evil) // it is sorted before all others
 	p.Picture(390, 844, false)
+	p.Until(`document.documentElement.scrollWidth <= 390`)                                                                                           // despite the long name of a machine
 	p.Until(`[...document.querySelectorAll("#rows .token")].some((e) => e.textContent === "…0000" && e.offsetWidth <= e.parentElement.clientWidth)`) // not cut off
 	p.Picture(1280, 900, false)
 

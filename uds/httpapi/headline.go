@@ -34,15 +34,8 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 		}
 	}
 	living := voters - len(missing)
-	spare := "If one more voter fails, nobody gets a lock."
-	switch mayFail := health.MayFail(st); {
-	case voters == 1:
-		spare = "There is only one voter: if it fails, nobody gets a lock."
-	case mayFail == 1:
-		spare = "One more voter may fail."
-	case mayFail > 1:
-		spare = fmt.Sprintf("%d more voters may fail.", mayFail)
-	}
+	spare := tolerance(st, voters)
+	const deadNode = " For a dead Kubernetes node, see docs/dead-node.md."
 	const held = "Locks that are held stay held until they expire."
 	v := health.Of(st)
 	if h = Degraded; !v.Grants() && !v.Has(health.NoCluster) {
@@ -50,10 +43,13 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	}
 	switch v.Worst() {
 	case "":
+		if len(st.CriticalMachines) > 0 {
+			return Good, "Locks work, but depend on one machine.", spare + " Spread the voters over three or more machines."
+		}
 		return Good, "All is well.", spare
 	case health.NoQuorum:
 		return h, "Nobody on this host gets a lock.", "The agent reaches too few voters. " +
-			"Start those that are missing. If they run, check the network. " + held
+			"Start those that are missing. If they run, check the network. " + held + deadNode
 	case health.NoLeader:
 		return h, "This agent reaches no leader.", "Meanwhile nobody on this host gets a lock. An election takes a few seconds. " +
 			"If this stays, see whether another agent reaches one. " + held
@@ -70,7 +66,7 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 		if len(missing) > 1 {
 			is = " are missing."
 		}
-		return h, strings.Join(missing, " and ") + is, "Locks work. " + spare
+		return h, strings.Join(missing, " and ") + is, "Locks work. " + spare + deadNode
 	case health.TooFewVoters:
 		return h, fmt.Sprintf("Only %d of %d voters.", living, st.VotersWanted), "Locks work. " + spare
 	case health.SlowVoter:
@@ -83,6 +79,23 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 		return h, "The setup for tenants has a fault.", "Locks work. raftlock status names it."
 	}
 	return h, "This agent is not ready.", sentence(st.Doing)
+}
+
+// tolerance says which further failures the cluster would survive.
+func tolerance(st *api.StatusResponse, voters int) string {
+	but := ""
+	if len(st.CriticalMachines) > 0 {
+		but = ", but if machine " + strings.Join(st.CriticalMachines, " or ") + " fails, nobody gets a lock"
+	}
+	switch mayFail := health.MayFail(st); {
+	case voters == 1:
+		return "There is only one voter: if it fails, nobody gets a lock."
+	case mayFail == 1:
+		return "One more voter may fail" + but + "."
+	case mayFail > 1:
+		return fmt.Sprintf("%d more voters may fail%s.", mayFail, but)
+	}
+	return "If one more voter fails, nobody gets a lock."
 }
 
 // sentence capitalizes a message and adds a full stop.

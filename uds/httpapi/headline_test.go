@@ -23,6 +23,10 @@ func TestHeadline(t *testing.T) {
 		headline, detail string
 	}{
 		{"all is well", &api.StatusResponse{QuorumSize: 3, Nodes: agents(5, 0)}, Good, "All is well.", "2 more voters may fail."},
+		{"a machine has a majority", &api.StatusResponse{QuorumSize: 3, Nodes: agents(5, 0), CriticalMachines: []string{"m1"}},
+			Good, "Locks work, but depend on one machine.", "2 more voters may fail, but if machine m1 fails, nobody gets a lock. Spread"},
+		{"two machines are needed for now", &api.StatusResponse{QuorumSize: 3, Nodes: agents(4, 1), CriticalMachines: []string{"m1", "m2"}},
+			Degraded, "e is missing.", "but if machine m1 or m2 fails, nobody gets a lock. For a dead Kubernetes node, see docs/dead-node.md."},
 		{"one voter", &api.StatusResponse{QuorumSize: 1, Nodes: agents(1, 0)}, Good, "All is well.", "There is only one voter"},
 		{"one is missing", &api.StatusResponse{QuorumSize: 3, Nodes: agents(4, 1)}, Degraded, "e is missing.", "Locks work. One more voter may fail."},
 		{"two are missing", &api.StatusResponse{QuorumSize: 3, Nodes: agents(3, 2)}, Degraded, "d and e are missing.", "If one more voter fails, nobody gets a lock."},

@@ -50,10 +50,11 @@ type pageData struct {
 }
 
 type pageNode struct {
-	Name  string `json:"name"`
-	Role  string `json:"role"`
-	Alive bool   `json:"alive"`
-	Zone  string `json:"zone"`
+	Name    string `json:"name"`
+	Role    string `json:"role"`
+	Alive   bool   `json:"alive"`
+	Zone    string `json:"zone"`
+	Machine string `json:"machine,omitempty"`
 }
 
 func (h *Handler) pageCluster(w http.ResponseWriter, r *http.Request) {
@@ -68,7 +69,7 @@ func (h *Handler) pageCluster(w http.ResponseWriter, r *http.Request) {
 	}
 	out.Health, out.Headline, out.Detail = assess(st)
 	for _, n := range st.Nodes {
-		out.Nodes = append(out.Nodes, pageNode{Name: n.Name, Role: roleName(n.Role), Alive: n.Alive, Zone: n.Zone})
+		out.Nodes = append(out.Nodes, pageNode{Name: n.Name, Role: roleName(n.Role), Alive: n.Alive, Zone: n.Zone, Machine: n.Machine})
 	}
 	answer(w, http.StatusOK, out)
 }

@@ -106,7 +106,7 @@ type Manager struct {
 }
 
 // known is an agent's last reported name and zone. It is kept after the agent is gone.
-type known struct{ name, zone string }
+type known struct{ name, zone, machine string }
 
 // slowServer is a standby that was removed although its agent was running. Other agents are
 // preferred as standbys until the time in the field until.

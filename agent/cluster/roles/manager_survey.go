@@ -93,13 +93,13 @@ func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey
 	return s
 }
 
-// remember caches the members' names and zones, for use after their agents disconnect.
+// remember caches the members' names, zones and machines, for use after their agents disconnect.
 func (mgr *Manager) remember(servers []consensus.Server, agents map[string]linked) {
 	names := make(map[consensus.ServerID]known, len(servers))
 	for _, m := range servers {
 		x, ok := mgr.names[m.ID]
 		if a, linked := agents[string(m.ID)]; linked {
-			x = known{a.Name, a.Server.Zone}
+			x = known{a.Name, a.Server.Zone, a.Server.Machine}
 		} else if !ok {
 			x.name = mgr.cfg.NameOf(m.ID)
 		}

@@ -55,6 +55,11 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 		out.StateBytes, out.StateMaxBytes, out.Tenants = m.StateBytes, m.StateMaxBytes, tenants(m.Tenants)
 		out.TenantsFault = firstFault(m.TenantProblems)
 	}
+	for _, m := range c.members.Machines() {
+		if m.Critical && c.hasQuorum {
+			out.CriticalMachines = append(out.CriticalMachines, m.Name)
+		}
+	}
 	seen := s.cfg.Seen()
 	out.Nodes = nodes(seen, c.members, out.ClusterId, out.LeaderId)
 	if s.cfg.Security != nil {
@@ -163,7 +168,7 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 		n := &api.Node{
 			Name: a.Name, ServerId: a.ServerID, Address: a.Address, Alive: a.Alive,
 			Role: api.Node_ROLE_FORWARDER, Leader: leader != "" && a.ServerID == leader,
-			Zone: told.GetZone(), Version: told.GetSoftware(), PreferLeader: told.GetPreferLeader(),
+			Zone: told.GetZone(), Machine: told.GetMachine(), Version: told.GetSoftware(), PreferLeader: told.GetPreferLeader(),
 		}
 		if n.Version == "" && old[a.Name] {
 			n.Version = versionOlder
@@ -193,7 +198,7 @@ func nodes(seen []Seen, members *linkpb.MembersAnswer, cluster, leader string) [
 	for _, m := range raft {
 		n := &api.Node{
 			Name: cmp.Or(m.Name, m.ServerId), ServerId: m.ServerId, Address: m.Address, Role: api.Node_ROLE_STANDBY,
-			Zone: m.Zone, Version: m.Software, PreferLeader: m.PreferLeader,
+			Zone: m.Zone, Machine: m.Machine, Version: m.Software, PreferLeader: m.PreferLeader,
 		}
 		if m.Voter {
 			n.Role = api.Node_ROLE_VOTER

@@ -1208,9 +1208,12 @@ type StatusResponse struct {
 	// The tenants in the leader's tenants file, sorted by name. A tenant's sidecar lists none.
 	Tenants []*Tenant `protobuf:"bytes,60,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	// The first fault about tenants that the operator has to fix, or empty. The outlook has all.
-	TenantsFault  string `protobuf:"bytes,62,opt,name=tenants_fault,json=tenantsFault,proto3" json:"tenants_fault,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TenantsFault string `protobuf:"bytes,62,opt,name=tenants_fault,json=tenantsFault,proto3" json:"tenants_fault,omitempty"`
+	// The machines (--machine) whose loss would stop the cluster now, sorted by name. Empty without a
+	// quorum, in a cluster of one voter, and at a tenant's sidecar.
+	CriticalMachines []string `protobuf:"bytes,63,rep,name=critical_machines,json=criticalMachines,proto3" json:"critical_machines,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1465,6 +1468,13 @@ func (x *StatusResponse) GetTenantsFault() string {
 		return x.TenantsFault
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetCriticalMachines() []string {
+	if x != nil {
+		return x.CriticalMachines
+	}
+	return nil
 }
 
 // Tenant says how much of its quotas a tenant uses, as the leader counts.
@@ -1843,7 +1853,9 @@ type Node struct {
 	PreferLeader bool `protobuf:"varint,13,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	// Why the cluster cannot rely on this voter when another one fails, although it is alive, as
 	// human-readable text. Empty if it counts, is not alive, or does not vote.
-	NotCounted    string `protobuf:"bytes,30,opt,name=not_counted,json=notCounted,proto3" json:"not_counted,omitempty"`
+	NotCounted string `protobuf:"bytes,30,opt,name=not_counted,json=notCounted,proto3" json:"not_counted,omitempty"`
+	// The Kubernetes node or hypervisor that the agent runs on (--machine); empty: unknown.
+	Machine       string `protobuf:"bytes,31,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1972,6 +1984,13 @@ func (x *Node) GetPreferLeader() bool {
 func (x *Node) GetNotCounted() string {
 	if x != nil {
 		return x.NotCounted
+	}
+	return ""
+}
+
+func (x *Node) GetMachine() string {
+	if x != nil {
+		return x.Machine
 	}
 	return ""
 }
@@ -2432,7 +2451,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xfa\b\n" +
+	"\rStatusRequest\"\xa7\t\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2472,7 +2491,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\n" +
 	"own_tenant\x18= \x01(\v2\x16.raftlock.v1.OwnTenantR\townTenant\x12-\n" +
 	"\atenants\x18< \x03(\v2\x13.raftlock.v1.TenantR\atenants\x12#\n" +
-	"\rtenants_fault\x18> \x01(\tR\ftenantsFaultB\x12\n" +
+	"\rtenants_fault\x18> \x01(\tR\ftenantsFault\x12+\n" +
+	"\x11critical_machines\x18? \x03(\tR\x10criticalMachinesB\x12\n" +
 	"\x10_state_max_bytes\"\xf7\x02\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
@@ -2508,7 +2528,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04kept\x18\x04 \x01(\x04R\x04kept\"/\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\tR\amissing\"\xbb\x04\n" +
+	"\amissing\x18\x02 \x03(\tR\amissing\"\xd5\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tserver_id\x18\x02 \x01(\tR\bserverId\x12\x18\n" +
@@ -2525,7 +2545,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x0fstate_max_bytes\x18\f \x01(\x04H\x00R\rstateMaxBytes\x88\x01\x01\x12#\n" +
 	"\rprefer_leader\x18\r \x01(\bR\fpreferLeader\x12\x1f\n" +
 	"\vnot_counted\x18\x1e \x01(\tR\n" +
-	"notCounted\"s\n" +
+	"notCounted\x12\x18\n" +
+	"\amachine\x18\x1f \x01(\tR\amachine\"s\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

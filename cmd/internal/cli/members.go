@@ -18,7 +18,8 @@ func newMembers(g *global) *cobra.Command {
 		Use:   "members",
 		Short: "List the agents of the cluster",
 		Long: `Works without a quorum. Each column is one word, or "-" if unknown. Zones (if set),
-versions (if they differ) and --prefer-leader (if set) come last. --json prints an array.`,
+versions (if they differ), --prefer-leader and machines (if set) come last.
+--json prints an array.`,
 		SuggestFor: []string{"nodes", "agents", "peers"},
 		Example: `  raftlock members
   raftlock members --json | jq -r '.[] | select(.alive | not) | .name'`,

@@ -97,6 +97,8 @@ func nodes(states string) (all []*raftlockv1.Node) {
 }
 
 func TestStatus(t *testing.T) {
+	const startMissing = "repair:   start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host, or docs/dead-node.md in Kubernetes\n"
+	const bringBack = "repair:   if voters are down, start them with their disks: see docs/alerts.md#raftlocknoleader, or docs/dead-node.md in Kubernetes\n"
 	a, socket := startAgent(t)
 	well := func() *raftlockv1.StatusResponse {
 		return &raftlockv1.StatusResponse{Agent: "n1", Version: "1", ClusterId: "c", Reach: raftlockv1.Reason_REASON_OK, LeaderName: "n2",
@@ -112,7 +114,13 @@ func TestStatus(t *testing.T) {
 	}{
 		{"well", func(*raftlockv1.StatusResponse) {}, 0, []string{"healthy:  yes\nleader:   n2 (term 9)\nagent:    n1, voter, version 1\n" +
 			"quorum:   3 voters, 3 there, 2 needed: 1 more may fail\nsessions: 3 here, with 4 holds and 1 wait\n", "n2    voter, leader  yes"}, 0},
-		{"a voter missing", func(s *raftlockv1.StatusResponse) { s.Nodes = nodes("++-") }, 1, []string{"degraded: 1 of 3 voters missing: n3\n", "0 more may fail"}, 0},
+		{"a voter missing", func(s *raftlockv1.StatusResponse) { s.Nodes = nodes("++-") }, 1, []string{"degraded: 1 of 3 voters missing: n3\n", "0 more may fail", startMissing + "\nNODE"}, 0},
+		{"a machine with a majority, whose name plays with terminals", func(s *raftlockv1.StatusResponse) {
+			s.Nodes[0].Machine, s.Nodes[1].Machine, s.CriticalMachines = "\x1b[2J", "\x1b[2J", []string{"\x1b[2J"}
+		}, 0, []string{"healthy:  yes\n", "1 more may fail, but not machine \uFFFD[2J\n", "ID  MACHINE\n", "-   \uFFFD[2J\n", "-   -\n"}, 0},
+		{"no machine is an exception if none may fail", func(s *raftlockv1.StatusResponse) {
+			s.Nodes, s.CriticalMachines = nodes("++-"), []string{"a", "b"}
+		}, 1, []string{"0 more may fail\n"}, 0},
 		{"a voter does not count", func(s *raftlockv1.StatusResponse) { s.Nodes[2].NotCounted = "it lags" }, 1, []string{
 			"degraded: 1 of 3 voters not counted: n3\n", "3 there, 2 needed: 0 more may fail"}, 0},
 		{"it catches up", func(s *raftlockv1.StatusResponse) { s.Behind = 4711 }, 1, []string{"degraded: this voter catches up, and lacks 4711 entries"}, 1},
@@ -120,10 +128,10 @@ func TestStatus(t *testing.T) {
 			s.Reach, s.HasQuorum, s.Outlook = raftlockv1.Reason_REASON_NO_QUORUM, false, []string{"no connection to n3: no key in common"}
 			s.Nodes = append(nodes("+--"), &raftlockv1.Node{Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER})
 		}, 1, []string{"no: no quorum, bring voters back (missing: n2, n3)", "2 needed\n",
-			"1 wait\noutlook:  no connection to n3: no key in common\nrecovery: the missing voters may still run"}, 1},
+			"1 wait\noutlook:  no connection to n3: no key in common\n" + bringBack + "recovery: the missing voters may still run"}, 1},
 		{"it sees nobody, so nothing is said of a recovery", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.Nodes = raftlockv1.Reason_REASON_NO_QUORUM, false, nodes("+--")
-		}, 1, []string{"no: no quorum", "1 wait\n\nNODE  "}, 1},
+		}, 1, []string{"no: no quorum", "1 wait\n" + bringBack + "\nNODE  "}, 1},
 		{"the agent knows why it has no quorum", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.Nodes, s.Doing = raftlockv1.Reason_REASON_NO_QUORUM, false, nodes("+--"), "sees no other agent"
 		}, 1, []string{"no: no quorum (missing: n2, n3); sees no other agent\n"}, 1},
@@ -145,7 +153,7 @@ func TestStatus(t *testing.T) {
 		{"a voter is replaced", func(s *raftlockv1.StatusResponse) {
 			s.Nodes = nodes("++-")
 			s.Outlook = []string{"n3 has been gone for 2m; n4 takes its place in 8m", "start more agents"}
-		}, 1, []string{"1 wait\noutlook:  n3 has been gone for 2m; n4 takes its place in 8m\n          start more agents\n\nNODE  "}, 0},
+		}, 1, []string{"1 wait\noutlook:  n3 has been gone for 2m; n4 takes its place in 8m\n          start more agents\n" + startMissing + "\nNODE  "}, 0},
 		{"a host has to follow", func(s *raftlockv1.StatusResponse) {
 			s.Nodes = append(s.Nodes, &raftlockv1.Node{Name: "n4", Alive: true})
 		}, 0, []string{"1 wait\noutlook:  not in this cluster: n4; raftlock status there says why\n"}, 0},

@@ -222,8 +222,13 @@ func quorumText(s raftlock.Status, v summary) string {
 		return "not known"
 	}
 	text := fmt.Sprintf("%s, %d there, %d needed", counted(v.voters, "voter", "voters"), v.alive, s.QuorumSize)
-	if s.HasQuorum { // without a leader, the count of live voters may be out of date
-		text += fmt.Sprintf(": %d more may fail", max(v.alive-len(v.notCounted)-int(s.QuorumSize), 0))
+	if !s.HasQuorum { // without a leader, the count of live voters may be out of date
+		return text
+	}
+	mayFail := max(v.alive-len(v.notCounted)-int(s.QuorumSize), 0)
+	text += fmt.Sprintf(": %d more may fail", mayFail)
+	if mayFail > 0 && len(s.CriticalMachines) > 0 {
+		text += ", but not machine " + plain(strings.Join(s.CriticalMachines, " or "))
 	}
 	return text
 }
@@ -251,11 +256,25 @@ func changes(s raftlock.Status, v summary) string {
 		lines = append(lines, "no other host can reach this agent, because it listens on a loopback address: set bind and join, and start it again")
 	}
 	b.WriteString(titled("outlook:", lines))
+	b.WriteString(titled("repair:", repair(s, v)))
 	if v.lost { // suggest recovery last: the lines above may offer an easier fix
-		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they are off for good, " +
+		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they and their disks are gone for good, " +
 			"see \"When the majority is lost\" in recover.md\n")
 	}
 	return b.String()
+}
+
+// repair says where the steps are that bring voters back. It names those for hosts and for Kubernetes,
+// because the voters need not run where this program does.
+func repair(s raftlock.Status, v summary) []string {
+	const orKubernetes = ", or docs/dead-node.md in Kubernetes"
+	switch {
+	case len(v.gone) > 0 && s.HasQuorum:
+		return []string{"start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host" + orKubernetes}
+	case len(v.gone) > 0, s.ClusterID != "" && s.Conditions.Has(health.NoQuorum):
+		return []string{"if voters are down, start them with their disks: see docs/alerts.md#raftlocknoleader" + orKubernetes}
+	}
+	return nil
 }
 
 // titled formats lines of the report, with the title in front of the first.
@@ -341,7 +360,7 @@ type column struct {
 }
 
 // columns returns the optional columns: ZONE if any agent has a zone, VERSION if live agents
-// differ in version, and PREFER-LEADER if any agent has that setting.
+// differ in version, and PREFER-LEADER and MACHINE if any agent has that setting.
 func columns(nodes []raftlock.Node) []column {
 	var out []column
 	zoned, versions := false, map[string]bool{}
@@ -364,6 +383,9 @@ func columns(nodes []raftlock.Node) []column {
 			}
 			return ""
 		}})
+	}
+	if slices.ContainsFunc(nodes, func(n raftlock.Node) bool { return n.Machine != "" }) {
+		out = append(out, column{"MACHINE", func(n raftlock.Node) string { return n.Machine }})
 	}
 	return out
 }

@@ -37,17 +37,19 @@ function drawAgents(state) {
       const e = make('li');
       const rail = make('div', 'rail');
       rail.append(make('span'));
-      e.append(rail, make('span', 'name'), make('span', 'role'));
+      e.append(rail, make('span', 'name'), make('span', 'role'), make('span', 'machine'));
       list.append(e);
     }
     const e = list.children[i];
-    const [rail, name, role] = e.children;
+    const [rail, name, role, machine] = e.children;
     const leads = node.name === state.leader;
     e.className = `${node.role} ${node.alive ? '' : 'missing'}`;
     rail.firstChild.className = `sign ${node.alive ? '' : 'dead'} ${leads ? 'leads' : ''} ${node.role === 'forwarder' ? 'forwards' : ''}`;
     write(name, node.name);
     name.title = node.name;
     write(role, (node.alive ? (leads ? 'leader' : roles[node.role] ?? node.role) : 'missing') + (node.zone ? `, ${node.zone}` : ''));
+    write(machine, node.machine ? `on ${node.machine}` : '');
+    machine.title = node.machine ?? '';
   });
 }
 

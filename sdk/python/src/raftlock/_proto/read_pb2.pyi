@@ -215,7 +215,7 @@ class LockInfo(_message.Message):
     def __init__(self, name: _Optional[str] = ..., held: bool = ..., holder: _Optional[_Union[Holder, _Mapping]] = ..., waiters: _Optional[int] = ..., revoked: bool = ..., metadata: _Optional[_Mapping[str, str]] = ..., ttl_nanos: _Optional[int] = ..., lease_left_nanos: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., holders: _Optional[int] = ..., kept_nanos: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., queue: _Optional[_Iterable[_Union[Waiter, _Mapping]]] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ["address", "alive", "cpu_delay_nanos", "disk_delay_nanos", "leader", "name", "not_counted", "prefer_leader", "role", "server_id", "slow", "state_max_bytes", "version", "zone"]
+    __slots__ = ["address", "alive", "cpu_delay_nanos", "disk_delay_nanos", "leader", "machine", "name", "not_counted", "prefer_leader", "role", "server_id", "slow", "state_max_bytes", "version", "zone"]
     class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = []
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -223,6 +223,7 @@ class Node(_message.Message):
     CPU_DELAY_NANOS_FIELD_NUMBER: _ClassVar[int]
     DISK_DELAY_NANOS_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
+    MACHINE_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NOT_COUNTED_FIELD_NUMBER: _ClassVar[int]
     PREFER_LEADER_FIELD_NUMBER: _ClassVar[int]
@@ -243,6 +244,7 @@ class Node(_message.Message):
     cpu_delay_nanos: int
     disk_delay_nanos: int
     leader: bool
+    machine: str
     name: str
     not_counted: str
     prefer_leader: bool
@@ -252,7 +254,7 @@ class Node(_message.Message):
     state_max_bytes: int
     version: str
     zone: str
-    def __init__(self, name: _Optional[str] = ..., server_id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[_Union[Node.Role, str]] = ..., leader: bool = ..., alive: bool = ..., zone: _Optional[str] = ..., version: _Optional[str] = ..., disk_delay_nanos: _Optional[int] = ..., cpu_delay_nanos: _Optional[int] = ..., slow: bool = ..., state_max_bytes: _Optional[int] = ..., prefer_leader: bool = ..., not_counted: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., server_id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[_Union[Node.Role, str]] = ..., leader: bool = ..., alive: bool = ..., zone: _Optional[str] = ..., version: _Optional[str] = ..., disk_delay_nanos: _Optional[int] = ..., cpu_delay_nanos: _Optional[int] = ..., slow: bool = ..., state_max_bytes: _Optional[int] = ..., prefer_leader: bool = ..., not_counted: _Optional[str] = ..., machine: _Optional[str] = ...) -> None: ...
 
 class OwnTenant(_message.Message):
     __slots__ = ["memory_bytes", "memory_bytes_max", "name", "prefix", "prefixes", "refusals", "requests_per_second_max", "sidecars", "sidecars_max", "token_expires_unix_seconds"]
@@ -298,13 +300,14 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits"]
+    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "critical_machines", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_EXPIRES_UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_VERSION_POSSIBLE_FIELD_NUMBER: _ClassVar[int]
+    CRITICAL_MACHINES_FIELD_NUMBER: _ClassVar[int]
     DOING_FIELD_NUMBER: _ClassVar[int]
     DRAINING_FIELD_NUMBER: _ClassVar[int]
     HAS_QUORUM_FIELD_NUMBER: _ClassVar[int]
@@ -337,6 +340,7 @@ class StatusResponse(_message.Message):
     cluster_id: str
     cluster_version: int
     cluster_version_possible: int
+    critical_machines: _containers.RepeatedScalarFieldContainer[str]
     doing: str
     draining: bool
     has_quorum: bool
@@ -363,7 +367,7 @@ class StatusResponse(_message.Message):
     version: str
     voters_wanted: int
     waits: int
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ...) -> None: ...
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ..., critical_machines: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Tenant(_message.Message):
     __slots__ = ["memory_bytes", "memory_bytes_max", "name", "refusals", "requests", "requests_per_second_max", "sidecars", "sidecars_max"]

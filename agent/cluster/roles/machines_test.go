@@ -1,0 +1,43 @@
+package roles
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+func TestMachinesOutlook(t *testing.T) {
+	const cure = "docs/kubernetes.md#choose-a-layout"
+	// Each word is the machine of a member, or "-" for none, and perhaps the member's state.
+	for layout, want := range map[string][]string{
+		"a":                         nil,
+		"a b c":                     nil,
+		"a a b b c":                 nil,
+		"- - -":                     nil,
+		"a a - - -":                 nil,
+		"a b c a:standby a:standby": nil,
+		"a a:down b c d":            nil,
+		"a a -":                     {"machine a fails, because it has 2 of the 3 voters", cure},
+		"a a a b c":                 {"machine a fails, because it has 3 of the 5 voters", cure},
+		"a a a:down b c":            {"machine a fails, because it has 3 of the 5 voters", cure},
+		"a a a a a":                 {"machine a fails, because it has 5 of the 5 voters", cure},
+		"b b a a":                   {"machine a fails, because it has 2 of the 4", "machine b fails, because it has 2 of the 4", cure},
+		"a a b b -:down":            {"machine a or b fails, until"},
+		"a a b b:lags c":            {"machine a fails, until"},
+		"a b:lags c:down":           {"machine a or b fails, until"},
+		"a a a:down b b":            {"machine a fails, because", cure, "machine b fails, until"},
+	} {
+		var members linkpb.MembersAnswer
+		for word := range strings.FieldsSeq(layout) {
+			machine, state, _ := strings.Cut(word, ":")
+			members.Servers = append(members.Servers, &linkpb.RaftServer{
+				Machine: strings.Trim(machine, "-"), Voter: state != "standby", Silent: state == "down", Unverified: state == "lags",
+			})
+		}
+		if got := machinesOutlook(members.Machines()); !slices.EqualFunc(got, want, strings.Contains) {
+			t.Errorf("%s: got %q, want %q", layout, got, want)
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package tenant
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// Two of three voters are upgraded from 0.5.0, and say that they share a machine. Its name is as long
+// as allowed, and has characters that mean something in some output.
+func TestOnlyOperatorsSeeACriticalMachine(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "curl")
+	t.Parallel()
+	released, err := devagent.Released("../..", "364d5165") // 0.5.0
+	must(t, err)
+	c := startClusterOf(t, released, 3, map[string]string{"shop": ""})
+	leader, follower, old := c.servers[0], c.servers[1], c.servers[2]
+	stem, zone := strings.Repeat("m", 248), strings.Repeat("z", 100)
+	machine := stem + `"%s\x`
+	for _, a := range []*agent{leader, follower} {
+		a.Bin, a.Flags = bin, append(a.Flags, "--machine", machine, "--zone", zone)
+		a.Restart(t)
+		c.AwaitReady(t)
+	}
+	shop := c.sidecar("shop", "web")
+	shop.Bin = bin
+	shop.Restart(t)
+
+	// shows waits until a command succeeds and prints the texts. A leader of 0.5.0 knows no machines.
+	shows := func(command func() *exec.Cmd, texts ...string) (out string) {
+		t.Helper()
+		await(t, strings.Join(texts, " and "), func() bool {
+			if leader.status().LeaderName != leader.Name {
+				_ = leader.Command("raftlock", "admin", "transfer-leader", leader.Name).Run() // repeated if it fails
+			}
+			printed, err := command().Output()
+			out = string(printed)
+			return err == nil && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
+		})
+		return out
+	}
+	status := func(a *agent, flags ...string) func() *exec.Cmd {
+		return func() *exec.Cmd { return a.Command("raftlock", append([]string{"status"}, flags...)...) }
+	}
+	metrics := func(a *agent) func() *exec.Cmd {
+		return func() *exec.Cmd {
+			return exec.Command("curl", "-sS", "--unix-socket", a.Socket, "http://localhost/metrics")
+		}
+	}
+	warning, quoted := "the cluster stops if machine "+machine+" fails, because it has 2 of the 3 voters", `"`+stem+`\"%s\\x"`
+	t.Log(shows(status(follower), "healthy:  yes", "1 more may fail, but not machine "+machine, warning))
+	shows(status(follower, "--json"), `"critical_machines"`, `"machine": `+quoted)
+	shows(status(old), warning)
+	shows(metrics(leader), "raftlock_machine_critical{machine="+quoted+"} 1", `raftlock_zone_critical{zone="`+zone+`"} 1`)
+	if out := shows(status(shop, "--json"), `"shop"`) + shows(metrics(shop), "raftlock_serving 1"); strings.Contains(out, stem) {
+		t.Errorf("the tenant learns the machine's name:\n%s", out)
+	}
+
+	follower.Kill()
+	shows(status(leader, "--want", "alive"), "0 more may fail\n", "docs/hosts.md#remove-a-dead-host", "docs/dead-node.md")
+
+	follower.Flags = append(follower.Flags, "--machine", "another")
+	follower.Restart(t)
+	shows(status(follower), "1 more may fail\n", "another")
+	shows(metrics(leader), "raftlock_machine_critical{machine="+quoted+"} 0")
+
+	follower.Kill()
+	old.Kill()
+	await(t, "the steps for a lost quorum", func() bool {
+		out, _ := status(leader)().Output() // it exits with 1
+		return strings.Contains(string(out), "docs/alerts.md#raftlocknoleader, or docs/dead-node.md")
+	})
+}
