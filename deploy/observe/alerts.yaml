@@ -14,7 +14,7 @@ groups:
         annotations:
           summary: No agent leads, so nobody gets a lock
           description: An election takes up to 3 seconds, and this lasts longer. Locks that are held stay valid until they expire.
-          action: Run "raftlock status" on two hosts. If it says "no quorum" or gets no answer, start voters until a majority runs. Otherwise check the network between the voters (TCP 7950). Do not recover a cluster whose voters may still run.
+          action: Run "raftlock status" on two hosts. If it says "no quorum" or gets no answer, start voters with their disks until a majority runs. If a Kubernetes node is dead, follow docs/dead-node.md. If the voters run, check the network between them (TCP 7950). Do not recover a cluster whose voters may still run or can come back.
           runbook: docs/alerts.md#raftlocknoleader
 
       - alert: RaftLockHostGetsNoLocks
@@ -84,7 +84,7 @@ groups:
         annotations:
           summary: The voter {{ $labels.voter }} is missing
           description: It is down or cut off, or its disk hangs, so fewer voters may fail now. If it does not answer for ten minutes, another agent takes its place, if there is one.
-          action: Run "raftlock status" on another host. It names the cause if the voter still runs, and says how many more may fail. If it says 0, that is urgent. If the agent is down, start it; if it stops again, its log says why.
+          action: Run "raftlock status" on another host. It names the cause if the voter still runs, and says how many more may fail. If it says 0, that is urgent. If the agent is down, start it; if it stops again, its log says why. If its host is dead, follow docs/hosts.md#remove-a-dead-host, or docs/dead-node.md in Kubernetes.
           runbook: docs/alerts.md#raftlockvotermissing
 
       - alert: RaftLockVoterNotCounted
@@ -98,6 +98,19 @@ groups:
           description: It lags behind the leader, its disk is full or slow, or it does not reach the other followers. So fewer voters may fail now.
           action: Run "raftlock status" on any host. It names the cause, and says how many more may fail. If it says 0, stop no other voter.
           runbook: docs/alerts.md#raftlockvoternotcounted
+
+      - alert: RaftLockMachineIsCritical
+        # A machine can be critical while a voter restarts, so the alert waits out a rollout or a drain.
+        # Only the leader has this metric, and max_over_time keeps an election from ending the alert.
+        expr: max by (job, machine) (max_over_time(raftlock_machine_critical[2m])) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster stops if the machine {{ $labels.machine }} fails
+          description: Locks work, but the voters that count on other machines are no majority.
+          action: Run "raftlock status" on any host. If a voter is missing, bring it back. Otherwise spread the voters over three or more machines. In Kubernetes, set nodes.noMajority as docs/kubernetes.md#choose-a-layout says.
+          runbook: docs/alerts.md#raftlockmachineiscritical
 
       - alert: RaftLockVoterSlow
         expr: max by (job, voter) (raftlock_voter_slow) == 1
@@ -204,10 +217,23 @@ groups:
           action: Run "raftlock status" on a server. Raise the quota in the tenants file, or ask the team to use less.
           runbook: docs/alerts.md#raftlocktenantnearquota
 
-      # Examples for your own jobs. Give their locks a label in the agents' setting metrics-locks, here
-      # "nightly". Then remove the "# " before each line, and choose the times.
+      # The alerts below are optional. To use one, remove the "# " before each of its lines.
+      #
+      # - alert: RaftLockZoneIsCritical
+      #   # Leave this out if one zone or region has most of the voters on purpose.
+      #   expr: max by (job, zone) (max_over_time(raftlock_zone_critical[2m])) == 1
+      #   for: 15m
+      #   labels:
+      #     severity: warning
+      #   annotations:
+      #     summary: The cluster stops if the zone {{ $labels.zone }} fails
+      #     description: Locks work, but the voters that count in other zones are no majority.
+      #     action: Run "raftlock status" on any host. If a voter is missing, bring it back. Otherwise run agents that may vote in three zones.
+      #     runbook: docs/regions.md#where-to-put-the-voters
       #
       # - alert: RaftLockHeldTooLong
+      #   # For this alert and the next, give your job's locks a label in the agents' setting metrics-locks,
+      #   # here "nightly", and choose the times.
       #   expr: raftlock_pattern_oldest_hold_seconds{pattern="nightly"} > 3600
       #   labels:
       #     severity: warning
@@ -215,7 +241,7 @@ groups:
       #     summary: A lock of {{ $labels.pattern }} has been held at {{ $labels.instance }} for {{ $value | humanizeDuration }}
       #     description: Its holder renews the lock, but may hang. Nobody else gets the lock meanwhile.
       #     action: Run "raftlock ls --long", which shows the holder's process. Stop that, or run "raftlock admin force-release".
-      #     runbook: docs/metrics.md#jobs-that-hang-or-do-not-run
+      #     runbook: docs/monitoring.md#jobs-that-hang-or-do-not-run
       #
       # - alert: RaftLockHasNotRun
       #   # The first line waits until there are metrics for 26 hours. The last one finds the grants that a new
@@ -230,4 +256,4 @@ groups:
       #     summary: Nobody has taken a lock of {{ $labels.pattern }} for 26 hours
       #     description: The job was not started, or did not get its lock.
       #     action: Run "raftlock ls --long" to see whether an earlier run still has the lock. Otherwise check the job's scheduler.
-      #     runbook: docs/metrics.md#jobs-that-hang-or-do-not-run
+      #     runbook: docs/monitoring.md#jobs-that-hang-or-do-not-run

@@ -113,6 +113,24 @@ tests:
           - {value: 1, labels: '{job="bad tenants file", alertname="RaftLockTenantsProblem"}'}
           - {value: 3, labels: '{job="quotas", alertname="RaftLockTenantNearQuota"}'}
 
+  # A machine with a majority fires without a break, although for a while no leader reports it. A rollout
+  # and a drain of ten minutes never fire.
+  - interval: 30s
+    input_series:
+      - {series: 'raftlock_machine_critical{job="stacked", instance="n1", machine="a"}', values: 1x41 stale}
+      - {series: 'raftlock_machine_critical{job="stacked", instance="n2", machine="a"}', values: _x44 1x36 0x20}
+      - {series: 'raftlock_machine_critical{job="stacked", instance="n2", machine="b"}', values: _x44 0x56}
+      - {series: 'raftlock_machine_critical{job="rollout", instance="n1", machine="a"}', values: 0x9 1 0 1 1 0 1 0 1 0x80}
+      - {series: 'raftlock_machine_critical{job="drain", instance="n1", machine="a"}', values: 0x9 1x20 0x70}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing", machine!=""}[1h])
+        eval_time: 40m
+        exp_samples:
+          - {value: 26, labels: '{job="stacked", machine="a", alertname="RaftLockMachineIsCritical", alertstate="firing", severity="warning"}'}
+      - expr: ALERTS{machine!=""}
+        eval_time: 43m
+        exp_samples: []
+
   # Prometheus reaches nothing at all.
   - promql_expr_test:
       - expr: count by (job, alertname) (ALERTS{alertstate="firing"})

@@ -36,3 +36,14 @@ tests:
           - {labels: '{alertname="RaftLockHasNotRun", job="stopped"}', value: 1}
           - {labels: '{alertname="RaftLockHasNotRun", job="restart, no run"}', value: 1}
           - {labels: '{alertname="RaftLockHasNotRun", job="agents gone"}', value: 1}
+
+  - interval: 1m
+    input_series:
+      - {series: 'raftlock_zone_critical{job="two zones", instance="a", zone="east"}', values: 1x20}
+      - {series: 'raftlock_zone_critical{job="two zones", instance="a", zone="west"}', values: 0x20}
+      - {series: 'raftlock_zone_critical{job="rollout", instance="a", zone="east"}', values: 0x12 1x7}
+    promql_expr_test:
+      - expr: count by (alertname, job, zone) (ALERTS{alertstate="firing", zone!=""})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="RaftLockZoneIsCritical", job="two zones", zone="east"}', value: 1}
