@@ -79,7 +79,7 @@ type Config struct {
 	// must refuse messages that are meant for another server.
 	Transport func(raft.ServerID) raft.Transport
 
-	// Bootstrap is a template: New uses its Expect, Initial, Forwarder, ForeignTargets and durations,
+	// Bootstrap is a template: New uses its Expect, Initial, Forwarder, join targets and durations,
 	// and fills in the rest.
 	Bootstrap membership.Config
 

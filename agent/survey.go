@@ -51,6 +51,9 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		causes = append(causes, problem)
 	}
 	members.Outlook = append(causes, members.Outlook...)
+	if advice := a.cfg.Bootstrap.Outgrown(int(members.Voters)); advice != "" {
+		members.Outlook = append(members.Outlook, advice)
+	}
 	return members, obstacle
 }
 

@@ -197,6 +197,7 @@ func (d *Daemon) openAgent() error {
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial = d.opt.Expect, d.opt.Initial
 	cfg.Bootstrap.Forwarder, cfg.Bootstrap.ForeignTargets = d.opt.Role == RoleForwarder, d.pool.ForeignTargets
+	cfg.Bootstrap.SilentTargets = d.pool.SilentTargets
 	cfg.Consensus.HeartbeatTimeout = heartbeatsMissed * d.opt.HeartbeatInterval
 	cfg.Consensus.ElectionTimeout = d.opt.ElectionTimeout
 	// Use the longest leader lease that Raft allows. It says how long a deposed leader may go on

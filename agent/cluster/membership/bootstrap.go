@@ -111,6 +111,8 @@ type Bootstrap struct {
 	candidatesSince time.Time
 	// notBefore is the earliest time for this agent's next bootstrap attempt.
 	notBefore time.Time
+	// unanswered is true if a join target was untried or silent at the last step.
+	unanswered bool
 	// leftOut holds, by server id, until when a server is excluded from new bootstrap attempts.
 	leftOut map[string]time.Time
 	// attempt has the timers of this agent's current bootstrap attempt.

@@ -118,6 +118,9 @@ type Config struct {
 	// While there is such a target, this agent takes no part in bootstrap. Otherwise new
 	// hosts with two different key files could form two clusters.
 	ForeignTargets func() (found []string, complete bool)
+	// SilentTargets returns the join targets from which nothing was heard, not even a refusal. Each
+	// text names the target and the error. It must not block. If it is nil, there are none.
+	SilentTargets func() []string
 	// Rand is the source of cluster ids and of random delays. In production it must be
 	// cryptographic. Only the goroutine that runs Run or Watch reads it.
 	Rand io.Reader
@@ -125,10 +128,15 @@ type Config struct {
 	// Still is how long the set of eligible agents must be stable before this agent tries to
 	// bootstrap a cluster. The default is 3 s.
 	Still time.Duration
+	// SilenceMax is how long after its start an agent with Expect 1 waits for silent join targets,
+	// before it founds a cluster alone. The default is a minute.
+	SilenceMax time.Duration
 }
 
 // DefaultConfig expects five voters.
-func DefaultConfig() Config { return Config{Expect: 5, Still: 3 * time.Second} }
+func DefaultConfig() Config {
+	return Config{Expect: 5, Still: 3 * time.Second, SilenceMax: time.Minute}
+}
 
 // Validate reports all mistakes in the configuration at once.
 func (c Config) Validate() error {

@@ -47,8 +47,9 @@
 //   - A new agent that sees both a cluster and one recovered from it (package
 //     agent/cluster/recovery) joins the recovered one, but only if the original is lost.
 //   - If a data directory is copied, or restored from a backup, promises can be broken.
-//     All agents must have the same Expect and Initial. An agent with Expect 1 makes a
-//     cluster alone.
+//     At the first start, all agents must have the same Expect and Initial.
+//   - An agent with Expect 1 makes a cluster alone. It waits for silent join targets, but only
+//     for Config.SilenceMax. So Expect must be raised when the cluster grows (Config.Outgrown).
 //   - No permanent decision rests on gossip alone. The agent concerned is asked directly,
 //     and its answer contains its server id.
 //

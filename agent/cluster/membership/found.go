@@ -44,11 +44,7 @@ const settling = "waiting for the list of agents to settle"
 // the lowest eligible name. It returns how long to wait before the next step.
 func (b *Bootstrap) makeList(v snapshot) time.Duration {
 	if len(v.foreignTargets) > 0 {
-		of := v.foreignTargets[:1]
-		if more := len(v.foreignTargets) - 1; more > 0 {
-			of = []string{v.foreignTargets[0], fmt.Sprintf("(and %d more)", more)}
-		}
-		b.setDoing("not starting a cluster, because a join target does not belong to it:", of...)
+		b.setDoing("not starting a cluster, because a join target does not belong to it:", firstOf(v.foreignTargets)...)
 		return warnInterval
 	}
 	now := time.Now()
@@ -57,6 +53,9 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		b.setDoing(p.why, p.of...)
 		b.setDetail(p.detail)
 		return p.wait
+	}
+	if b.awaitsSilentTargets(v, now) {
+		return roundPause
 	}
 	if due := later(b.candidatesSince.Add(b.cfg.Still), b.notBefore); now.Before(due) {
 		b.setDoing(settling)
@@ -324,6 +323,14 @@ func names(peers []peer) []string {
 		out[i] = p.Name
 	}
 	return out
+}
+
+// firstOf shortens a list to its first text and the number of the others.
+func firstOf(texts []string) []string {
+	if len(texts) < 2 {
+		return texts
+	}
+	return []string{texts[0], fmt.Sprintf("(and %d more)", len(texts)-1)}
 }
 
 func later(a, b time.Time) time.Time {

@@ -268,7 +268,7 @@ func (p *proc) run(ctx context.Context, rand io.Reader) {
 	cfg.Expect, cfg.Initial, cfg.Forwarder = p.host.expect, p.host.initial, p.host.forwarder
 	cfg.View, cfg.Store, cfg.Ask, cfg.Log, cfg.Rand = p, p, p, p.w.log.With("host", p.host.name), rand
 	if p.host.targets != nil {
-		cfg.ForeignTargets = p.foreignTargets
+		cfg.ForeignTargets, cfg.SilentTargets = p.foreignTargets, p.silentTargets
 		p.w.group.Go(func() { p.joinTargets(ctx) })
 	}
 	b, err := New(cfg)

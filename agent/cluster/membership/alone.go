@@ -1,0 +1,48 @@
+package membership
+
+import (
+	"fmt"
+	"time"
+)
+
+// expectMax is the highest value of Config.Expect.
+const expectMax = 5
+
+// awaitsSilentTargets reports whether an agent that would found a cluster alone must wait for its join
+// targets. If the cluster has grown and this host has lost its disk, only they can tell it so.
+//
+// The wait is limited, because at a true first start the other hosts may not exist yet.
+func (b *Bootstrap) awaitsSilentTargets(v snapshot, now time.Time) bool {
+	if b.cfg.Expect > 1 || b.cfg.SilentTargets == nil {
+		return false
+	}
+	silent, left := b.cfg.SilentTargets(), b.began.Add(b.cfg.SilenceMax).Sub(now)
+	switch {
+	case len(silent) > 0 && left > 0:
+		b.setDoing(fmt.Sprintf("waiting up to %.0f s before it starts a cluster alone, because one may already run at a join target that does not answer:",
+			b.cfg.SilenceMax.Seconds()), firstOf(silent)...)
+		b.unanswered = true
+		return true
+	case v.untried:
+		b.unanswered = true
+	case b.unanswered:
+		// Gossip shows the members of a target only a moment after it has answered.
+		b.unanswered, b.notBefore = false, later(b.notBefore, now.Add(min(b.cfg.Still, roundPause)))
+		if len(silent) > 0 {
+			b.log.Warn("no longer waiting for the join targets that do not answer: if a cluster runs there, this agent starts a second one", "targets", silent)
+		}
+	}
+	return false
+}
+
+// Outgrown tells the operator what to change if the cluster has more voters than this agent would
+// found one with. Otherwise it returns "".
+func (c Config) Outgrown(voters int) string {
+	want := min(voters, expectMax)
+	if c.Forwarder || c.Expect >= want {
+		return ""
+	}
+	return fmt.Sprintf("this agent has expect: %d, but the cluster is to have %d voters, so hosts that lose their disks could start a second cluster: "+
+		"on every host, set expect: %d and name %d voters in initial (with Helm: voters=%d); see docs/hosts.md#set-the-number-of-voters",
+		c.Expect, voters, want, want, want)
+}
