@@ -19,7 +19,10 @@ func newVoters(a *admin) *cobra.Command {
 		Use:   "voters N",
 		Short: "Set the number of voters",
 		Long: `N is 1, 3, 5 or 7. The cluster needs a majority of its voters. The leader adds or
-removes voters one at a time; the command prints its plan. Safe to repeat.`,
+removes voters one at a time; the command prints its plan. Safe to repeat.
+
+After adding voters, raise expect and initial in the settings of every host. Otherwise hosts
+that lose their disks could start a second cluster (docs/hosts.md#set-the-number-of-voters).`,
 		Example:           "  raftlock admin voters 5",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(numbers, cobra.ShellCompDirectiveNoFileComp),
@@ -36,9 +39,21 @@ removes voters one at a time; the command prints its plan. Safe to repeat.`,
 			if err != nil {
 				return err
 			}
-			return a.report(cmd, true, "the cluster is to have "+counted(n, "voter", "voters"), resp.GetOutlook(), map[string]any{"voters": n})
+			outlook := resp.GetOutlook()
+			if n > 1 && !a.json { // scripts take an empty outlook to mean that no change is pending
+				outlook = append(outlook, raiseExpect(n))
+			}
+			return a.report(cmd, true, "the cluster is to have "+counted(n, "voter", "voters"), outlook, map[string]any{"voters": n})
 		},
 	}
+}
+
+// raiseExpect says which settings suit a number of voters. The command always prints it, because no
+// agent knows the settings of the others.
+func raiseExpect(voters uint64) string {
+	const expectMax = 5
+	return fmt.Sprintf("on every host whose expect is lower, set expect: %[1]d and name %[1]d voters in initial (with Helm: voters=%[1]d), "+
+		"or hosts that lose their disks could start a second cluster; see docs/hosts.md#set-the-number-of-voters", min(voters, expectMax))
 }
 
 func newRemove(a *admin) *cobra.Command {

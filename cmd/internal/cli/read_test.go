@@ -267,6 +267,8 @@ func TestAdmin(t *testing.T) {
 		{"forget", []string{"forget-founder", "c0ffee"}, 0, "forgotten: c0ffee"},
 		{"forget another", []string{"forget-founder", "bad"}, 75, "no such list"},
 		{"voters", []string{"voters", "5"}, 0, "the cluster is to have 5 voters\n  start two more agents\n"},
+		{"voters and the settings", []string{"voters", "3"}, 0, "set expect: 3 and name 3 voters in initial"},
+		{"more voters than expect allows", []string{"voters", "7"}, 0, "set expect: 5 and name 5 voters in initial"},
 		{"voters in JSON", []string{"voters", "5", "--json"}, 0, `"start two more agents"`},
 		{"an even number of voters", []string{"voters", "4"}, 64, `the number of voters must be 1, 3, 5 or 7, got "4"`},
 		{"no number of voters", []string{"voters", "many"}, 64, "must be 1, 3, 5 or 7"},

@@ -256,7 +256,7 @@ func newSnapshotRestore() *cobra.Command {
 		Long: `Use it if all copies of the locks are lost; otherwise raftlock admin recover keeps more.
 Make sure that the lost hosts are off, start a cluster on new hosts, and run this on one
 of them. After confirmation, the backup replaces that cluster. All agents exit and must be
-restarted; old files are kept. docs/recover.md says when tokens need --above.
+restarted; old files are kept. docs/backup.md says when tokens need --above.
 
 Exit status 75: refused, nothing changed.`,
 		Example: `  raftlock snapshot restore locks.snap
