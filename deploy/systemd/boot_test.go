@@ -66,6 +66,12 @@ func build(t *testing.T) (dir string) {
 // boot starts a host. env has variables for testdata/boot.sh.
 func boot(t *testing.T, env ...string) *host {
 	t.Helper()
+	return bootUntil(t, "raftlock.service", env...)
+}
+
+// bootUntil is like boot, and returns when a unit is active.
+func bootUntil(t *testing.T, unit string, env ...string) *host {
+	t.Helper()
 	tree, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -113,7 +119,7 @@ func boot(t *testing.T, env ...string) *host {
 		if h.pid, err = strconv.Atoi(strings.TrimSpace(string(children))); err != nil {
 			return err
 		}
-		_, err = h.run("systemctl", "is-active", "raftlock.service")
+		_, err = h.run("systemctl", "is-active", unit)
 		return err
 	})
 	return h

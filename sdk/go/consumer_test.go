@@ -98,7 +98,7 @@ func TestConsumersModule(t *testing.T) {
 }
 
 // Our go.mod raises go-metrics to a version that raft-boltdb v2.3.1 cannot use. If this test fails
-// because that has changed, update install.md and decision 0001.
+// because that has changed, update install-other.md and decision 0001.
 func TestConsumerWithRaftBoltdb(t *testing.T) {
 	needs.Long(t)
 	root, err := filepath.Abs("../..")
@@ -117,7 +117,7 @@ func TestConsumerWithRaftBoltdb(t *testing.T) {
 	if said := in(t, dir, "sh", "-c", "! go mod tidy 2>&1"); !strings.Contains(said, "go-metrics/compat") {
 		t.Errorf("go mod tidy says %s", said)
 	}
-	in(t, dir, "go", "mod", "edit", "-replace", store+"="+store+"@v2.3.0") // as install.md says
+	in(t, dir, "go", "mod", "edit", "-replace", store+"="+store+"@v2.3.0") // as install-other.md says
 	in(t, dir, "go", "mod", "tidy")
 	in(t, dir, "go", "build", ".")
 }

@@ -28,7 +28,6 @@ func TestHostsComeAndGo(t *testing.T) {
 		prints  string
 		after   func()
 	}{
-		{"transfer-leader", host4, "leads now, instead of", func() {}},
 		{"drain", host3, "this agent can be stopped", func() {
 			host1.Await(t, "host4 to vote, and not host3", func(s raftlock.Status) bool {
 				return roleOf(s, "host4") == "voter" && roleOf(s, "host3") != "voter"
@@ -45,6 +44,7 @@ func TestHostsComeAndGo(t *testing.T) {
 		{"voters 5", host1, "start more", func() {
 			host2.Await(t, "5 voters to be wanted", func(s raftlock.Status) bool { return s.VotersWanted == 5 })
 		}},
+		{"transfer-leader", host4, "leads now, instead of", func() {}},
 		{"finish-upgrade --yes", host1, "the upgrade is finished", func() {
 			host2.Await(t, "the newest version", func(s raftlock.Status) bool { return s.ClusterVersion == s.ClusterVersionPossible })
 		}},

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// gitServer is the address that docs/install.md uses for a git server with a copy of
+	// gitServer is the address that docs/install-other.md uses for a git server with a copy of
 	// this repository.
 	gitServer = "https://git.example.com/raftlock"
 	// latest is the newest version on the git server of the test.
@@ -26,7 +26,7 @@ import raftlock "github.com/raftlock/raftlock/sdk/go"
 func main() { println(raftlock.ErrLost.Error()) }
 `
 
-// docs/install.md says how to install the programs and the SDKs from a git server, with
+// docs/install-other.md says how to install the programs and the SDKs from a git server, with
 // "go install", "go get" and pip. This test types the same, as a user with an empty home
 // directory. Its git server is a repository in a temporary directory, with the files of this
 // tree.
@@ -54,7 +54,7 @@ func TestInstallFromGitServer(t *testing.T) {
 	}
 	run("go mod init example.com/app")
 	n := 0
-	for _, b := range blocks("docs/install.md", read(t, "docs/install.md")) {
+	for _, b := range blocks("docs/install-other.md", read(t, "docs/install-other.md")) {
 		if name, _ := b.mark("run by:"); name == t.Name() {
 			run(strings.ReplaceAll(b.text, gitServer, server))
 			n++

@@ -12,14 +12,14 @@ import (
 	"github.com/raftlock/raftlock/tests/devagent"
 )
 
-// Some pages show a command or a settings file for each of five hosts. This test uses
-// it on five addresses of this host, and must get a cluster of five agents.
+// Some pages show a command or a settings file for each of three hosts. This test uses
+// it on three addresses of this host, and must get a cluster of three agents.
 func TestFirstStartOnHosts(t *testing.T) {
 	n := 0
 	for _, page := range pages(t) {
 		for _, b := range blocks(page, read(t, page)) {
 			name, _ := b.mark("run by:")
-			if name == "TestFirstStartOnHosts" && strings.TrimSpace(b.text) != "raftlock status" { // firstStart runs raftlock status for each host
+			if name == "TestFirstStartOnHosts" {
 				n++
 				t.Run(b.String(), func(t *testing.T) { firstStart(t, b, n) })
 			}
@@ -46,7 +46,7 @@ func firstStart(t *testing.T, b block, n int) {
 	network := fmt.Sprintf("127.%d.%d.", 1+pid/250%250, 1+(pid+n)%250)
 	key := makeKey(t, dir)
 	var sockets []string
-	for host := 1; host <= 5; host++ {
+	for host := 1; host <= 3; host++ {
 		at := func(name string) string { return filepath.Join(dir, fmt.Sprint(host, name)) }
 		text := own.ReplaceAllString(b.text, fmt.Sprint("${1}", host, "${2}"))
 		text = strings.NewReplacer("10.0.0.", network, "/etc/raftlock/cluster.key", key).Replace(text)
@@ -66,7 +66,7 @@ func firstStart(t *testing.T, b block, n int) {
 	for _, socket := range sockets {
 		tool := filepath.Join(bin, "raftlock") + " --socket " + socket
 		script := tool + " run --wait 60s ready -- true; until " + tool + " status; do :; done"
-		if out, err := ends(exec.Command("bash", "-c", script)); err != nil || !strings.Contains(string(out), "5 voters, 5 there") {
+		if out, err := ends(exec.Command("bash", "-c", script)); err != nil || !strings.Contains(string(out), "3 voters, 3 there") {
 			t.Errorf("%s: %v\n%s", b, err, out)
 		}
 	}

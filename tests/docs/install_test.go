@@ -31,9 +31,9 @@ func shown(t *testing.T) (all []string) {
 
 var unitName = regexp.MustCompile(`raftlock[\w-]*\.(?:service|socket)`)
 
-// docs/install.md tells root to run deploy/install.sh. The script must put everything
+// docs/install-other.md tells root to run deploy/install.sh. The script must put everything
 // in its place, which is below a directory in this test. It must also install the units
-// that the page tells people to enable.
+// that docs/install.md tells people to enable.
 func TestInstallScript(t *testing.T) {
 	to := t.TempDir()
 	install := exec.Command(filepath.Join(root, "deploy", "install.sh"))

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// The figures of "When tokens can go back" in docs/recover.md.
+// The figures of "When tokens can go back" in docs/backup.md.
 const (
 	restartsAfterBackup = 12
 	restartsAfterCopy   = 3
@@ -135,7 +135,7 @@ func (y *years) step(copies []savedState) (what string, promised bool) {
 	return "power cuts", true
 }
 
-// TestTokensOverTheYears checks docs/recover.md against random sequences of power cuts, restores
+// TestTokensOverTheYears checks docs/backup.md against random sequences of power cuts, restores
 // and recoveries. Tokens rise whenever the page says so. Each exception that it names does happen,
 // and --above then helps.
 func TestTokensOverTheYears(t *testing.T) {
