@@ -26,7 +26,7 @@ const (
 // short ones would cost CPU time, and would not suit a machine that stalls.
 func (d *Daemon) adaptToDev(cfg *agent.Config) {
 	if d.opt.Dev {
-		cfg.Bootstrap.Still, cfg.Bootstrap.SilenceMax = devStill, 0
+		cfg.Bootstrap.Still = devStill
 	}
 	if d.opt.test {
 		d.cuttable = &faults.Network{Network: cfg.Network}

@@ -5,8 +5,13 @@ import (
 	"time"
 )
 
-// expectMax is the highest value of Config.Expect.
-const expectMax = 5
+const (
+	// expectMax is the highest value of Config.Expect.
+	expectMax = 5
+	// silenceMax is how long after its start an agent waits for silent join targets, before it founds a
+	// cluster alone.
+	silenceMax = time.Minute
+)
 
 // awaitsSilentTargets reports whether an agent that would found a cluster alone must wait for its join
 // targets. If the cluster has grown and this host has lost its disk, only they can tell it so.
@@ -16,11 +21,11 @@ func (b *Bootstrap) awaitsSilentTargets(v snapshot, now time.Time) bool {
 	if b.cfg.Expect > 1 || b.cfg.SilentTargets == nil {
 		return false
 	}
-	silent, left := b.cfg.SilentTargets(), b.began.Add(b.cfg.SilenceMax).Sub(now)
+	silent, left := b.cfg.SilentTargets(), b.began.Add(silenceMax).Sub(now)
 	switch {
 	case len(silent) > 0 && left > 0:
 		b.setDoing(fmt.Sprintf("waiting up to %.0f s before it starts a cluster alone, because one may already run at a join target that does not answer:",
-			b.cfg.SilenceMax.Seconds()), firstOf(silent)...)
+			silenceMax.Seconds()), firstOf(silent)...)
 		b.unanswered = true
 		return true
 	case v.untried:

@@ -36,8 +36,8 @@ func TestEmptiedFoundersRejoin(t *testing.T) {
 	}{
 		{first: 1, hosts: 3, expect: 1, late: 6 * time.Second},
 		{first: 1, hosts: 3, expect: 1, late: 58 * time.Second},
-		{first: 1, hosts: 3, expect: 3, late: 10 * time.Minute},
-		{first: 3, hosts: 5, expect: 5, late: 10 * time.Minute},
+		{first: 1, hosts: 3, expect: 3, late: 3 * time.Minute},
+		{first: 3, hosts: 5, expect: 5, late: 3 * time.Minute},
 	} {
 		t.Run(fmt.Sprintf("%d grown to %d, expect %d, %v late", c.first, c.hosts, c.expect, c.late), func(t *testing.T) {
 			story(t, shape{agents: c.hosts}, func(w *world) {

@@ -128,15 +128,10 @@ type Config struct {
 	// Still is how long the set of eligible agents must be stable before this agent tries to
 	// bootstrap a cluster. The default is 3 s.
 	Still time.Duration
-	// SilenceMax is how long after its start an agent with Expect 1 waits for silent join targets,
-	// before it founds a cluster alone. The default is a minute.
-	SilenceMax time.Duration
 }
 
 // DefaultConfig expects five voters.
-func DefaultConfig() Config {
-	return Config{Expect: 5, Still: 3 * time.Second, SilenceMax: time.Minute}
-}
+func DefaultConfig() Config { return Config{Expect: 5, Still: 3 * time.Second} }
 
 // Validate reports all mistakes in the configuration at once.
 func (c Config) Validate() error {
