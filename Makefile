@@ -189,14 +189,14 @@ lint-format:
 
 .PHONY: lint-vet
 lint-vet:
-	$(GO) vet -tags adapters,kubernetes,release,schemathesis,stepwise ./...
+	$(GO) vet -tags adapters,kubernetes,release,schemathesis,site,stepwise ./...
 	$(GO) -C deploy/schematest vet ./...
 	$(GO) -C bench/others vet ./...
 	GO='$(GO)' tools/vet_macos.sh
 
 .PHONY: lint-static
 lint-static:
-	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags adapters,kubernetes,release,schemathesis,stepwise ./... # in 0.8 GB, and a fifth faster
+	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags adapters,kubernetes,release,schemathesis,site,stepwise ./... # in 0.8 GB, and a fifth faster
 
 # The Python SDK has three virtual environments: one with today's dependencies, to
 # work with; one with the oldest that the package supports; and one to generate
@@ -302,7 +302,7 @@ fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## clients: 
 	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_FENCE)/bin/python' \
 		$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestFrameworks$$' ./tests/fence
 
-PYTHON_USERS := examples tests/conformance tests/contract tests/fence tests/impatient tests/leaks
+PYTHON_USERS := examples site tests/conformance tests/contract tests/fence tests/impatient tests/leaks
 
 .PHONY: python-lint
 python-lint: $(PYTHON_DEV)/$(MADE) ## clients: check the Python SDK and examples by ruff and mypy --strict
@@ -311,7 +311,7 @@ python-lint: $(PYTHON_DEV)/$(MADE) ## clients: check the Python SDK and examples
 	cd sdk/python && ../../$(PYTHON_DEV)/bin/mypy --cache-dir ../../$(BIN)/mypy
 	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml $(PYTHON_USERS)
 	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml $(PYTHON_USERS)
-	$(PYTHON_DEV)/bin/mypy --strict --cache-dir $(BIN)/mypy examples/*/*.py tests/{conformance,contract,impatient,leaks}/testdata/*.py
+	$(PYTHON_DEV)/bin/mypy --strict --cache-dir $(BIN)/mypy examples/*/*.py site/*.py tests/{conformance,contract,impatient,leaks}/testdata/*.py
 
 # The clients for Node.js and Java. A driver is the program through which tests/conformance uses one.
 NODE_TOOLS := sdk/node/node_modules/.installed
@@ -401,6 +401,28 @@ java-docs:
 	@$(HOST) java maven
 	$(MVN) javadoc:javadoc
 	mkdir -p $(SDK_DOCS) && rm -rf $(SDK_DOCS)/java && cp -r sdk/java/target/reports/apidocs $(SDK_DOCS)/java
+
+PYTHON_SITE := $(BIN)/python-site
+SITE_STAGE  := $(BIN)/site
+GO_CLIENT   := sdk/go $(addprefix sdk/go/,election guard guard/grpcguard guard/httpguard guard/sqlguard kubelock locker raftlocktest)
+# Where the site's links to source code lead.
+SOURCE_URL  ?= https://github.com/raftlock/raftlock/blob/main
+
+$(PYTHON_SITE)/$(MADE): site/requirements.txt | $(PYTHON_PIP)/$(MADE)
+	$(call venv,$(PYTHON_SITE))
+	$(PIP) -r $<
+	@touch $@
+
+.PHONY: site site-test
+site: $(PYTHON_SITE)/$(MADE) sdk-docs ## publish: build the manual and the clients' references as a web site in bin/site
+	@$(HOST) go
+	rm -rf $(SITE_STAGE) bin/site && mkdir -p $(SITE_STAGE)/reference/go
+	$(GO) run ./site/goref $(GO_CLIENT) >$(SITE_STAGE)/reference/go/index.md
+	site/build.sh $(PYTHON_SITE)/bin/python $(SITE_STAGE) bin/site '$(SOURCE_URL)'
+	cp -r $(SDK_DOCS)/. bin/site/reference
+	@echo 'Open bin/site/index.html in a browser.'
+site-test: site ## publish: try the site in Chromium, and leave screenshots in bin/site-screenshots
+	$(GO) test -count=1 -tags site ./site
 
 PYTHON_OPENAPI := $(BIN)/python-openapi
 

@@ -31,7 +31,7 @@ updates:
         patterns: ["*"]
 
   - package-ecosystem: pip
-    directory: /sdk/python/requirements
+    directories: [/sdk/python/requirements, /site]
     exclude-paths: [oldest.txt, generate.txt] # these are old on purpose
     schedule:
       interval: monthly

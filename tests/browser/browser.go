@@ -220,7 +220,18 @@ func (p *Page) Sees(selector, text string) {
 // where a person can hit it.
 func (p *Page) Click(name string) {
 	p.t.Helper()
-	find := fmt.Sprintf(`[...document.querySelectorAll("button")].find((b) => (b.ariaLabel ?? b.textContent).startsWith(%q) && b.checkVisibility())`, name)
+	p.click(name, fmt.Sprintf(`[...document.querySelectorAll("button")].find((b) => (b.ariaLabel ?? b.textContent).startsWith(%q) && b.checkVisibility())`, name))
+}
+
+// ClickOn is like Click for the first element that a CSS selector matches.
+func (p *Page) ClickOn(selector string) {
+	p.t.Helper()
+	p.click(selector, fmt.Sprintf("document.querySelector(%q)", selector))
+}
+
+// click clicks the element that the expression find returns.
+func (p *Page) click(name, find string) {
+	p.t.Helper()
 	p.Until(find)
 	var at struct {
 		X, Y float64
@@ -229,7 +240,7 @@ func (p *Page) Click(name string) {
 	p.Read(fmt.Sprintf(`(() => {
 		const button = %s;
 		button.scrollIntoView({ block: "center", behavior: "instant" });
-		const r = button.getBoundingClientRect();
+		const r = button.getClientRects()[0];
 		const [x, y] = [r.x + r.width / 2, r.y + r.height / 2];
 		return { x, y, hit: button.contains(document.elementFromPoint(x, y)) };
 	})()`, find), &at)
