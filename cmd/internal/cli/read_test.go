@@ -118,6 +118,8 @@ func TestStatus(t *testing.T) {
 		{"a machine with a majority, whose name plays with terminals", func(s *raftlockv1.StatusResponse) {
 			s.Nodes[0].Machine, s.Nodes[1].Machine, s.CriticalMachines = "\x1b[2J", "\x1b[2J", []string{"\x1b[2J"}
 		}, 0, []string{"healthy:  yes\n", "1 more may fail, but not machine \uFFFD[2J\n", "ID  MACHINE\n", "-   \uFFFD[2J\n", "-   -\n"}, 0},
+		{"dead voters were removed", func(s *raftlockv1.StatusResponse) { s.VotersWanted = 5 }, 1, []string{
+			"repair:   if a host has died, replace it: see docs/hosts.md, or docs/dead-node.md in Kubernetes\n"}, 0},
 		{"no machine is an exception if none may fail", func(s *raftlockv1.StatusResponse) {
 			s.Nodes, s.CriticalMachines = nodes("++-"), []string{"a", "b"}
 		}, 1, []string{"0 more may fail\n"}, 0},

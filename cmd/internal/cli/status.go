@@ -273,6 +273,8 @@ func repair(s raftlock.Status, v summary) []string {
 		return []string{"start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host" + orKubernetes}
 	case len(v.gone) > 0, s.ClusterID != "" && s.Conditions.Has(health.NoQuorum):
 		return []string{"if voters are down, start them with their disks: see docs/alerts.md#raftlocknoleader" + orKubernetes}
+	case s.Conditions.Worst() == health.TooFewVoters: // the leader may have removed dead voters by now
+		return []string{"if a host has died, replace it: see docs/hosts.md" + orKubernetes}
 	}
 	return nil
 }
