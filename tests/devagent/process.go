@@ -37,6 +37,9 @@ func (p *Process) Kill() {
 	<-p.ended
 }
 
+// Done is closed when the command has exited, and its ProcessState is set.
+func (p *Process) Done() <-chan struct{} { return p.ended }
+
 // PID returns the id of the command's own process.
 func (p *Process) PID() int { return p.pid }
 

@@ -6,12 +6,10 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
@@ -31,12 +29,7 @@ func TestMain(m *testing.M) {
 		runHolder(settings)
 		return
 	}
-	// Debian keeps the servers out of a user's PATH. The psql there is a script, which starts slowly.
-	dirs, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
-	if other := os.Getenv("RAFTLOCK_OTHER_POSTGRES"); other != "" {
-		dirs = []string{other}
-	}
-	_ = os.Setenv("PATH", strings.Join(append(dirs, os.Getenv("PATH"), "/usr/sbin"), ":"))
+	devagent.FindServers()
 	os.Exit(devagent.Main(m, root, &bin))
 }
 
@@ -109,43 +102,6 @@ func source(t testing.TB, of kind) string {
 	return string(out)
 }
 
-// A home is the directory of a server. If the tests run as root, it belongs to nobody, because
-// the servers refuse to run as root.
-type home struct {
-	t     testing.TB
-	dir   string
-	owner *syscall.Credential
-}
-
-func newHome(t testing.TB) home {
-	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	h := home{t: t, dir: dir}
-	if os.Getuid() == 0 {
-		nobody, err := user.Lookup("nobody")
-		must(t, err)
-		uid, _ := strconv.Atoi(nobody.Uid)
-		gid, _ := strconv.Atoi(nobody.Gid)
-		must(t, os.Chown(dir, uid, gid))
-		h.owner = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-	}
-	return h
-}
-
-func (h home) command(args ...string) *exec.Cmd {
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = h.dir, []string{"PATH=" + os.Getenv("PATH")}, &syscall.SysProcAttr{Credential: h.owner}
-	return cmd
-}
-
-func (h home) run(args ...string) {
-	h.t.Helper()
-	if out, err := h.command(args...).CombinedOutput(); err != nil {
-		h.t.Fatalf("%v: %v\n%s", args, err, out)
-	}
-}
-
 // awaitAnswer returns when the store answers a statement.
 func (s store) awaitAnswer(t testing.TB, statement string) {
 	t.Helper()
@@ -180,19 +136,8 @@ func psql(dir, user string) []string {
 
 // startPostgres takes further settings of the server as NAME=VALUE.
 func startPostgres(t testing.TB, settings ...string) store {
-	needs.Programs(t, "initdb", "postgres", "psql")
-	h := newHome(t)
-	h.run("initdb", "--pgdata=data", "--username=admin", "--auth=trust", "--encoding=UTF8", "--no-sync")
-	server := h.command("postgres", "-D", "data", "-k", h.dir, "-c", "listen_addresses=", "-c", "fsync=off", "-c", "jit=off")
-	for _, setting := range settings {
-		server.Args = append(server.Args, "-c", setting)
-	}
-	stop := devagent.Run(t, server)
-	t.Cleanup(func() { // after a kill it would leave shared memory behind
-		_ = server.Process.Signal(syscall.SIGINT)
-		stop()
-	})
-	s := store{Kind: postgres, Socket: filepath.Join(h.dir, ".s.PGSQL.5432"), Client: psql(h.dir, "app"), admin: psql(h.dir, "admin")}
+	dir := devagent.StartPostgres(t, settings...)
+	s := store{Kind: postgres, Socket: filepath.Join(dir, ".s.PGSQL.5432"), Client: psql(dir, "app"), admin: psql(dir, "admin")}
 	s.asAdmin().awaitAnswer(t, "CREATE USER app; GRANT CREATE ON SCHEMA public TO app; GRANT CREATE ON DATABASE postgres TO app;")
 	s.install(t, source(t, postgres))
 	return s
@@ -201,12 +146,12 @@ func startPostgres(t testing.TB, settings ...string) store {
 // startPgBouncer puts a pool in transaction mode before a server.
 func startPgBouncer(t testing.TB, s store) store {
 	needs.Programs(t, "pgbouncer")
-	h := newHome(t)
+	h := devagent.NewServerHome(t)
 	settings := fmt.Sprintf("[databases]\npostgres = host=%s user=app\n[pgbouncer]\nunix_socket_dir = %s\nlisten_port = 5432\nauth_type = any\npool_mode = transaction\n",
-		filepath.Dir(s.Socket), h.dir)
-	must(t, os.WriteFile(filepath.Join(h.dir, "pgbouncer.ini"), []byte(settings), 0o644))
-	devagent.Run(t, h.command("pgbouncer", "pgbouncer.ini"))
-	s.Socket, s.Client = filepath.Join(h.dir, ".s.PGSQL.5432"), psql(h.dir, "app")
+		filepath.Dir(s.Socket), h.Dir)
+	must(t, os.WriteFile(filepath.Join(h.Dir, "pgbouncer.ini"), []byte(settings), 0o644))
+	devagent.Run(t, h.Command("pgbouncer", "pgbouncer.ini"))
+	s.Socket, s.Client = filepath.Join(h.Dir, ".s.PGSQL.5432"), psql(h.Dir, "app")
 	s.awaitAnswer(t, "SELECT 1;")
 	return s
 }
@@ -218,11 +163,11 @@ func startMySQL(t testing.TB) store {
 		create = []string{server, "--no-defaults", "--initialize-insecure"}
 	}
 	needs.Programs(t, server, program, create[0])
-	h := newHome(t)
-	s := store{Kind: mysql, Socket: filepath.Join(h.dir, "socket")}
-	data := []string{"--datadir=" + filepath.Join(h.dir, "data"), "--tmpdir=" + h.dir, "--innodb-flush-log-at-trx-commit=0"}
-	h.run(append(create, data...)...)
-	devagent.Run(t, h.command(append([]string{server, "--no-defaults", "--skip-networking", "--loose-mysqlx=OFF", "--skip-log-bin", "--socket=" + s.Socket}, data...)...))
+	h := devagent.NewServerHome(t)
+	s := store{Kind: mysql, Socket: filepath.Join(h.Dir, "socket")}
+	data := []string{"--datadir=" + filepath.Join(h.Dir, "data"), "--tmpdir=" + h.Dir, "--innodb-flush-log-at-trx-commit=0"}
+	h.Run(append(create, data...)...)
+	devagent.Run(t, h.Command(append([]string{server, "--no-defaults", "--skip-networking", "--loose-mysqlx=OFF", "--skip-log-bin", "--socket=" + s.Socket}, data...)...))
 	as := func(more ...string) []string {
 		return append([]string{
 			program, "--no-defaults", "--socket=" + s.Socket, "--default-character-set=utf8mb4", "--batch", "--skip-column-names", "--unbuffered", "--force", "--skip-reconnect",
@@ -240,9 +185,9 @@ func startRedis(t testing.TB) store {
 		server, program = filepath.Join(otherStores, "valkey-server"), filepath.Join(otherStores, "valkey-cli")
 	}
 	needs.Programs(t, server, program)
-	h := newHome(t)
-	s := store{Kind: redis, Socket: filepath.Join(h.dir, "socket")}
-	devagent.Run(t, h.command(server, "--port", "0", "--unixsocket", s.Socket, "--save", ""))
+	h := devagent.NewServerHome(t)
+	s := store{Kind: redis, Socket: filepath.Join(h.Dir, "socket")}
+	devagent.Run(t, h.Command(server, "--port", "0", "--unixsocket", s.Socket, "--save", ""))
 	s.Client = []string{program, "-s", s.Socket}
 	s.awaitAnswer(t, "PING")
 	s.Script = s.connect(t).run("SCRIPT LOAD " + s.quote(source(t, redis)))
