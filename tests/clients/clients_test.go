@@ -18,7 +18,10 @@ var (
 	root, _ = filepath.Abs("../..")
 )
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, root, &bin)) }
+func TestMain(m *testing.M) {
+	devagent.FindServers()
+	os.Exit(devagent.Main(m, root, &bin))
+}
 
 // A project is a directory in which commands run with the environment of an agent's user.
 type project struct {
@@ -71,23 +74,17 @@ func (p project) expectFree(lock string) {
 	p.run(filepath.Join(bin, "raftlock"), "run", "--wait", "1m", lock, "--", "true")
 }
 
-// fromReadme returns the first group of the pattern in a client's README.
-func fromReadme(t *testing.T, client, pattern string) string {
+const (
+	report = `^holding the lock with token \d+\n$`
+	job    = `^running the job with token \d+\n$`
+)
+
+func must(t *testing.T, err error) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "sdk", client, "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := regexp.MustCompile(pattern).FindSubmatch(text)
-	if found == nil {
-		t.Fatalf("the README of %s has no %s", client, pattern)
-	}
-	return string(found[1])
 }
-
-func block(language string) string { return "(?s)```" + language + "\n(.*?)```" }
-
-const report = `^writing the report with token \d+\n$`
 
 func needsBuilt(t *testing.T, client, missing string) {
 	t.Helper()

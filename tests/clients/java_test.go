@@ -25,11 +25,6 @@ func maven(goal string) []string {
 	return []string{"mvn", "--batch-mode", "-Dmaven.repo.local=" + filepath.Join(root, ".bin", "maven"), goal}
 }
 
-// javaRecipe returns the first code below a heading of the README.
-func javaRecipe(t *testing.T, heading string) string {
-	return fromReadme(t, "java", "(?s)## "+heading+".*?"+block("java"))
-}
-
 func TestJava(t *testing.T) {
 	needsMaven(t)
 	p := newProject(t, filepath.Join(root, "sdk", "java"))
@@ -43,20 +38,14 @@ func TestJavaFromSource(t *testing.T) {
 		needs.LeaveOut(t, "a JDK for Java 17")
 	}
 	p := newProject(t, t.TempDir())
-	p.write("Report.java", fromReadme(t, "java", block("java")))
-	p.write("Recipes.java", fmt.Sprintf(`import com.github.raftlock.*; import java.time.Duration;
-		class Recipes { static void cron(Client client) throws Exception { %s } static void lead(Client client) throws Exception { %s }
-		public static void main(String[] args) throws Exception { Client client = new Client(); cron(client); cron(new Client()); %s
-			Thread leader = new Thread(() -> { try { lead(client); } catch (Exception stopped) {} });
-			leader.start();
-			while (Thread.getAllStackTraces().keySet().stream().noneMatch(x -> x.getName().equals("raftlock-leader-planner"))) Thread.sleep(10);
-			client.get("planner").orElseThrow(); leader.interrupt(); } }`,
-		javaRecipe(t, "A cron job"), javaRecipe(t, "A leader"), javaRecipe(t, "A reentrant lock")))
+	p.write("Nightly.java", readSection(t, "docs/schedulers.md", "Java").code("java"))
+	p.write("Stock.java", readSection(t, "docs/adapters.md", "A reentrant lock in Java").code("java"))
 	p.write("Forgets.java", `class Forgets { public static void main(String[] args) throws Exception {
 		new com.github.raftlock.Client(null, java.time.Duration.ofHours(1)).lock("forgotten"); } }`)
-	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-d", ".", "-sourcepath", filepath.Join(root, "sdk/java/src/main/java"), "Report.java", "Recipes.java", "Forgets.java")
-	p.expect(report, "java", noPerfData, "-cp", ".", "Report")
-	p.expect(`^cleaning up with token \d+\ncounting with token \d+\n(planning with token \d+\n)+$`, "java", noPerfData, "-cp", ".", "Recipes")
+	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-d", ".", "-sourcepath", filepath.Join(root, "sdk/java/src/main/java"), "Nightly.java", "Stock.java", "Forgets.java")
+	p.expect(job, "java", noPerfData, "-cp", ".", "Nightly")
+	p.expect(`^$`, "java", noPerfData, "-cp", ".", "Nightly")
+	p.expect(`^counting with token \d+\n$`, "java", noPerfData, "-cp", ".", "Stock")
 	p.run("java", noPerfData, "-cp", ".", "Forgets")
 	p.expectFree("forgotten")
 }
@@ -68,14 +57,15 @@ func TestJavaPackage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	install := readSection(t, guide("java"), "Install")
 	// With the same plugins, nothing more is downloaded.
 	settings := regexp.MustCompile(`(?s)<properties>.*</properties>|<build>.*</build>`).FindAllString(string(ours), -1)
 	p.write("pom.xml", fmt.Sprintf(`<project><modelVersion>4.0.0</modelVersion><groupId>example</groupId><artifactId>report</artifactId>
-		<version>1</version><dependencies>%s</dependencies>%s</project>`, fromReadme(t, "java", block("xml")), strings.Join(settings, "")))
-	p.write("src/main/java/Report.java", fromReadme(t, "java", block("java")))
+		<version>1</version><dependencies>%s</dependencies>%s</project>`, install.code("xml"), strings.Join(settings, "")))
+	p.write("src/main/java/Report.java", readSection(t, guide("java"), "Take a lock").code("java"))
 	p.write(".mvn/jvm.config", "-XX:TieredStopAtLevel=1")
 	p.run(append(maven("compile"), "--offline")...)
-	version := fromReadme(t, "java", `<version>(.*)</version>`)
+	version := install.find(`<version>(.*)</version>`)
 	jar := filepath.Join(root, ".bin/maven/com/github/raftlock/raftlock", version, "raftlock-"+version+".jar")
 	p.expect(report, "java", noPerfData, "-cp", "target/classes:"+jar, "Report")
 	p.expect(`Client\.java`, "jar", "tf", strings.TrimSuffix(jar, ".jar")+"-sources.jar")

@@ -20,14 +20,8 @@ func newNodeProject(t *testing.T) project {
 	needsNode(t)
 	p := newProject(t, t.TempDir())
 	p.write("package.json", "{}")
-	p.run("npm", "install", "--offline", "--no-audit", filepath.Join(root, fromReadme(t, "node", `npm install CLONE/(\S+)`)))
+	p.run("npm", "install", "--offline", "--no-audit", filepath.Join(root, readSection(t, guide("node"), "Install").find(`npm install \.\./raftlock/(\S+)`)))
 	return p
-}
-
-// nodeExample returns the example under a heading of the README, after the start of the first one.
-func nodeExample(t *testing.T, heading string) string {
-	t.Helper()
-	return fromReadme(t, "node", "(?s)```js\n(.*?new Client[^\n]*\n)") + fromReadme(t, "node", "(?s)## "+heading+".*?"+block("js"))
 }
 
 func TestNode(t *testing.T) {
@@ -45,17 +39,19 @@ func TestNode(t *testing.T) {
 	}
 }
 
-func TestNodeReadme(t *testing.T) {
+// The examples are also valid TypeScript, and the scheduled job runs only once.
+func TestNodeExamples(t *testing.T) {
 	p := newNodeProject(t)
-	p.write("report.mts", fromReadme(t, "node", block("js")))
-	p.write("cron.mts", nodeExample(t, "A cron job")+"await nightly();")
-	p.write("leader.mts", strings.Replace(nodeExample(t, "One leader"), "for (;;)", "process.kill(process.pid); for (;;)", 1))
-	p.run("node", filepath.Join(nodeSDK, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2022", "--module", "nodenext",
-		"--typeRoots", filepath.Join(nodeSDK, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "report.mts", "cron.mts", "leader.mts")
-	p.expect(report, "node", "report.mjs")
-	p.expect(`^running the job with token \d+\n$`, "node", "cron.mjs")
+	p.write("cron.mts", readSection(t, "docs/schedulers.md", "Node.js").code("js"))
+	compile := []string{"node", filepath.Join(nodeSDK, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2022", "--module", "nodenext",
+		"--typeRoots", filepath.Join(nodeSDK, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "cron.mts"}
+	for _, heading := range []string{"Take a lock", "Handle a lost lock", "Elect a leader", "Shut down"} {
+		p.write(heading+".mts", readSection(t, guide("node"), heading).code("js"))
+		compile = append(compile, heading+".mts")
+	}
+	p.run(compile...)
+	p.expect(job, "node", "cron.mjs")
 	p.expect(`^$`, "node", "cron.mjs")
-	p.expect(`^leading with token \d+\n$`, "node", "leader.mjs")
 }
 
 func TestNodePackage(t *testing.T) {
@@ -100,7 +96,7 @@ func TestNodeWithOtherTools(t *testing.T) {
 		project{t: t, dir: clone}.write(file, string(text))
 	}
 	p.write("package.json", "{}")
-	p.run("npm", "install", "--no-audit", fromReadme(t, "node", `npm install (\S+) CLONE/sdk/node\n`), clone,
+	p.run("npm", "install", "--no-audit", readSection(t, "docs/clients.md", "Node.js").find(`npm install (\S+) \.\./raftlock/sdk/node`), clone,
 		"jest@29.7.0", "typescript@5.9.3", "@types/node@18.19.130", "esbuild@0.25.10")
 
 	p.write("app.test.js", `const { Client } = require('raftlock'), { startAgent } = require('raftlock/testing');
@@ -115,7 +111,7 @@ func TestNodeWithOtherTools(t *testing.T) {
 		}
 	}
 
-	p.write("report.mjs", fromReadme(t, "node", block("js")))
+	p.write("report.mjs", readSection(t, guide("node"), "Take a lock").code("js"))
 	p.run("node_modules/.bin/esbuild", "report.mjs", "--bundle", "--platform=node", "--format=esm", "--outfile=bundle.mjs")
 	p.expect(report, "node", "bundle.mjs")
 }

@@ -17,15 +17,15 @@ import (
 	"github.com/raftlock/raftlock/tests/devagent"
 )
 
-// TestSpring runs the README's recipes in two JVMs, through an outage, a revocation and a shutdown.
+// TestSpring runs the recipes of docs/spring.md in two JVMs, through an outage, a revocation and a shutdown.
 func TestSpring(t *testing.T) {
 	t.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar"))
 	p := project{t: t, dir: t.TempDir(), agent: &devagent.Agent{}}
 	if err := os.CopyFS(p.dir, os.DirFS("testdata/spring")); err != nil {
 		t.Fatal(err)
 	}
-	p.write("Jobs.java", javaRecipe(t, "ShedLock"))
-	p.write("Leadership.java", javaRecipe(t, "Spring's leader initiator"))
+	p.write("Jobs.java", readSection(t, "docs/spring.md", "ShedLock").code("java"))
+	p.write("Leadership.java", readSection(t, "docs/spring.md", "Spring's leader initiator").code("java"))
 	p.write(".mvn/jvm.config", "-XX:TieredStopAtLevel=1")
 	p.run(maven("dependency:copy-dependencies")...)
 	path := strings.Join([]string{p.dir, filepath.Join(root, "sdk/java/target/classes"), p.dir + "/target/dependency/*"}, ":")

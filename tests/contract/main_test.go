@@ -83,7 +83,7 @@ func TestPageHasTheRowsOfTheScenarios(t *testing.T) {
 	var written, tested []row
 	for line := range strings.Lines(string(table[1])) {
 		cells := strings.Split(line, "|")
-		_, quoted, _ := strings.Cut(cells[4], "`")
+		_, quoted, _ := strings.Cut(cells[3], "`")
 		warning, _, _ := strings.Cut(quoted, "`")
 		written = append(written, row{strings.TrimSpace(cells[1]), warning})
 	}

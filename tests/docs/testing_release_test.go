@@ -18,18 +18,19 @@ func TestTestingPageWorksWithoutGo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := blocks(testingPage, read(t, testingPage))
-	for _, c := range []struct{ language, file, passed, version string }{
-		{"python", "test_report.py", "5 passed", ".venv/bin/raftlock version"},
-		{"js", "report.test.mjs", "fail 0", "npx --offline raftlock version"},
+	installs := runBy(t, "docs/testing.md", t.Name())
+	for i, c := range []struct{ client, file, passed, version string }{
+		{"python", "test_report.py", "1 passed", ".venv/bin/raftlock version"},
+		{"node", "report.test.mjs", "pass 1", "npx --offline raftlock version"},
 	} {
-		t.Run(c.language, func(t *testing.T) {
-			i := slices.IndexFunc(all, func(b block) bool { return b.language == c.language })
-			if i < 0 {
-				t.Fatal("the page has no such tests")
+		t.Run(c.client, func(t *testing.T) {
+			guide := "sdk/" + c.client + "/README.md"
+			_, section, found := strings.Cut(read(t, guide), "\n## Test\n")
+			if !found {
+				t.Fatalf("%s shows no test", guide)
 			}
-			project, commands := t.TempDir(), all[i+1].text
-			if err := os.WriteFile(filepath.Join(project, c.file), []byte(all[i].text), 0o644); err != nil {
+			project, commands := t.TempDir(), installs[i].text
+			if err := os.WriteFile(filepath.Join(project, c.file), []byte(blocks(guide, section)[0].text), 0o644); err != nil {
 				t.Fatal(err)
 			}
 			cmd := exec.Command("bash", "-euc", commands+c.version)
@@ -39,7 +40,7 @@ func TestTestingPageWorksWithoutGo(t *testing.T) {
 			})
 			cmd.Env = append(cmd.Env, "DIST="+dist, "PATH="+pathWithoutGo(t))
 			if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), c.passed) {
-				t.Errorf("%s: %v\n%s", all[i+1], err, out)
+				t.Errorf("%s: %v\n%s", installs[i], err, out)
 			}
 		})
 	}

@@ -24,7 +24,7 @@ func TestControllerRuntimeRecipe(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "kubeconfig")
 	must(t, os.WriteFile(config, fmt.Appendf(nil, kubeconfig, api.URL), 0o600))
 
-	sideBySide(t, recipe(t, "operator"), []string{"KUBECONFIG=" + config}, map[string]func(*site){
+	sideBySide(t, recipe(t, "controller-runtime.md", "operator"), []string{"KUBECONFIG=" + config}, map[string]func(*site){
 		"outage": func(s *site) {
 			a := s.leadsWhileOtherWaits("a", "b")
 			s.outage()

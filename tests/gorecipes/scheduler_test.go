@@ -11,7 +11,7 @@ import (
 
 func TestGocronRecipe(t *testing.T) {
 	t.Parallel()
-	sideBySide(t, recipe(t, "scheduler"), nil, map[string]func(*site){
+	sideBySide(t, recipe(t, "schedulers.md", "scheduler"), nil, map[string]func(*site){
 		"short job": func(s *site) {
 			s.start("a")
 			s.start("b")

@@ -42,10 +42,10 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// recipe builds the program of docs/adapters.md that names this test, with the file yours.go in dir.
-func recipe(t *testing.T, dir string) (program string) {
+// recipe builds the program of the page that names this test, with the file yours.go in dir.
+func recipe(t *testing.T, page, dir string) (program string) {
 	t.Helper()
-	block := regexp.MustCompile("(?s)<!-- run by: " + t.Name() + " -->\n```go\n(.*?)```").FindStringSubmatch(read(t, root+"/docs/adapters.md"))
+	block := regexp.MustCompile("(?s)<!-- run by: " + t.Name() + " -->\n```go\n(.*?)```").FindStringSubmatch(read(t, root+"/docs/"+page))
 	if block == nil {
 		t.Fatal("no block of the page names this test")
 	}

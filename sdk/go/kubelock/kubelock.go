@@ -12,7 +12,7 @@
 //
 // # With controller-runtime
 //
-// docs/adapters.md has a whole program. It differs in two things:
+// docs/controller-runtime.md has a whole program. It differs in two things:
 //
 //	lock, leading := kubelock.New(context.Background(), client, nil, "my-operator", identity)
 //	context.AfterFunc(leading, func() { log.Fatal(context.Cause(leading)) })

@@ -13,7 +13,10 @@ const dropped = new FinalizationRegistry(([session, hold]: [Session, Request]) =
   session.warnings.emit('dropped', hold.describe(what));
 });
 
-/** One grant of a lock. Once it is lost or unlocked, it never becomes valid again. */
+/**
+ * One grant of a lock. Once it is lost or unlocked, it never becomes valid again. If it is garbage collected without
+ * unlock(), the lock stays taken, with a warning. To hold it until the process ends, keep it, or use its signal.
+ */
 export class Lock implements AsyncDisposable {
   readonly #session: Session;
   readonly #hold: Request;
@@ -84,6 +87,7 @@ export class Lock implements AsyncDisposable {
   /**
    * Releases the lock, and waits up to 5 s for the cluster to confirm it; after that the release
    * continues in the background. Rejects with LOST if the lock was lost before. It can be repeated.
+   * In a finally block, LOST would hide the work's own error: prefer withLock or `await using`.
    */
   unlock(): Promise<void>;
   async unlock(...rest: unknown[]): Promise<void> {

@@ -6,7 +6,7 @@ import { inspect } from 'node:util';
 export interface ClientOptions {
   /** Default: RAFTLOCK_SOCKET, else /run/raftlock.sock, else /run/raftlock/raftlock.sock. On macOS, that of "make run". */
   socket?: string;
-  /** How long locks outlive a process that hangs or is cut off. Default: 10,000. */
+  /** How long locks outlive a process that is paused or cut off. Default: 10,000. */
   ttlMs?: number;
   /** How long close() waits for work whose signal it has aborted. Default: 5,000. */
   graceMs?: number;

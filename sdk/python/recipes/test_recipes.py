@@ -1,4 +1,4 @@
-"""The recipes of docs/adapters.md in their real frameworks, through an outage, a revocation and a shutdown.
+"""The manual's recipes in their real frameworks, through an outage, a revocation and a shutdown.
 
 "make adapters-test" runs this. Each recipe runs on two hosts, which are processes that share an agent.
 """
@@ -108,7 +108,7 @@ class Hosts:
 
 @pytest.fixture
 def hosts(request, tmp_path):
-    page = (ROOT / "docs/adapters.md").read_text()
+    page = (ROOT / "docs/schedulers.md").read_text() + (ROOT / "docs/asyncio.md").read_text()
     [recipe] = re.findall(rf"<!-- run by: {request.node.name} -->\n```python\n(.*?)```", page, re.S)
     (tmp_path / "journal").touch()
     (tmp_path / "policy.yaml").write_text("rules:\n- who: anyone\n  may: [take, read, force-release]\n")

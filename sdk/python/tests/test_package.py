@@ -1,4 +1,4 @@
-"""The package: its requirements, its documentation, and the samples in its README."""
+"""The package: its requirements and its documentation. tests/clients runs the examples of its README."""
 
 import inspect
 import re
@@ -9,7 +9,6 @@ from importlib import metadata, resources
 from pathlib import Path
 
 import pytest
-from conftest import outputs, script
 
 import raftlock
 
@@ -78,20 +77,6 @@ def test_every_name_is_documented():
 @pytest.mark.parametrize("path", [HERE / "README.md", HERE / "src/raftlock/__init__.py"])
 def test_lines_are_of_readable_length(path):
     assert all(len(line) <= 140 for line in path.read_text().splitlines())
-
-
-def test_samples_of_the_readme(agent, tmp_path, monkeypatch):
-    """The samples run in order, as one program."""
-    samples = re.findall(r"```python\n(.*?)```", (HERE / "README.md").read_text(), re.S)
-    assert len(samples) >= 5
-    monkeypatch.setenv("RAFTLOCK_SOCKET", agent.socket)
-    process = script("".join(samples), cwd=tmp_path)
-    out, err = outputs(process)
-    assert (process.returncode, err) == (0, "")
-    assert re.fullmatch(
-        r"mine, with token \d+\n(step \d with token \d+\n){3}held by a task, with token \d+\nFalse\n\S+\n",
-        out,
-    ), out
 
 
 def test_all_lists_all():

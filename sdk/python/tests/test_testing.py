@@ -1,4 +1,4 @@
-"""raftlock.testing and its fixture. test_testing_report.py has the tests that docs/testing.md shows."""
+"""raftlock.testing and its fixture. test_testing_report.py has their ordinary use."""
 
 import asyncio
 import os

@@ -229,7 +229,7 @@ with raftlock.Client(sys.argv[1], grace=3600) as client:
 
 
 def test_the_recipe_for_a_thread_keeps_the_term(agent):
-    page, recipe, seen = (ROOT / "sdk/python/README.md").read_text(), {"asyncio": asyncio}, []
+    page, recipe, seen = (ROOT / "docs/asyncio.md").read_text(), {}, []
     exec(re.search(r"```python\n([^`]*def in_thread[^`]*)```", page)[1], recipe)
 
     async def work(term):

@@ -43,7 +43,8 @@ AsyncClient makes calls without a session in threads of its own, which end with 
 Fork: in a forked child the parent's handles do nothing. They are not valid, and
 releasing them, leaving their block or garbage-collecting them has no effect. The
 client itself works in the child, where it gets sessions and locks of its own. So does a
-pickled client. A handle cannot be pickled.
+pickled client. A handle cannot be pickled. The client uses h2 and not grpcio, whose C threads
+break under fork and gevent. Other libraries in the process may use grpcio.
 
 Signals: a signal handler should raise an exception or set a flag. If it interrupts a
 call of this package and calls the package itself, it gets a RuntimeError (see
@@ -84,6 +85,16 @@ marked * are also builtin TimeoutErrors.
     +-- ClosedError           the client was closed
     +-- UnnamedError          this version has no class for the agent's reason
 """
+
+# Modules whose names begin with _ are private. sdk/DUTIES.md says what any SDK must do.
+#
+#   _core                                all lease logic, without I/O
+#   _session, _rpc                       a session's mutex, threads and gRPC stream
+#   _calls, _watch                       calls without a session
+#   _client, _lock, _several, _election  the public classes
+#   _aio, _aio_lock                      the same for asyncio
+#   _work                                how managed work is told to stop, and the grace
+#   _threads, _cancels                   blocking calls for tasks; who has cancelled a task
 
 import importlib
 import typing

@@ -43,7 +43,8 @@ class AsyncClient:
                 await store.write(data, token=held.token)
 
     If a task is cancelled while it waits for a lock, its request is undone. Call the methods
-    from tasks only. One client can serve several event loops.
+    from tasks only. One client can serve several event loops. It never uses a loop's default thread
+    pool, so a full pool does not delay it.
     """
 
     def __init__(

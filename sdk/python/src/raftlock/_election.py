@@ -279,7 +279,7 @@ class AsyncElection:
 
         work is cancelled where Election.run sets `ended`, unless it releases the term itself. The rest is the
         same. Cancelling does not stop a thread of asyncio.to_thread: the work must stop it and wait for it
-        (see docs/leader.md).
+        (see docs/asyncio.md).
 
         run ends even if the work swallows this task's cancellation, unless that came from a timer or a task
         group of the work itself.

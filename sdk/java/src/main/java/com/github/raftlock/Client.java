@@ -48,7 +48,7 @@ public final class Client implements AutoCloseable {
    *
    * @param socket null for RAFTLOCK_SOCKET, else /run/raftlock.sock or /run/raftlock/raftlock.sock
    *     (on a Mac, the socket of "make run")
-   * @param ttl how long locks outlive a process that hangs or is cut off
+   * @param ttl how long locks outlive a process that is paused or cut off
    */
   public Client(String socket, Duration ttl) {
     this(socket, ttl, GRACE);

@@ -9,7 +9,8 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * One grant of a lock. Once it is lost or closed, it never becomes valid again. Any thread may use
- * and close it.
+ * and close it. If it is garbage collected without {@link #close}, the lock stays taken, with a
+ * warning. To hold it until the process ends, keep it in a field, or use {@link #lost}.
  */
 public final class Lock implements AutoCloseable {
   final Request hold;

@@ -17,6 +17,9 @@ import java.util.concurrent.locks.Condition;
  * java.util.concurrent.locks.ReentrantLock}. Unlike that, it can be lost. Then {@link #token},
  * locking it again and the last {@link #unlock} throw a RaftLockException with the reason LOST. It
  * can be taken again after that unlock, or once {@link #isHeldByCurrentThread} has said false.
+ *
+ * <p>In the second case the client logs a warning, and outer code that still uses the lost hold
+ * gets LOST. The client remembers a lost hold until its thread unlocks it.
  */
 public final class Mutex implements java.util.concurrent.locks.Lock {
   /** A timeout below this is raised for the first attempt, so that a free lock is granted. */
@@ -82,7 +85,7 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
 
   /**
    * Takes the lock if it is free. It returns false if the cluster does not answer in 5 s, and if an
-   * administrator has revoked this thread's hold.
+   * administrator has revoked this thread's hold. It throws a refusal such as DENIED.
    */
   @Override
   public boolean tryLock() {

@@ -10,7 +10,7 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.Test;
 
-/** The examples of docs/testing.md. */
+/** The helper, as an application's tests use it. */
 class TestAgentTest {
   @AutoClose static final TestAgent agent = new TestAgent();
 

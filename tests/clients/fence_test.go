@@ -1,0 +1,54 @@
+package clients
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+)
+
+func fenceWrite(r reader, s section) {
+	r = r.withPostgres()
+	r.terminal(s.code("sh")).exits(0)
+	e := r.save(s)
+	r.start(e).exits(0, e.output...)
+	if r.mistakes != nil {
+		r.mistakes(r, e)
+		r.write(e.file, e.source)
+	}
+
+	// To the database, this is a later holder that has written before the program does.
+	r.terminal(`psql -c "BEGIN; SELECT raftlock_fence('report', 9007199254740992); COMMIT"`).exits(0)
+	r.start(e).exits(1, "somebody else has had the lock$")
+	r.terminal(`psql --no-psqlrc -At -c "SELECT line FROM reports"`).exits(0, `\Aall is well\n\z`)
+}
+
+// withPostgres gives the reader an empty database, as an ordinary user. JDBC needs TCP.
+func (r reader) withPostgres() reader {
+	const port = "7954" // a developer's own server may have 5432 on all addresses
+	host, password := devagent.OwnAddress(), rand.Text()
+	socketDir := devagent.StartPostgres(r.t, "listen_addresses="+host, "port="+port)
+	r.env = append(slices.Clone(r.env), "PGHOST="+host, "PGPORT="+port, "PGUSER=app", "PGPASSWORD="+password, "PGDATABASE=postgres", "PGSSLMODE=disable",
+		fmt.Sprintf("JDBC_URL=jdbc:postgresql://%s:%s/postgres?user=app&password=%s", host, port, password))
+	r.run("psql", "--host", socketDir, "--port", port, "--username=admin", "--dbname=postgres",
+		"-c", "CREATE USER app PASSWORD '"+password+"'; GRANT CREATE ON SCHEMA public TO app")
+	return r
+}
+
+func nodePostgresMistakes(r reader, e example) {
+	const insert, noFence = "await db.query('INSERT", `INSERT on "reports" has no fence`
+	fails := func(message string, edits ...string) {
+		r.t.Helper()
+		r.write(e.file, strings.NewReplacer(edits...).Replace(e.source))
+		r.start(e).exits(1, message)
+	}
+	fails(noFence, "await db.query('BEGIN');", "")
+	fails(noFence, insert, "await pool.query('INSERT")
+
+	// After the idle limit, the write fails in the ordinary way. Without the listener, the process dies before it.
+	stall := []string{"$2)'", `$2, \'1 ms\')'`, insert, "await new Promise((closed) => db.once('end', closed));" + insert}
+	fails("is not queryable", stall...)
+	fails("Unhandled 'error' event", append(stall, "pool.on('connect'", "//")...)
+}

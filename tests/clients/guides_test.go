@@ -1,0 +1,180 @@
+package clients
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// tasks are the sections of each guide between the installation and the links.
+var tasks = []struct {
+	heading string
+	follow  func(reader, section)
+}{
+	{"Take a lock", takeLock},
+	{"Fence a write", fenceWrite},
+	{"Handle a lost lock", loseLock},
+	{"Elect a leader", electLeader},
+	{"Shut down", shutDown},
+	{"Test", runTest},
+}
+
+func TestGuidesHaveTheSameHeadings(t *testing.T) {
+	want := []string{"Install"}
+	for _, task := range tasks {
+		want = append(want, task.heading)
+	}
+	want = append(want, "Special cases and further reading")
+	for _, client := range []string{"go", "python", "node", "java"} {
+		page := section{t, readPage(t, guide(client))}
+		if got := page.all(`(?m)^## (.*)`); !slices.Equal(got, want) {
+			t.Errorf("%s has the headings %q, want %q", guide(client), got, want)
+		}
+		if !strings.Contains(page.text, "](../../docs/fencing.md)") {
+			t.Errorf("%s does not link docs/fencing.md", guide(client))
+		}
+	}
+}
+
+func TestGoGuide(t *testing.T) {
+	followGuide(t, language{
+		client: "go",
+		env:    []string{"GOWORK=off", "GOFLAGS=" + os.Getenv("GOFLAGS") + " -trimpath -vet=off -ldflags=-w"},
+		edits:  []string{"lib/pq", "lib/pq@v1.12.3"},
+	})
+}
+
+func TestPythonGuide(t *testing.T) {
+	python, _ := devagent.Python(t, root)
+	followGuide(t, language{
+		client: "python",
+		env:    []string{"PYTHONUNBUFFERED=1", "PYTHONPATH=", "PIP_DISABLE_PIP_VERSION_CHECK=1", "PIP_CONSTRAINT=../raftlock/sdk/python/requirements/dev.txt"},
+		edits:  []string{"python3", python, "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.9"},
+	})
+}
+
+func TestNodeGuide(t *testing.T) {
+	needsNode(t)
+	followGuide(t, language{
+		client:   "node",
+		env:      []string{"npm_config_audit=false", "npm_config_update_notifier=false"},
+		edits:    []string{"npm pack", "true", "install pg", "install pg@8.23.1"},
+		mistakes: nodePostgresMistakes,
+	})
+}
+
+func TestJavaGuide(t *testing.T) {
+	needsMaven(t)
+	const quickStart = "-XX:TieredStopAtLevel=1"
+	followGuide(t, language{
+		client: "java",
+		env:    []string{"MAVEN_OPTS=" + os.Getenv("MAVEN_OPTS") + " " + quickStart + " -Dmaven.repo.local=" + filepath.Join(root, ".bin", "maven")},
+		edits: []string{
+			"mvn -f ../raftlock/sdk/java install -DskipTests", "",
+			"java -cp", "java " + noPerfData + " " + quickStart + " -cp",
+			"javac", "javac -J" + quickStart,
+		},
+		sigtermStatus: 128 + int(syscall.SIGTERM),
+	})
+}
+
+func followGuide(t *testing.T, l language) {
+	needs.Long(t)
+	r := newReader(t, l)
+	install := readSection(t, guide(l.client), "Install").all(block("sh"))
+	r.terminal(install[0]).exits(0)
+	r.profile = strings.Join(install[1:], "")
+	for _, task := range tasks {
+		t.Run(task.heading, func(t *testing.T) {
+			r.t = t
+			task.follow(r, readSection(t, guide(l.client), task.heading))
+		})
+	}
+}
+
+func takeLock(r reader, s section) {
+	e := r.save(s)
+	lock, before := r.hold("report")
+	p := r.startWaiting(e, "report")
+	must(r.t, lock.Unlock(r.t.Context()))
+	p.exits(0, e.output...)
+	if _, after := r.hold("report"); p.token() <= before || after <= p.token() {
+		r.t.Errorf("the program had token %d, want one between %d and %d", p.token(), before, after)
+	}
+}
+
+func loseLock(r reader, s section) {
+	e := r.save(s)
+	p := r.start(e)
+	if token, held := p.token(), r.get("import"); held.Token != token {
+		r.t.Fatalf("the program has token %d, but the lock is %+v", token, held)
+	}
+	p.Signal(syscall.SIGSTOP)
+	r.hold("import")
+	before := len(p.output())
+	p.Signal(syscall.SIGCONT)
+	p.exits(1, e.output...)
+	// The pause may have come between the check of the token and its step.
+	if late := p.output()[before:]; strings.Count(late, "importing") > 1 {
+		r.t.Errorf("the program went on after its lock was lost:\n%s", late)
+	}
+}
+
+func electLeader(r reader, s section) {
+	e := r.save(s)
+	first := r.start(e)
+	first.prints(e.output...)
+	second := r.startWaiting(e, "planner")
+	first.Kill()
+	second.prints(e.output...)
+	if second.token() <= first.token() {
+		r.t.Errorf("the second leader has token %d, want more than %d", second.token(), first.token())
+	}
+	if leader := r.get("planner"); leader.Token != second.token() || leader.Metadata["value"] != "10.0.0.7:8080" {
+		r.t.Errorf("others see %+v, want the second leader's token and address", leader)
+	}
+}
+
+// A client gives out a token only while it holds the lock, so the leader's last line shows that it still did.
+func shutDown(r reader, s section) {
+	e := r.save(s)
+	leader := r.start(e)
+	leader.prints(e.output[0])
+	term := r.get("service").Token
+
+	candidate := r.startWaiting(e, "service")
+	candidate.Signal(syscall.SIGTERM)
+	candidate.exits(r.sigtermStatus, `\A\z`)
+
+	leader.Signal(syscall.SIGTERM)
+	leader.exits(r.sigtermStatus, `\A`+strings.Join(e.output, "")+`\z`)
+	if leader.token() != term {
+		r.t.Errorf("the leader saved its state with token %d, want %d", leader.token(), term)
+	}
+	r.hold("service")
+}
+
+func runTest(r reader, s section) {
+	e := r.save(s)
+	r.start(e).exits(0, e.output...)
+}
+
+func TestWorkThatHangs(t *testing.T) {
+	python, env := devagent.Python(t, root)
+	r := newReader(t, language{env: append(env, "PYTHON="+python)})
+	r.write("hangs.py", readSection(t, "docs/work.md", "A holder that hangs").code("python"))
+	p := r.terminal(`"$PYTHON" -u hangs.py`)
+	p.prints("finished step 2", "maximum time")
+	r.hold("planner")
+	select {
+	case <-p.Done():
+		t.Errorf("the lock is free only because the program has exited:\n%s", p.output())
+	default:
+	}
+}
