@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"errors"
 	"os"
 	"regexp"
 	"strconv"
@@ -120,6 +121,7 @@ func TestSocketInAContainer(t *testing.T) {
 
 // An agent that waits for a silent join target has started as far as systemd and probes can tell.
 func TestWaitingFounderHasStarted(t *testing.T) {
+	needs.Long(t)
 	if !needs.Root(t, "no systemd starts an agent without a network") {
 		return
 	}
@@ -128,6 +130,12 @@ func TestWaitingFounderHasStarted(t *testing.T) {
 	h.write("/etc/raftlock/sidecar.yaml", "{name: alone, bind: 127.0.0.1, expect: 1, join: [10.0.0.2]}")
 	h.must("systemctl", "start", "raftlock")
 	h.await(`waiting up to 60 s.*10\.0\.0\.2.*unreachable`, "raftlock", "status", "--want", "alive")
-	h.await(`=[1-9]`, "systemctl", "show", "--property=WatchdogTimestampMonotonic", "raftlock")
+	started := h.show("WatchdogTimestampMonotonic")
+	h.until("it reports to the watchdog", func() error {
+		if h.show("WatchdogTimestampMonotonic") == started {
+			return errors.New("it has not")
+		}
+		return nil
+	})
 	h.expect("raftlock", "ActiveState=active", "NRestarts=0")
 }
