@@ -176,7 +176,7 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	d.mux = link.NewMux(d.peer, id, d.trust.Accept)
-	d.client = link.NewClient(d.dialer(link.ConnectTimeout))
+	d.client = link.NewClient(d.linkDialer(address))
 	d.undo = append(d.undo, d.client.Close)
 
 	cfg := agent.Config{

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -28,15 +27,7 @@ func TestNewAgentWithoutTheRightKey(t *testing.T) {
 	first := alone(t)
 	first.KeyFile = with(newKey(t))
 	firstLog := logged(&first)
-	d, err := Open(first)
-	if err != nil {
-		t.Fatal(err)
-	}
-	runs, cancel := context.WithCancel(ctx)
-	done := make(chan error, 1)
-	go func() { done <- d.Run(runs) }()
-	defer func() { cancel(); <-done }()
-	<-d.pool.Ready()
+	address := startToJoin(t, first)
 
 	for _, test := range []struct{ name, keyFile, says, firstSays string }{
 		{"another key", with(newKey(t)), "copy the same key file to both hosts", "copy the same key file to both hosts"},
@@ -44,7 +35,7 @@ func TestNewAgentWithoutTheRightKey(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			o := alone(t)
-			o.Dev, o.Name, o.KeyFile, o.Join = false, "b", test.keyFile, []string{d.pool.GossipAddress()}
+			o.Dev, o.Name, o.KeyFile, o.Join = false, "b", test.keyFile, []string{address}
 			log := logged(&o)
 			defer start(t, o)()
 			log.until(t, ctx, "level=WARN", "a join target does not belong to this cluster", test.says)

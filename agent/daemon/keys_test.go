@@ -70,6 +70,20 @@ func (l *linked) now() (count int, peer string) {
 	return l.count, l.peer
 }
 
+// startToJoin runs an agent until the test ends, and returns its gossip address.
+func startToJoin(t *testing.T, o Options) string {
+	t.Helper()
+	d, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error, 1)
+	go func() { done <- d.Run(t.Context()) }()
+	t.Cleanup(func() { <-done })
+	<-d.pool.Ready()
+	return d.pool.GossipAddress()
+}
+
 // An agent with a key refuses others without one. If the key is replaced while the agent
 // runs, it closes its connections, makes new ones at once, and loses no lock.
 func TestKeyIsReplaced(t *testing.T) {
@@ -78,6 +92,10 @@ func TestKeyIsReplaced(t *testing.T) {
 	old, fresh := newKey(t), newKey(t)
 	write(t, o.KeyFile, old)
 	ctx := within(t)
+	// A leader's link to itself uses no key, so another agent leads.
+	leader := alone(t)
+	leader.KeyFile = o.KeyFile
+	o.Dev, o.Name, o.Role, o.Join = false, "b", RoleForwarder, []string{startToJoin(t, leader)}
 	defer start(t, o)()
 	s := openSession(ctx, t, o)
 	held, err := s.Lock(ctx, "x")

@@ -4,6 +4,7 @@ package network
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"strings"
 	"time"
@@ -13,6 +14,8 @@ import (
 
 // patience bounds each wait. It is long, because the machine may be busy.
 const patience = 90 * time.Second
+
+var ttl = flag.Duration("ttl", time.Minute, "the TTL of all locks; the default allows for a busy machine")
 
 // until repeats try until it succeeds.
 func (h *host) until(what string, try func(context.Context) error) {
@@ -60,8 +63,13 @@ func (h *host) isHealthy() {
 // lock waits until this host grants a lock.
 func (h *host) lock(name string) (held *raftlock.Lock) {
 	h.lab.t.Helper()
-	h.until("a lock", func(ctx context.Context) (err error) {
-		held, err = h.agent.Client.Lock(ctx, name)
+	h.until("a lock", func(ctx context.Context) error {
+		session, err := h.agent.Client.Session(ctx, raftlock.WithTTL(*ttl))
+		if err != nil {
+			return err
+		}
+		h.lab.t.Cleanup(func() { _ = session.Close(ctx) }) // it also works with a context that has ended
+		held, err = session.Lock(ctx, name)
 		return err
 	})
 	return held

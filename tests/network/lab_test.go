@@ -21,7 +21,7 @@ var bin string
 
 func TestMain(m *testing.M) {
 	// The tests mostly wait, so more can run at once than there are CPUs. The command line overrides this.
-	_ = flag.Set("test.parallel", "16")
+	_ = flag.Set("test.parallel", "32")
 	os.Exit(devagent.Main(m, "../..", &bin))
 }
 
