@@ -45,6 +45,13 @@ var keyRequired = []byte{recordAlert, 3, 3, 0, 2, 2, 116}
 // The failure can also show up after Dial has succeeded, as the error of the first Read.
 var ErrForeign = errors.New("no common key")
 
+// A failed handshake cannot tell a wrong key from another cluster's agent that has got a former member's
+// address. A shared key would merge the gossip of the two clusters, so all advice covers both causes.
+const (
+	unlessForeign = ", but only if both are meant to be in one cluster" + ifForeign
+	ifForeign     = "; if another cluster has reused an address, keep the keys apart, and remove that address from --join"
+)
+
 // foreignError is an authentication error with its own text. It matches ErrForeign in errors.Is.
 type foreignError string
 
@@ -79,7 +86,7 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 	}
 	_ = conn.Close()
 	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		return nil, foreignError("the peer has no key, or is not an agent: copy the key file to that host, and start its agent with --key-file")
+		return nil, foreignError("the peer has no key, or is not an agent: copy the key file to that host, and start its agent with --key-file" + unlessForeign)
 	}
 	return nil, err
 }
@@ -124,10 +131,10 @@ func (g *Guard) accept(conn net.Conn) (net.Conn, error) {
 		peeked.left = -1
 		return proved, nil
 	case first[0] == recordHandshake:
-		return nil, foreignError("the peer has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
+		return nil, foreignError("the peer has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file" + unlessForeign)
 	case !g.plaintext:
 		_, _ = conn.Write(keyRequired)
-		return nil, foreignError("the peer connects without a key, and this agent requires one: copy the key file to that host, and start its agent with --key-file")
+		return nil, foreignError("the peer connects without a key, and this agent requires one: copy the key file to that host, and start its agent with --key-file" + unlessForeign)
 	}
 	peeked.left = -1
 	return peeked, nil
@@ -215,7 +222,7 @@ func isAlert(err error) bool {
 // refusal returns the error for a peer that rejected this agent's credentials.
 func refusal(credentials []credential) error {
 	if len(credentials) == 0 {
-		return foreignError("the peer requires a key, and this agent has none: copy the key file to this host, and start this agent with --key-file")
+		return foreignError("the peer requires a key, and this agent has none: copy the key file to this host, and start this agent with --key-file" + unlessForeign)
 	}
 	return foreignError("the peer does not accept " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
 }
@@ -223,12 +230,12 @@ func refusal(credentials []credential) error {
 func remedy(credentials []credential) string {
 	certificate := choose(credentials, []string{certificateProtocol})
 	if certificate == nil {
-		return "copy the same key file to both hosts"
+		return "copy the same key file to both hosts" + unlessForeign
 	}
 	if end := certificate.own.Leaf.NotAfter; time.Now().After(end) {
 		return "this agent's certificate expired at " + end.Format(time.RFC3339) + ": renew it"
 	}
-	return "see the log of the other host; --tls-accept-key accepts agents without a certificate"
+	return "see the log of the other host; --tls-accept-key accepts agents without a certificate" + ifForeign
 }
 
 // provedConn is a mutually authenticated TLS connection.
