@@ -59,9 +59,10 @@ const (
 	pingTimeout = 5 * time.Second
 )
 
-// ConnectTimeout is the timeout that a DialFunc should set for the TCP connect alone. After packet
-// loss, a new attempt is faster than TCP's retransmission.
-const ConnectTimeout = time.Second
+// ConnectTimeout is the timeout that a DialFunc should set for the TCP connect alone. It allows for
+// TCP's first retransmission, after 1 s, because some firewalls drop the first packet of every connection.
+// After that TCP backs off, and a new attempt is faster.
+const ConnectTimeout = 1500 * time.Millisecond
 
 // redial is gRPC's reconnect backoff, and its timeout for one attempt including the TLS handshake. A
 // busy peer gets much time for that: if agents gave up and retried, their handshakes would keep it busy.
