@@ -21,9 +21,11 @@ const (
 	// refreshEvery is how often the keys are fetched, and fetchPause the least time between two fetches.
 	refreshEvery = 10 * time.Minute
 	fetchPause   = 10 * time.Second
-	// fetchTimeout limits one fetch, and fetchWait how long a token with an unknown key waits for it.
-	fetchTimeout = 10 * time.Second
-	fetchWait    = 2 * time.Second
+	// fetchTimeout limits one fetch. The API server may have a DNS name, and then each dead name server
+	// adds 5 s to both requests.
+	fetchTimeout = 30 * time.Second
+	// fetchWait is how long a token with an unknown key waits for a fetch.
+	fetchWait = 2 * time.Second
 	// clockSkew is how far the API server's clock may be ahead.
 	clockSkew = 5 * time.Minute
 	// formerIssuerFor is how long an issuer stays valid after the API server has named another. kubelet

@@ -232,3 +232,20 @@ func TestAPIServer(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysAreFetchedPastTwoDeadNameServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := &kubernetes{keys: []jose.JSONWebKey{newKey("one")}}
+		slow := func(ctx context.Context, path string) ([]byte, error) {
+			select {
+			case <-time.After(10 * time.Second):
+				return k.get(ctx, path)
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+		if err := NewAccounts(AccountsConfig{Get: slow, Store: k, Log: slog.New(slog.DiscardHandler)}).refresh(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
