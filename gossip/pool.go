@@ -51,6 +51,8 @@ type Pool struct {
 	membersChanged, published chan struct{}
 	udp                       udpWatch
 	silent                    silentTargets
+	// lookupErrors maps each name in the configuration to the error of its latest lookup, or to nil.
+	lookupErrors sync.Map
 
 	// mu guards the data from which the next view is made. Serf must not be called
 	// while mu is held.

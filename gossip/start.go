@@ -3,7 +3,6 @@ package gossip
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"time"
 
@@ -24,10 +23,6 @@ const (
 	// keepLeft is how long Serf keeps a node that has left, so that agents that missed the leave
 	// can still learn of it. Node names are never reused.
 	keepLeft = time.Hour
-	// resolveTimeout limits the lookup of one name.
-	resolveTimeout = 5 * time.Second
-	// addressesMax is how many addresses of one name are used.
-	addressesMax = 16
 )
 
 // start opens the sockets and starts Serf.
@@ -120,47 +115,4 @@ func (r nodeRetention) ReconnectTimeout(m *serf.Member, timeout time.Duration) t
 		return min(timeout, keepReplaced)
 	}
 	return timeout
-}
-
-// lookup returns the addresses of a name. It must stop when ctx ends.
-type lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-
-func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
-	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-}
-
-// resolve returns between one and addressesMax addresses, or an error.
-func (p *Pool) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return []netip.Addr{ip.Unmap()}, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
-	defer cancel()
-	found, err := p.lookup(ctx, host)
-	if err != nil {
-		return nil, fmt.Errorf("look up %s: %w", host, err)
-	}
-	if len(found) == 0 {
-		return nil, fmt.Errorf("look up %s: the name has no IP address", host)
-	}
-	found = found[:min(len(found), addressesMax)]
-	for i, ip := range found {
-		found[i] = ip.Unmap().WithZone("")
-	}
-	return found, nil
-}
-
-// resolveOne returns one address of a host. It prefers IPv4, so that "localhost" gives
-// the same address everywhere.
-func (p *Pool) resolveOne(ctx context.Context, host string) (netip.Addr, error) {
-	found, err := p.resolve(ctx, host)
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	for _, ip := range found {
-		if ip.Is4() {
-			return ip, nil
-		}
-	}
-	return found[0], nil
 }
