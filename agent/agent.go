@@ -217,6 +217,9 @@ func (a *Agent) Doing() string {
 	if problem := a.member.Problem(); problem != "" {
 		return problem
 	}
+	if lost := textOf(a.cfg.Addressing.Lost); lost != "" {
+		return lost
+	}
 	boot := a.bootstrap.Status()
 	switch {
 	case a.ClusterID() == "":
@@ -224,12 +227,14 @@ func (a *Agent) Doing() string {
 		if boot.List != "" {
 			doing += " (list " + boot.List + " of " + boot.Founder + ")"
 		}
-		if a.cfg.Joins && a.peers.Alone() {
+		if cause := a.whyApart(); cause != "" {
+			doing += "; " + cause
+		} else if a.cfg.Joins && a.peers.Alone() {
 			doing += findsNobody
 		}
 		return doing
 	case a.isolated():
-		return seesNobody
+		return seesNobody + cmp.Or(a.whyApart(), checkJoin)
 	case len(boot.Clusters) > 1:
 		return "sees more than one cluster in its gossip pool: " + strings.Join(boot.Clusters, " ")
 	}

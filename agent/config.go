@@ -108,6 +108,7 @@ type Config struct {
 	// name of an agent that has left the gossip pool, or "". Each may be nil, and must be quick.
 	UDPProblem    func() string
 	NameOfStopped func(serverID string) string
+	Addressing    Addressing
 
 	// TracerProvider creates the spans of requests and commits. If it is nil, this agent creates no
 	// spans, but still propagates trace contexts.

@@ -33,6 +33,9 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	} else {
 		causes, obstacle = a.blockedPorts(members), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
+	if textOf(a.cfg.Addressing.Lost) != "" {
+		causes = nil // they would blame the firewall for what Doing explains
+	}
 	for _, m := range members.Servers {
 		m.Name = a.nameOfMember(m)
 		if m.Stalled = m.Stalled || m.ServerId == a.ServerID() && a.vitals.DiskHangs(); m.Stalled {
@@ -47,7 +50,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	for _, p := range members.TenantProblems {
 		causes = append(causes, p.Text)
 	}
-	if problem := a.gossipProblem(); problem != "" {
+	if problem := a.gossipProblem(); problem != "" && !slices.Contains(causes, problem) {
 		causes = append(causes, problem)
 	}
 	members.Outlook = append(causes, members.Outlook...)
@@ -81,15 +84,20 @@ func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes []string) {
 // blockedPorts describes the members that answer either the leader or gossip, but not both.
 func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 	for _, m := range members.Servers {
+		newest := membership.Addresses(a.cfg.Gossip, m.ServerId, m.Address)[0]
 		switch name := a.nameOfMember(m); {
 		case m.Slow: // that explains why it misses answers
+		case m.Silent && m.ServerId == a.ServerID() && a.cfg.Addressing.Loopback != "":
+			causes = append(causes, a.cfg.Addressing.Loopback)
+		case m.Silent && isLoopback(newest) && !isLoopback(a.cfg.Address):
+			causes = append(causes, onLoopback(name, newest))
 		case !a.aliveInGossip(m.ServerId):
 			// Software is set only if the list came from the leader. gossipProblem covers the leader itself.
 			if m.Software != "" && m.ServerId != a.router.Leader().ServerID && !m.Silent && !m.Unlinked {
 				causes = append(causes, name+" answers the leader, but gossip does not hear it"+checkGossipPort)
 			}
 		case m.Silent:
-			causes = append(causes, fmt.Sprintf("the leader gets no answer from %s at %s%s", name, m.Address, checkPeerPort))
+			causes = append(causes, fmt.Sprintf("the leader gets no answer from %s at %s%s", name, m.Address, checkAddress))
 		case m.Unlinked:
 			causes = append(causes, name+" answers the leader, but has no connection to it"+checkPeerPort)
 		}
@@ -101,6 +109,7 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 // or started looks the same for some seconds, and so does one that is too overloaded to report that.
 const (
 	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port) and the load on both hosts"
+	checkAddress    = "; if this persists, check that the agent still listens at that address, the firewall (TCP, the peer port) and the load on both hosts"
 	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)"
 )
 
@@ -176,6 +185,15 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) strin
 
 // gossipProblem says what keeps gossip from working. It is empty if no problem is known.
 func (a *Agent) gossipProblem() string {
+	symptom := a.gossipSymptom()
+	if symptom == "" || textOf(a.cfg.Addressing.Lost) != "" { // Doing reports a lost address
+		return ""
+	}
+	return cmp.Or(a.loopbackProblem(), symptom)
+}
+
+// gossipSymptom says how gossip fails, on the assumption that a firewall is the cause.
+func (a *Agent) gossipSymptom() string {
 	if a.cfg.UDPProblem != nil {
 		if problem := a.cfg.UDPProblem(); problem != "" {
 			return problem

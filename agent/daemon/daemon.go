@@ -10,6 +10,8 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -59,6 +61,11 @@ type Daemon struct {
 	rules   *rules      // nil: there is no policy
 	tenants *tenantPort // nil: none
 
+	// follows is the interface or subnet from which opt.Bind was chosen, or "" if the settings have an address.
+	follows        string
+	addressProblem atomic.Value // see lostAddress
+
+	resolver *resolver       // of a tenant's sidecar; otherwise nil
 	cuttable *faults.Network // the network of a test agent; otherwise nil
 
 	// undo holds the cleanup functions for what Open has opened. They run in reverse order if Open
@@ -79,7 +86,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 			d.closeOpened()
 		}
 	}()
-	steps := []func() error{d.openTrust, d.openData, d.openPeer, d.openTenantPort, d.openAgent, d.openMember}
+	steps := []func() error{d.chooseAddress, d.openTrust, d.openData, d.openPeer, d.openTenantPort, d.openAgent, d.openMember}
 	if opt.Role == RoleTenant {
 		steps = []func() error{d.openData, d.openTenant}
 	}
@@ -150,6 +157,9 @@ func (d *Daemon) advise(err error) error {
 func (d *Daemon) openPeer() error {
 	at := net.JoinHostPort(d.opt.Bind, strconv.Itoa(d.opt.PeerPort))
 	l, err := net.Listen("tcp", at)
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return fmt.Errorf("%w\n%s", err, notOwnAddress(d.opt.Bind))
+	}
 	if err != nil {
 		return fmt.Errorf("listen for peers at %s (change --bind or --peer-port, or stop the program that uses it): %w", at, err)
 	}
@@ -206,6 +216,7 @@ func (d *Daemon) openAgent() error {
 	cfg.Consensus.LeaderLease = cfg.Consensus.HeartbeatTimeout
 	cfg.Consensus.SnapshotInterval = d.opt.SnapshotInterval
 	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
+	cfg.Addressing = agent.Addressing{Lost: d.lostAddress, Loopback: d.opt.loopbackRemark(), Unresolved: d.pool.LookupProblem}
 	d.adaptToDev(&cfg)
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("create the agent: %w", err)
@@ -363,7 +374,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 				return link.Serve(ctx, d.mux.Links(), d.agent)
 			}),
 		}
-		monitors = []*part{begin("data directory", d.watchData)}
+		monitors = []*part{begin("data directory", d.watchData), begin("address", d.watchAddress)}
 		started = append(started, "peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
 	}
 	core := []*part{
@@ -405,6 +416,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.api.Wait()
 	if d.client != nil {
 		d.client.Close()
+	}
+	if d.resolver != nil {
+		d.resolver.close()
 	}
 	for i := len(network) - 1; i >= 0; i-- {
 		end(network[i : i+1])

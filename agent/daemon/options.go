@@ -60,8 +60,8 @@ type Options struct {
 	Socket, SocketGroup string
 	// AdminSocket is the path of the administrator's socket.
 	AdminSocket string
-	// Bind is the IP address on which the peer and gossip ports listen. Advertise is the address
-	// that other agents connect to; the default is Bind.
+	// Bind is the IP address on which the peer and gossip ports listen, or an interface or subnet
+	// that has this address. Advertise is the address that other agents connect to; the default is Bind.
 	Bind, Advertise string
 	// GossipPort is used with UDP and TCP, PeerPort with TCP; 0 takes any free port.
 	GossipPort, PeerPort int
@@ -242,10 +242,11 @@ func (o Options) validateGossip() error {
 }
 
 // Remarks returns warnings about options that are valid but probably mistakes: policy rules that
-// have no effect and, if the agent has no cluster yet, settings that keep it from joining one.
+// have no effect, unusable addresses and, if the agent has no cluster yet, settings that keep it from joining one.
 func (o Options) Remarks() (remarks []string) {
 	remarks = append(o.policyRemarks(), o.metricsLocksRemarks()...)
 	remarks = append(remarks, o.tenantsRemarks()...)
+	remarks = append(remarks, o.addressRemarks()...)
 	if o.Role != RoleTenant && (o.TokenFile != "" || o.Prefix != "") {
 		remarks = append(remarks, "--token-file and --prefix are ignored without --role tenant")
 	}
@@ -261,7 +262,7 @@ func (o Options) Remarks() (remarks []string) {
 	if host, _, _ := strings.Cut(o.Name, "."); host == "localhost" {
 		remarks = append(remarks, fmt.Sprintf("--name is %q, as on every host that was given no name: each agent needs a unique name", o.Name))
 	}
-	if bind, err := netip.ParseAddr(o.Bind); err == nil && bind.IsLoopback() && len(o.Join) == 0 {
+	if bind, err := resolveBind(o.Bind); err == nil && bind.IsLoopback() && len(o.Join) == 0 {
 		remarks = append(remarks, fmt.Sprintf("--expect %d waits for that many agents, but --join names none, and --bind %s keeps other hosts out: "+
 			"give both, or --expect 1 for a cluster of this host alone. To try it out, start it with --dev", o.Expect, o.Bind))
 	}
@@ -285,8 +286,11 @@ func (o Options) validateSockets(bad complain) {
 }
 
 func (o Options) validateNetwork(bad complain) {
-	bind, err := netip.ParseAddr(o.Bind)
-	bad(err != nil, "--bind %q is not an IP address: give one of this host's, without a port, such as 127.0.0.1", o.Bind)
+	bind, err := resolveBind(o.Bind)
+	if errors.Is(err, errNoAddress) {
+		err = nil // the address may come later, and the checks below assume that others can reach it
+	}
+	bad(err != nil, "%v", err)
 	advertise, aerr := netip.ParseAddr(o.Advertise)
 	bad(o.Advertise != "" && aerr != nil, "--advertise %q is not an IP address: give the address at which other agents reach this host, without a port", o.Advertise)
 	bad(aerr == nil && advertise.IsUnspecified(), "--advertise %s is a wildcard: give the address at which other agents reach this host", o.Advertise)

@@ -63,7 +63,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"initial and expect differ", func(o *Options) { o.Initial = []string{"a", "b"} }, []string{"--initial", "--expect"}},
 		{"a name twice", func(o *Options) { o.Expect, o.Initial = 3, []string{"a", "a", "b"} }, []string{`duplicate or empty name "a"`}},
 		{"a forwarder that shall vote", func(o *Options) {
-			o.Name, o.Role, o.Join, o.Expect, o.Initial = "a", RoleForwarder, []string{"b"}, 1, []string{"a"}
+			o.Name, o.Role, o.Join, o.Expect, o.Initial = "a", RoleForwarder, []string{"127.0.0.2"}, 1, []string{"a"}
 		}, []string{"--role forwarder"}},
 		{"a forwarder alone", func(o *Options) { o.Role = RoleForwarder }, []string{"--join"}},
 		{"what gossip cannot carry", func(o *Options) { o.Name, o.Join = "a b", []string{"", "b:c:d"} }, []string{"--name", `""`, "b:c:d", "--join"}},
@@ -78,7 +78,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"voters that may not even restart", func(o *Options) { o.ReplaceAfter = 0 }, []string{"--replace-after 0s", "5s or more, or off"}},
 		{"one host among others", func(o *Options) {
 			*o = DevOptions("/tmp/x")
-			o.Name, o.Join, o.Expect = "a", []string{"b"}, 3
+			o.Name, o.Join, o.Expect = "a", []string{"127.0.0.2"}, 3
 		}, []string{"--join", "--expect 3"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -107,11 +107,11 @@ func TestRemarks(t *testing.T) {
 		want   string
 	}{
 		{"the defaults", func(*Options) {}, "--expect 1 for a cluster of this host alone"},
-		{"a host without a name", func(o *Options) { o.Name, o.Join = "localhost.localdomain", []string{"b"} }, "each agent needs a unique name"},
+		{"a host without a name", func(o *Options) { o.Name, o.Join = "localhost.localdomain", []string{"127.0.0.2"} }, "each agent needs a unique name"},
 		{"a short name and a full one", func(o *Options) {
-			o.Name, o.Join, o.Initial = "b1.example.com", []string{"b"}, []string{"b1", "b2", "b3", "b4", "b5"}
+			o.Name, o.Join, o.Initial = "b1.example.com", []string{"127.0.0.2"}, []string{"b1", "b2", "b3", "b4", "b5"}
 		}, `--initial names "b1"`},
-		{"one of several", func(o *Options) { o.Join = []string{"b"} }, ""},
+		{"one of several", func(o *Options) { o.Join = []string{"127.0.0.2"} }, ""},
 		{"alone", func(o *Options) { o.Name, o.Expect = "localhost", 1 }, ""},
 	} {
 		o := DefaultOptions()

@@ -5,12 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	mathrand "math/rand/v2"
 	"net"
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/agent/local/service"
@@ -106,9 +104,9 @@ func (d *Daemon) openTenant() error {
 	if d.opt.PrefixGiven {
 		cfg.Prefix = &d.opt.Prefix
 	}
-	hosts := &resolver{lookup: net.DefaultResolver.LookupHost}
+	d.resolver = newResolver(net.DefaultResolver.LookupHost)
 	secured := func(ctx context.Context, address string) (net.Conn, error) {
-		return pins.Dial(ctx, address, hosts.dial)
+		return pins.Dial(ctx, address, d.resolver.dial)
 	}
 	cfg.Dial = func(ctx context.Context, address string, login *linkpb.Login) (link.UpConn, *linkpb.Welcome, error) {
 		conn, welcome, err := link.DialTenant(ctx, secured, address, login)
@@ -123,45 +121,4 @@ func (d *Daemon) openTenant() error {
 	}
 	d.serve(sidecar, service.NewTenant(sidecar, host.services))
 	return nil
-}
-
-// resolver finds the servers' IP addresses. An outage of DNS must not cost locks at a failover, so
-// it falls back on the last answer.
-type resolver struct {
-	lookup func(ctx context.Context, host string) ([]string, error)
-	last   sync.Map // host name to []string
-}
-
-func (r *resolver) resolve(ctx context.Context, host string) ([]string, error) {
-	last, known := r.last.Load(host)
-	if known {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, link.ConnectTimeout)
-		defer cancel()
-	}
-	ips, err := r.lookup(ctx, host)
-	if err == nil {
-		r.last.Store(host, ips)
-	} else if known {
-		return last.([]string), nil
-	}
-	return ips, err
-}
-
-// dial connects to one of a host's IP addresses. It tries them in random order, so that a
-// server that is cut off does not get every attempt.
-func (r *resolver) dial(ctx context.Context, address string) (conn net.Conn, err error) {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, err
-	}
-	ips, err := r.resolve(ctx, host)
-	for _, i := range mathrand.Perm(len(ips)) {
-		// The link's own pings replace TCP's.
-		dialer := net.Dialer{Timeout: link.ConnectTimeout, KeepAlive: -1}
-		if conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(ips[i], port)); err == nil {
-			break
-		}
-	}
-	return conn, err
 }

@@ -160,7 +160,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.Socket, "socket", o.Socket, "Unix socket for applications")
 	s.StringVar(&o.SocketGroup, "socket-group", o.SocketGroup, "group that may use --socket (default: the agent's group)")
 	s.StringVar(&o.AdminSocket, "admin-socket", o.AdminSocket, "Unix socket for administrators (the agent's user and root)")
-	s.StringVar(&o.Bind, "bind", o.Bind, "IP address to listen on for other agents")
+	s.StringVar(&o.Bind, "bind", o.Bind, "IP address to listen on for other agents, or its interface (eth0) or subnet (10.0.0.0/16)")
 	s.StringVar(&o.Advertise, "advertise", o.Advertise, "IP address that other agents dial (default: --bind)")
 	s.IntVar(&o.GossipPort, "gossip-port", o.GossipPort, "UDP and TCP port for gossip; the same on every host")
 	s.IntVar(&o.PeerPort, "peer-port", o.PeerPort, "TCP port for Raft and forwarded requests")
@@ -241,7 +241,9 @@ func (f *flags) run(cmd *cobra.Command) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, daemon.ErrStartAgain) && inContainer():
-		return failure{errRestartInPlace}
+		return failure{fmt.Errorf("%w to switch this host to the recovered cluster", errRestartInPlace)}
+	case errors.Is(err, daemon.ErrNewAddress) && !underSystemd(opt):
+		return failure{errors.Join(err, errRestartInPlace)}
 	default:
 		return failure{errors.New(f.origins.addOriginsInBrackets(err.Error()) + whatToDo(err))}
 	}

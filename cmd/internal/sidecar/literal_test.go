@@ -29,7 +29,7 @@ func TestForeignSyntaxGetsAWarning(t *testing.T) {
 func TestOrdinarySyntaxGetsNoWarning(t *testing.T) {
 	t.Setenv("HOME", "/srv/locks")
 	code, _, errs := try(nil, "", "config", "check", "--name", "h1", "--expect", "3", "--initial", "h1, h2, h3,", "--zone", `"eu-west-1a"`,
-		"--join", "[::1]:7946,[::2]", "--data-dir", "$HOME/data", "--metrics-locks", "jobs=cron/*")
+		"--join", "[::1]:7946,[::1]", "--data-dir", "$HOME/data", "--metrics-locks", "jobs=cron/*")
 	if code != 0 || errs != "" {
 		t.Errorf("status %d, %q", code, errs)
 	}

@@ -40,6 +40,9 @@ func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) 
 		opt.Log.Warn("cannot serve the metrics of the Raft and Serf libraries", "error", err)
 	}
 	opt.Telemetry = tel
+	if opt.AwaitAddress(ctx); ctx.Err() != nil {
+		return nil
+	}
 	d, err := daemon.Open(opt)
 	if err != nil {
 		return alreadyRunning(err, opt)

@@ -1,0 +1,55 @@
+package agent
+
+import (
+	"cmp"
+	"net/netip"
+)
+
+// Addressing tells the status what is wrong with this host's address, or with its name servers. Each
+// text is empty if nothing is. The functions may be nil, and must be quick.
+type Addressing struct {
+	// Lost says that the host no longer has the agent's address.
+	Lost func() string
+	// Loopback says that a loopback address in the settings keeps other hosts out. A proxy can make such
+	// settings work, so the status shows this only as the cause of another symptom.
+	Loopback string
+	// Unresolved says that a name in --join cannot be looked up.
+	Unresolved func() string
+}
+
+func textOf(describe func() string) string {
+	if describe == nil {
+		return ""
+	}
+	return describe()
+}
+
+// loopbackProblem says which agent's loopback address keeps other hosts from connecting to it, or returns "".
+func (a *Agent) loopbackProblem() string {
+	if a.cfg.Addressing.Loopback != "" || isLoopback(a.cfg.Address) {
+		return a.cfg.Addressing.Loopback
+	}
+	for _, m := range a.cfg.Gossip.Members() {
+		if !m.Forwarder && isLoopback(m.Address) && !m.Dead {
+			return onLoopback(m.Name, m.Address)
+		}
+	}
+	return ""
+}
+
+func onLoopback(name, address string) string {
+	return name + " has the loopback address " + address + ", which other hosts cannot reach: change --bind or --advertise there"
+}
+
+func isLoopback(address string) bool {
+	at, err := netip.ParseAddrPort(address)
+	return err == nil && at.Addr().IsLoopback()
+}
+
+// whyApart returns a known reason why this agent and the others do not find each other, or "".
+func (a *Agent) whyApart() string {
+	if a.peers.Alone() {
+		return cmp.Or(a.loopbackProblem(), textOf(a.cfg.Addressing.Unresolved))
+	}
+	return a.loopbackProblem()
+}

@@ -1,0 +1,141 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/chore"
+)
+
+// ErrNewAddress is returned by Run when the interface or subnet of Options.Bind has got another address.
+// Gossip and Raft cannot change their address while they run, so the caller must start the agent again.
+var ErrNewAddress = errors.New("the agent must start again to use this host's new address")
+
+const (
+	// addressWait is how long a start waits for an address. It is below systemd's default start timeout of 90 s.
+	addressWait = time.Minute
+	// addressRetryInterval is the interval between checks while a start waits, and addressCheckInterval afterwards.
+	addressRetryInterval = 250 * time.Millisecond
+	addressCheckInterval = 2 * time.Second
+)
+
+// bindFollowsHost reports whether Bind names an interface or a subnet. A tenant's sidecar ignores Bind.
+func (o Options) bindFollowsHost() bool {
+	_, err := netip.ParseAddr(o.Bind)
+	return err != nil && o.Role != RoleTenant
+}
+
+// AwaitAddress gives the interface or subnet of Bind some time to get its address, as from DHCP. It returns
+// early if ctx ends. If there is still no address, Open says so.
+func (o Options) AwaitAddress(ctx context.Context) {
+	pending := func() bool {
+		ip, err := resolveBind(o.Bind)
+		return errors.Is(err, errNoAddress) || err == nil && hostLacks(ip)
+	}
+	if !o.bindFollowsHost() || !pending() {
+		return
+	}
+	o.Log.Warn("waiting for an address that matches --bind", "bind", o.Bind, "timeout", addressWait)
+	for began := time.Now(); pending() && time.Since(began) < addressWait; {
+		select {
+		case <-time.After(addressRetryInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// hostLacks reports whether the kernel refuses to listen on ip. It also does so for a new IPv6 address,
+// until it has checked that no other host has it.
+func hostLacks(ip netip.Addr) bool {
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
+	if err == nil {
+		_ = conn.Close()
+	}
+	return errors.Is(err, syscall.EADDRNOTAVAIL)
+}
+
+// chooseAddress replaces an interface or subnet in d.opt.Bind by its address.
+func (d *Daemon) chooseAddress() error {
+	if !d.opt.bindFollowsHost() {
+		return nil
+	}
+	ip, err := resolveBind(d.opt.Bind)
+	if err != nil {
+		return err
+	}
+	d.follows, d.opt.Bind = d.opt.Bind, ip.String()
+	return nil
+}
+
+// watchAddress notices when this host loses the agent's address. If the settings lead to another one, it
+// returns ErrNewAddress. Otherwise the agent runs on, because its outgoing connections still serve its applications.
+func (d *Daemon) watchAddress(ctx context.Context) error {
+	bind, advertised := d.opt.addresses()
+	if bind.IsLoopback() {
+		<-ctx.Done()
+		return nil
+	}
+	advertisesOwn := !hostLacks(advertised) // and not that of a NAT
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-chore.After(addressCheckInterval):
+		}
+		next, cure := d.nextAddress(bind)
+		problem := ""
+		switch {
+		case next != bind:
+			return fmt.Errorf("%w: --bind %s was %s, and is now %s", ErrNewAddress, d.follows, bind, next)
+		case hostLacks(bind):
+			problem = lostAddressText(bind, cure)
+		case advertised != bind && advertisesOwn && hostLacks(advertised):
+			problem = lostAddressText(advertised, "change --advertise, and restart the agent")
+		}
+		if problem != "" && d.lostAddress() == "" {
+			d.log.Error("this host has lost the agent's address", "reason", problem)
+		}
+		d.addressProblem.Store(problem)
+	}
+}
+
+// nextAddress returns the address that the agent should have now. If that is the current one, cure says
+// what to do in case the host has lost it.
+func (d *Daemon) nextAddress(current netip.Addr) (next netip.Addr, cure string) {
+	if d.follows == "" {
+		return current, "set --bind to the new address, or to an interface or subnet, and restart the agent"
+	}
+	switch next, err := resolveBind(d.follows); {
+	case err != nil:
+		return current, err.Error()
+	case current.Is4() && next.Is6(), hostLacks(next): // between two DHCP leases, an interface may have only IPv6
+		return current, "the agent waits for a new one that matches --bind " + d.follows
+	default:
+		return next, ""
+	}
+}
+
+func lostAddressText(ip netip.Addr, cure string) string {
+	return fmt.Sprintf("this host no longer has the address %s, so other agents cannot connect to it: %s", ip, cure)
+}
+
+// lostAddress says which address this host has lost and what to do, or returns "".
+func (d *Daemon) lostAddress() string {
+	text, _ := d.addressProblem.Load().(string)
+	return text
+}
+
+// addresses returns the address on which the agent listens, and the one that it tells other agents.
+// One that cannot be determined is the zero value.
+func (o Options) addresses() (bind, advertised netip.Addr) {
+	bind, _ = resolveBind(o.Bind)
+	advertised, _ = netip.ParseAddr(o.Advertise)
+	return bind, cmp.Or(advertised, bind)
+}

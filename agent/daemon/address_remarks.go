@@ -1,0 +1,65 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+)
+
+// addressRemarks returns warnings about Bind and Advertise. They are not errors: a proxy can make loopback
+// work, and settings may be checked before the network is up, or on another host.
+func (o Options) addressRemarks() (remarks []string) {
+	if o.Dev || o.Role == RoleTenant {
+		return nil
+	}
+	switch bind, err := resolveBind(o.Bind); {
+	case errors.Is(err, errNoAddress):
+		remarks = append(remarks, fmt.Sprintf("%v: a starting agent waits %.0f s for one, and then exits", err, addressWait.Seconds()))
+	case err == nil && !o.bindFollowsHost() && hostLacks(bind):
+		remarks = append(remarks, notOwnAddress(o.Bind))
+	}
+	if remark := o.loopbackRemark(); remark != "" {
+		remarks = append(remarks, remark)
+	}
+	return remarks
+}
+
+func notOwnAddress(bind string) string {
+	return "--bind " + bind + " is not an address of this host: if the address has changed, give the new one, or an interface or subnet. " +
+		"The outer address of a NAT belongs in --advertise"
+}
+
+// loopbackRemark returns a warning if the settings expect other hosts, but a loopback address keeps them out.
+// Otherwise it returns "".
+func (o Options) loopbackRemark() string {
+	const cure = "set --bind to this host's address, interface or subnet"
+	bind, advertised := o.addresses()
+	remote := slices.IndexFunc(o.Join, mayBeRemote)
+	switch {
+	case bind.IsLoopback() && !advertised.IsLoopback():
+		return fmt.Sprintf("--advertise %s sends other agents to an address at which this one does not listen, because --bind is the loopback address %s: %s", advertised, bind, cure)
+	case remote < 0 || !advertised.IsLoopback():
+		return ""
+	case bind.IsLoopback():
+		return fmt.Sprintf("--bind %s is a loopback address, which other hosts cannot reach, but --join names %s: %s", o.Bind, o.Join[remote], cure)
+	}
+	return fmt.Sprintf("--advertise %s is a loopback address, which other hosts cannot reach, but --join names %s: give the address at which they reach this host", advertised, o.Join[remote])
+}
+
+// mayBeRemote reports whether a join target may be another host. It asks no name server, so that a start
+// never waits for one.
+func mayBeRemote(target string) bool {
+	host, _, err := net.SplitHostPort(target)
+	if err != nil {
+		host = strings.Trim(target, "[]")
+	}
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return !ip.IsLoopback()
+	}
+	own, _ := os.Hostname() // without one, only localhost is known to be this host
+	return !strings.EqualFold(host, "localhost") && !strings.EqualFold(host, own)
+}
