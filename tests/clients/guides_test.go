@@ -54,8 +54,11 @@ func TestPythonGuide(t *testing.T) {
 	python, _ := devagent.Python(t, root)
 	followGuide(t, language{
 		client: "python",
-		env:    []string{"PYTHONUNBUFFERED=1", "PYTHONPATH=", "PIP_DISABLE_PIP_VERSION_CHECK=1", "PIP_CONSTRAINT=../raftlock/sdk/python/requirements/dev.txt"},
-		edits:  []string{"python3", python, "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.9"},
+		env: []string{
+			"PYTHONUNBUFFERED=1", "PYTHONPATH=", "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=",
+			"PIP_DISABLE_PIP_VERSION_CHECK=1", "PIP_CONSTRAINT=../raftlock/sdk/python/requirements/dev.txt",
+		},
+		edits: []string{"python3", python, "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.9"},
 	})
 }
 
