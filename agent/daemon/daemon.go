@@ -147,7 +147,7 @@ func (d *Daemon) advise(err error) error {
 	for _, lost := range []error{ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
 		if errors.Is(err, lost) {
 			return fmt.Errorf("%w\nnothing was deleted. If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
-				"If the cluster has other hosts, --join must name one that runs, or this agent may start a second cluster: "+
+				"If the cluster has other hosts, --join must name one that runs and --expect must not be 1, or this agent may start a second cluster: "+
 				"\"Data that cannot be used\" in recover.md explains the consequences", err, d.opt.DataDir)
 		}
 	}
