@@ -57,7 +57,7 @@ func TestMemoryIsLimited(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(text), "\nMemoryMax=50%\n") {
-		t.Error("raftlock.service has no MemoryMax=50%, which docs/operate.md promises")
+		t.Error("raftlock.service has no MemoryMax=50%, which docs/agent.md promises")
 	}
 }
 

@@ -50,7 +50,7 @@ func firewallCells() (cells []cell) {
 }
 
 // One host gets a firewall rule. The other hosts go on granting locks, and there is an election only
-// if the rule makes the leader useless. docs/operate.md has the effects.
+// if the rule makes the leader useless. docs/network.md has the effects.
 func TestFirewall(t *testing.T) {
 	needs.Long(t)
 	needs.Programs(t, "nft")
