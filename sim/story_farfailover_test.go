@@ -116,6 +116,18 @@ func farFailover(t *testing.T, seed uint64, voters int, trip time.Duration, faul
 // No host loses a lock of 10 s with the leader, up to a round trip of 300 ms. Unlike TestOutages, this has
 // uneven distances, restarted voters and a tenant's sidecar.
 //
+// After the leader's process is killed, a failover takes these round trips:
+//
+//	0.5     the voters see their connections close
+//	1       the leader's host refuses a new connection (if it is silent, they wait a second instead)
+//	1       the voters agree that it is gone, and choose a candidate
+//	1       they vote
+//	1       the candidate checks that no voter's disk was restored from a backup
+//	1       the new leader commits its first entry, and serves
+//	1 to 2  another agent finds it and connects (a tenant's sidecar needs 3 for each server that it tries)
+//	1       that agent compares its sessions with the leader's
+//	2 to 3  an application acquires a lock
+//
 // RAFTLOCK_SCHEDULES says how often each case is tried, and RAFTLOCK_RTT_MS sets another round trip.
 func TestStoryFarFailover(t *testing.T) {
 	needs.Long(t)

@@ -20,7 +20,12 @@ type Pattern struct {
 // oldestAge is how long the ages of the oldest holds are reused. Finding them scans all holds.
 const oldestAge = 100 * time.Millisecond
 
-// patternMetrics counts the grants of each pattern, and finds its oldest hold.
+// patternMetrics counts the grants of each pattern, and finds its oldest hold. A lock counts for every
+// pattern that it matches, but not while it is only kept for its minimum time.
+//
+// The figures are this agent's own, so an election resets nothing. After a restart, the age of a
+// session's hold counts from the next scrape, and that of a plain hold from its next renewal. A plain
+// hold that is force-released, or released at another agent, counts until its TTL would have ended.
 type patternMetrics struct {
 	patterns []Pattern
 	labels   []metric.MeasurementOption // for each pattern

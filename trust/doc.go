@@ -28,6 +28,8 @@
 //   - It does not tell agents apart: a program with a key can pretend to be any agent. Somebody on
 //     the network can also redirect a connection to another agent, so the inner protocols name the
 //     intended server.
+//   - It does not limit a program that has a key. That can exhaust an agent's memory with calls of 4 MiB,
+//     gossip states of 40 MB and log entries of any size, on any number of connections.
 //   - A recorded gossip packet can be replayed while its key is in use. memberlist has no replay
 //     protection, although its incarnation numbers make agents ignore most old packets. But an
 //     agent that has left or restarted can appear in the list of agents again, or be suspected,

@@ -17,6 +17,9 @@ const WriteMax = 150 * time.Millisecond
 // This is the only statement of that rule. Status, drains, promotions, hand-overs and metrics all use
 // it. Quorums do not, and no voter is replaced because of it. Only a leader's answer has the facts,
 // and what an older release does not report is taken to be well.
+//
+// A fault shows within 10 s, but a lag only while something is written. A server lags if it lacks what
+// the leader had applied 3 s ago. After a start or a lag, it must come within 1.5 s.
 func (m *RaftServer) Counts() bool { return m.WhyNotCounted() == "" }
 
 // WhyNotCounted says why the server does not count, or returns "" if it does.

@@ -11,7 +11,17 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// The figures of "When tokens can go back" in docs/backup.md.
+// The figures of "When tokens can go back" in docs/backup.md. Tokens jump whenever a majority restarts
+// at once, and a restore or recovery jumps further. Unless there was another restore or recovery, that
+// covers this many restarts:
+//
+//	12  since the backup was saved, or since the recovering host was up to date
+//	12  since the very first start, for a recovery with --empty
+//	3   since a reachable voter or standby was up to date, whatever the backup's age
+//	0   since they were copied, if a majority's data directories are restored
+//
+// After about 130 restores and recoveries, or above 6 x 10^15, restarts no longer make tokens jump.
+// Restored data directories then always repeat tokens.
 const (
 	restartsAfterBackup = 12
 	restartsAfterCopy   = 3

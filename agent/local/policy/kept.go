@@ -11,7 +11,11 @@ import (
 //
 // The agent measures the times itself. It is not told of a force-release, so it checks with the leader
 // before it refuses (Minimums, EndMinimum). And it learns from the leader what was kept before it began to
-// count (AdoptMinimum).
+// count (AdoptMinimum). That misses the locks that were held or waited for when the policy was loaded.
+//
+// The quota counts a user's locks from any group, unit or pod, and refuses only requests for a minimum
+// time. Above a quota, the owner of a plain lock can still acquire it again, which renews the lock but
+// adds no minimum time.
 
 // Minimum names a hold whose minimum time is running.
 type Minimum struct {
