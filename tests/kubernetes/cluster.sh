@@ -79,7 +79,8 @@ import_images() {
 
 load() {
 	local node
-	cat "$1" >"$state/images/$(date +%s%N).tar"
+	cat "$1" >"$state/incoming"
+	mv "$state/incoming" "$state/images/$(date +%s%N).tar" # a booting node must not see half of it
 	for node in node{1..9}; do
 		if is_on "$node"; then import_images "$node"; fi
 	done
