@@ -30,7 +30,7 @@ jobs:
           - run: make runtimes-test RUNTIMES=python
           - run: make runtimes-test RUNTIMES='node bun deno'
           - run: make runtimes-test RUNTIMES=java
-          - run: make openapi-test sdk-docs
+          - run: make openapi-test site-test
           - run: make leaks LEAKS=1h
           - run: make vulncheck
     runs-on: ubuntu-latest
