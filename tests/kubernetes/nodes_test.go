@@ -207,18 +207,15 @@ func (s *site) upgrade(flags string) {
 	s.sh("helm upgrade raftlock deploy/helm/raftlock -n $NS " + flags + "; k rollout status statefulset raftlock --timeout 5m")
 }
 
-// warning matches the line of the status that leads to the cure for a node with the majority.
-const warning = "choose-a-layout"
-
-// awaitWarning waits until a healthy cluster's status warns of that node.
+// awaitWarning waits until a healthy cluster's status warns of that node, and names the cure.
 func (s *site) awaitWarning(node string) {
 	s.Helper()
-	s.until("status=$(agent raftlock-0 status); grep " + warning + " <<<$status | grep -w " + node)
+	s.until("status=$(agent raftlock-0 status); grep 'stops if machine " + node + " fails' <<<$status; grep choose-a-layout <<<$status")
 }
 
 func (s *site) awaitNoWarning() {
 	s.Helper()
-	s.until("status=$(agent raftlock-0 status); ! grep " + warning + " <<<$status")
+	s.until("status=$(agent raftlock-0 status); ! grep 'stops if machine' <<<$status")
 }
 
 // drain drains a node while it has the leader. It uncordons the node only when the scheduler has
