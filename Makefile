@@ -181,7 +181,7 @@ host-race:
 	@$(HOST) go cc
 
 .PHONY: lint
-lint: lint-format lint-vet python-lint node-lint java-lint lint-static ## check: check formatting, and run the linters and type checkers of all languages
+lint: lint-format lint-vet python-lint node-lint java-lint site-lint lint-static ## check: check formatting, and run the linters and type checkers of all languages
 
 .PHONY: lint-format
 lint-format:
@@ -401,6 +401,7 @@ java-docs:
 	@$(HOST) java maven
 	$(MVN) javadoc:javadoc
 	mkdir -p $(SDK_DOCS) && rm -rf $(SDK_DOCS)/java && cp -r sdk/java/target/reports/apidocs $(SDK_DOCS)/java
+	mkdir -p $(SDK_DOCS)/java/resources/fonts && touch $(SDK_DOCS)/java/resources/fonts/dejavu.css # Javadoc 17 imports it, but omits it
 
 PYTHON_SITE := $(BIN)/python-site
 SITE_STAGE  := $(BIN)/site
@@ -413,16 +414,29 @@ $(PYTHON_SITE)/$(MADE): site/requirements.txt | $(PYTHON_PIP)/$(MADE)
 	$(PIP) -r $<
 	@touch $@
 
-.PHONY: site site-test
-site: $(PYTHON_SITE)/$(MADE) sdk-docs ## publish: build the manual and the clients' references as a web site in bin/site
+MINISEARCH := site/node_modules/minisearch
+SITE_TSC   := npm --prefix sdk/node run --silent tsc -- --project ../../site
+
+$(MINISEARCH): site/package-lock.json
+	@$(HOST) node
+	cd site && npm ci --ignore-scripts --no-audit --no-fund
+
+.PHONY: site site-test site-lint
+site: $(PYTHON_SITE)/$(MADE) $(MINISEARCH) sdk-docs ## publish: build the manual and the clients' references as a web site in bin/site
 	@$(HOST) go
 	rm -rf $(SITE_STAGE) bin/site && mkdir -p $(SITE_STAGE)/reference/go
 	$(GO) run ./site/goref $(GO_CLIENT) >$(SITE_STAGE)/reference/go/index.md
 	site/build.sh $(PYTHON_SITE)/bin/python $(SITE_STAGE) bin/site '$(SOURCE_URL)'
+	$(SITE_TSC) --outDir ../../bin/site/_static
+	cp $(MINISEARCH)/dist/umd/index.js bin/site/_static/minisearch.js
+	cp $(MINISEARCH)/LICENSE.txt bin/site/_static/minisearch.LICENSE.txt
 	cp -r $(SDK_DOCS)/. bin/site/reference
 	@echo 'Open bin/site/index.html in a browser.'
 site-test: site ## publish: try the site in Chromium, and leave screenshots in bin/site-screenshots
 	$(GO) test -count=1 -tags site ./site
+site-lint: node-tools $(MINISEARCH)
+	cd site && ../sdk/node/node_modules/.bin/biome ci --error-on-warnings
+	$(SITE_TSC) --noEmit
 
 PYTHON_OPENAPI := $(BIN)/python-openapi
 

@@ -40,7 +40,7 @@ updates:
         patterns: ["*"]
 
   - package-ecosystem: npm
-    directory: /sdk/node
+    directories: [/sdk/node, /site]
     schedule:
       interval: monthly
     groups:

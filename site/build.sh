@@ -9,3 +9,4 @@ site=$(dirname "$0")
 
 "$python" "$site/stage.py" "$stage" "$repository"
 "$python" -m sphinx --quiet --fail-on-warning --jobs auto --conf-dir "$site" --doctree-dir "$stage/.doctrees" "$stage" "$output"
+"$python" "$site/passages.py" "$output" >"$output/_static/passages.js"

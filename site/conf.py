@@ -19,8 +19,8 @@ html_favicon = "static/icon.svg"
 html_copy_source = False
 html_show_copyright = False
 html_use_index = False
-# For excerpts, the search would have to fetch pages, which a browser refuses without a server.
-html_show_search_summary = False
+templates_path = ["templates"]
 
 # Of a terminal session, copy the commands without prompts and output.
-copybutton_exclude = ".gp, .go"
+copybutton_prompt_text = "$ "
+copybutton_line_continuation_character = "\\"

@@ -2,5 +2,5 @@
 //
 // "make site" builds the site with Sphinx (conf.py), from a copy of the repository's Markdown
 // (stage.py) and the Go client's comments (goref). Sphinx's parser, MyST, reads CommonMark as GitHub
-// does, and its search also works in pages that are opened from a disk.
+// does. The search (search.ts, passages.py) is MiniSearch, and also works without a web server.
 package site

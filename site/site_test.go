@@ -5,6 +5,8 @@ package site
 import (
 	"fmt"
 	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -45,7 +47,8 @@ func arrives(p *browser.Page, page string) {
 }
 
 func TestReaderFindsAnErrorAndAGuide(t *testing.T) {
-	const message, page = "stale token", "docs/fencing.html"
+	// The message has values that the manual has not.
+	const message, page = `stale token 4711 for "invoices": the highest is 4712`, "docs/fencing.html"
 	must(t, os.MkdirAll(screenshots, 0o755))
 	for device, width := range map[string]int{"desktop": 1440, "phone": 390} {
 		t.Run(device, func(t *testing.T) {
@@ -68,11 +71,11 @@ func TestReaderFindsAnErrorAndAGuide(t *testing.T) {
 			p.Type(message)
 			p.Press("Enter")
 			arrives(p, "search.html")
-			p.Sees(".search-summary", "Search finished")
+			p.Sees("#summary", message)
 			look("search")
-			p.ClickOn(fmt.Sprintf(`ul.search li:nth-child(-n+5) a[href^=%q]`, page))
+			p.ClickOn(fmt.Sprintf(`#results li:nth-child(-n+3) a[href^=%q]`, page))
 			arrives(p, page)
-			p.Sees("article", message)
+			p.Sees("section:target", "stale token")
 			look("result")
 
 			openMenu()
@@ -96,10 +99,16 @@ func TestCopyButtonCopiesOnlyTheCommands(t *testing.T) {
 	}
 }
 
+// GitHub Pages serves a site below the repository's name, and so does this test.
 func TestEachClientHasItsReference(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.Handle("/raftlock/", http.StripPrefix("/raftlock", http.FileServer(http.Dir(built))))
+	mux.HandleFunc("/favicon.ico", func(http.ResponseWriter, *http.Request) {})
+	server := httptest.NewServer(mux)
+	defer server.Close()
 	for client, text := range map[string]string{"go": "Client.Lock", "python": "AsyncClient", "node": "testing", "java": "com.github.raftlock"} {
 		t.Run(client, func(t *testing.T) {
-			p := open(t, "docs/reference-clients.html")
+			p := browser.Open(t, server.URL+"/raftlock/docs/reference-clients.html")
 			p.ClickOn(fmt.Sprintf(`article a[href*="reference/%s/"]`, client))
 			p.Until(fmt.Sprintf(`location.pathname.includes("/reference/%s/") && document.readyState === "complete"`, client))
 			p.Sees("body", text)

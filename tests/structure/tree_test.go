@@ -65,7 +65,7 @@ var files = sync.OnceValues(func() ([]string, error) {
 		rel = filepath.ToSlash(rel)
 		if entry.IsDir() {
 			if slices.Contains([]string{".git", ".bin", ".cache", "bin", "dist",
-				"sdk/node/node_modules", "sdk/node/dist", "sdk/node/build", "sdk/java/target"}, rel) {
+				"sdk/node/node_modules", "sdk/node/dist", "sdk/node/build", "sdk/java/target", "site/node_modules"}, rel) {
 				return fs.SkipDir
 			}
 			// Python's tools leave these in any directory.
