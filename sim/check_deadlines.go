@@ -18,6 +18,8 @@ import (
 //   - A hold's deadline is not later than the moment at which its agent releases it, nor than the
 //     session's deadline, which is all that a restarted agent learns.
 //   - The log has the hold.
+//
+// An agent's own deadline for JSON lines is left out, because a restarted agent overestimates it on purpose.
 type deadlineCheck struct {
 	model   *lockmodel.Model
 	beliefs *beliefs

@@ -41,6 +41,16 @@
 //     everybody, although the other hosts stay broken.
 //   - Tokens keep their promise even if clocks run outside of the bounds that leases need.
 //
+// These tests run other schedules, as in "go test ./sim -run TestLife":
+//
+//   - TestSchedules with RAFTLOCK_FAR=1 has round trips of 12 to 75 ms, so that several entries are in
+//     flight.
+//   - The tests that match MayFail kill a voter whenever status says that one may fail.
+//   - The tests that match ALiar have a tenant that sends wrong frames. RAFTLOCK_LIARS=100 runs more
+//     schedules.
+//   - TestRefresh replaces all hosts, as an autoscaling group does.
+//   - TestLife runs for a long time, with minutes between faults.
+//
 // # Goroutines
 //
 // One goroutine of the world delivers all messages. The world starts another one for each

@@ -11,6 +11,9 @@
 //   - check.go has the promise, which is checked after every step.
 //   - search.go tries all schedules, and walk.go random ones.
 //
+// The search has its own copies of the steps of the leader's answerBeats, and of the formula for the
+// deadline in service.plainLock. Change them together with the originals.
+//
 // To add an event, add a row to events. If it needs new state, add a field to world: hash.go finds it.
 // Nothing has to be undone, because each schedule is played from the beginning, in a new world.
 // The test flags -scenario and -choice aim random schedules at the new event.

@@ -20,7 +20,8 @@ const MemoryDefault = 128 << 20
 //
 // At the limit, callers refuse new requests (see Full). Usage can still grow, through running
 // requests and those that are never refused. At 1.5 times the limit, Memory closes the identity's
-// connection that uses the most.
+// connection that uses the most. With the default limits, that is never one below 96 KiB. A session that
+// reads its answers uses about 1 KiB. While it resumes, each lock adds its name and about 200 bytes.
 type Memory struct {
 	refuseAt, closeAt int64
 	log               *slog.Logger

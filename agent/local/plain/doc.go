@@ -10,6 +10,21 @@
 //   - names.go gives each wait its id in the Raft log, and cancel.go cancels waits.
 //   - release.go keeps a release whose caller has gone from ending a later hold.
 //
+// A late release cannot end a later hold if both requests come directly to this agent's Unix socket,
+// and the caller has closed the release's connection first. It is also enough that the release call of
+// the Go or Python SDK has ended, if the same client goes on. Nothing protects a gRPC client that only
+// cancels the call, or a caller that repeats the release after its next acquire. A tenant's sidecar
+// needs a restart after its cluster was restored from a backup.
+//
+// A release whose caller has gone is dropped unless the agent can rule out a later hold. It may fail to
+// do so in these cases:
+//
+//   - The lock was renewed or is shared, or the release has no token. Over HTTP, this matters only
+//     within about a second of the last acquire or renewal. With gRPC, it matters at any time.
+//   - The release has no token, and this agent has not acquired or renewed the lock since it started.
+//   - The agent has just started or found a new leader. With gRPC, any new leader since the connection
+//     was opened counts.
+//
 // Goroutines: one for each cancel in flight; Close waits for them. The Client's mutex guards all
 // state, and is never held while blocking. Package uplink gives the lock order.
 package plain

@@ -41,12 +41,20 @@
 //   - The warden is dead or paused, and so is the runner.
 //   - A process of the job belongs to another user, and cannot be killed. The lock is kept for as
 //     long as it can be renewed.
+//   - hidepid hides a process other than the command, and the kernel lacks CONFIG_PROC_CHILDREN.
+//
+// After "exec raftlock run", the script's background processes are children of the runner. A daemon
+// that one of them starts later is killed with the job if the warden is killed or paused.
+//
+// A signal to just the runner and the witness, as from killall with the program's full path, looks like
+// one to the whole group, so the command does not get it.
 //
 // # macOS
 //
 // macOS has no subreapers and no PDEATHSIG. There, and on Linux with the build tag portable, Run is
 // one process, and the job is the command's own process group (run_portable.go). It is stopped before
-// the holder deadline, but survives if that process is killed or paused.
+// the holder deadline, but survives if that process is killed or paused. The command can read from the
+// terminal, but Ctrl-Z does not suspend it.
 //
 // # The background holder
 //

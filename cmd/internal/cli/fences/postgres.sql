@@ -11,6 +11,16 @@
 -- SQLSTATE RL001 is a stale token, RL002 an invalid argument, RL003 a write without its fence,
 -- and 25P01 a call outside a transaction.
 --
+-- The fence writes, so it fails in a read-only transaction and on a standby. It takes up to two advisory
+-- locks for each resource. Their keys are 64-bit hashes, and a collision only causes a needless wait.
+--
+-- Until the first transaction of a holder has ended, its other transactions wait. To keep that short,
+-- begin with one that only calls the fence. If the transactions of a stalled holder wait for each other,
+-- each gets the idle time in turn, unless you set a lock_timeout.
+--
+-- A trigger with a column converts the whole row with to_jsonb. That is slow for very large values, and
+-- fails for a json value that contains the character U+0000.
+--
 -- This file is one statement, and can be run again. It avoids what drivers and string literals would
 -- replace, such as question marks, percent signs and backslashes.
 DO $install$

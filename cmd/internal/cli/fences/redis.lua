@@ -6,6 +6,7 @@
 -- ARGV: the lock's token, the command, then its other arguments.
 --
 -- It returns the command's reply. An error that begins with RL001 is a stale token, and RL002 an invalid argument.
+-- Lua rounds integer replies above 2^53, and passes on at most about 8,000 arguments.
 local fence, mine, command = KEYS[1], ARGV[1] or '', ARGV[2]
 
 -- Tokens stay text: tonumber rounds 2^53 + 1 down, and tostring rounds all of 16 digits.

@@ -6,6 +6,10 @@
 // transaction blocks the next one without limit. The fence orders only holders, and ends such a
 // transaction. The two use the same table, and exclude each other.
 //
+// So you can move to the fence one program at a time. Meanwhile, call Check at the isolation level
+// "read committed", or it can miss a fenced holder's last commit. Add the fence's trigger last,
+// because it refuses writes that follow only a Check.
+//
 //	tx, err := db.BeginTx(ctx, nil)
 //	...
 //	defer tx.Rollback()

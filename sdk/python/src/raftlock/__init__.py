@@ -39,6 +39,10 @@ it runs again.
 Threads: a client has one session for each TTL that it was asked for, and each session
 has two daemon threads. close() ends them. A leader's work or a scheduled job has one more.
 AsyncClient makes calls without a session in threads of its own, which end with the calls.
+Isolated subinterpreters do not work, because they allow no daemon threads.
+
+Logging: at the level DEBUG, silence the HTTP/2 library with
+logging.getLogger("hpack").setLevel(logging.INFO).
 
 Fork: in a forked child the parent's handles do nothing. They are not valid, and
 releasing them, leaving their block or garbage-collecting them has no effect. The

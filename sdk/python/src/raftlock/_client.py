@@ -85,7 +85,7 @@ class Client(Calls):
     socket of `make run`, ~/.local/state/raftlock-dev/raftlock.sock.
 
     ttl: how many seconds the cluster keeps the locks if the agent or the process stops
-    answering; 0.2 to 86400. A TTL shorter than the failover time (see docs/guarantees.md)
+    answering; 0.2 to 86400. A TTL shorter than the failover time (see docs/ttl.md)
     may not survive a crash of the leader.
 
     lease_on_exit: if the process exits, keep its locks until the lease ends. By default

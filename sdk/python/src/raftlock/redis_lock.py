@@ -28,7 +28,8 @@ What is different:
 - The token that you give to acquire, and `local.token`, are only labels: `raftlock get` shows
   it in the lock's metadata. Another object or process cannot release the lock with it.
 - Threads and tasks can share a Lock. One whose lock has expired never releases or extends the lock
-  that another one has taken since, and never gets its fencing token.
+  that another one has taken since, and never gets its fencing token. If one of them acquires
+  the lock and another releases it, create a new Lock each time.
 - A nested with block that could only wait forever raises LockError.
 - A name in bytes is read as UTF-8. Bytes that are not printable become escapes, such as \\xff.
 - If the agent or the cluster does not answer, methods raise a RaftLockError, such as WaitTimeout.

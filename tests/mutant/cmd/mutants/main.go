@@ -13,6 +13,32 @@
 // It starts as many goroutines as -jobs says, and waits for them before it prints the
 // total. It also waits for each test binary that it starts. No binary runs for much
 // longer than -timeout.
+//
+// # What random schedules cannot find
+//
+// Only their own tests guard these rules. A name that ends in a hyphen is a prefix.
+//
+//   - No schedule forges a resume, or repeats an open after one: fsm-resume-process,
+//     agent-repeat-restarts, session-attach-confirmed.
+//   - No schedule restores all voters or recovers a cluster: fsm-jump-attachments, verify-leap,
+//     recover-.
+//   - No schedule has thousands of concurrent requests: agent-reader-blocks, agent-upkeep,
+//     session-upkeep, session-resume-room.
+//   - No schedule has an old kernel: session-stream-bound, session-unbound-v, sdk-stream-bound,
+//     session-key-, sdk-process-key, session-hang-up, session-unwatched-stays.
+//   - No application makes these calls: sdk-plain-unknown, sdk-plain-once, sdk-all-, sdk-again-,
+//     sdk-hold-at-most, election-.
+//   - No checker looks at an error's reason, or at these locks that stay taken too long:
+//     agent-quorum-told, sdk-undo-.
+//   - The agent and the SDK both keep the rule: session-lost-release, sdk-lost-release, session-v-back,
+//     sdk-v-back, session-ttl-earlier.
+//   - A reconcile omits cancelled acquires anyway: sdk-cancel-keep.
+//   - Links keep their order anyway: fsm-reconcile-next, session-reconcile-next, session-app-next,
+//     sdk-reconcile-next, fsm-cancel-unseen.
+//   - Raft refuses a former leader's proposals anyway: fsm-term, establish-term.
+//   - The case is too rare: confirm-wrong-server, sim-raft-server, some of roles-.
+//   - The code is not simulated: uds-, link-, run-, boot-, data-, probe-, progress-, policy-, service-,
+//     session-listed-policy.
 package main
 
 import (

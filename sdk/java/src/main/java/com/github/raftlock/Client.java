@@ -117,7 +117,8 @@ public final class Client implements AutoCloseable {
    * Runs an election until this thread is interrupted. It waits for the lock, runs the work in a
    * new thread, and interrupts that if the lock is lost, revoked or released, or the client is
    * closed. When the work has returned, it releases the lock and campaigns again, at most once a
-   * second.
+   * second. Work that releases its own lock is not interrupted for that. Work that still runs when
+   * its lock ends is interrupted a second time.
    *
    * @throws E if the work fails while it leads
    * @throws RaftLockException with the reason CLOSED, DENIED or INVALID. Others are only logged

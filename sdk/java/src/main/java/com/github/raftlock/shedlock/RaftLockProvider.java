@@ -24,6 +24,9 @@ import net.javacrumbs.shedlock.core.SimpleLock;
  *
  * <p>It has its own sessions, whose TTL covers lockAtMostFor, and which end when they are idle. It
  * has no close method on purpose: Spring would call that while tasks still run.
+ *
+ * <p>A task that becomes due while the agent or the cluster is down does not run, and fails after
+ * five seconds. A revoked lock lasts until the task, lockAtMostFor or the TTL ends.
  */
 public final class RaftLockProvider implements ExtensibleLockProvider {
   private static final System.Logger LOG = System.getLogger("com.github.raftlock");
