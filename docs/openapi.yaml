@@ -5,7 +5,7 @@ info:
   description: |
     Locks as JSON over HTTP/1.1, on the agent's Unix socket and at its `--http` address.
     Callers with the same owner share its locks, and nothing renews a lock for you.
-    [json.md](json.md) has examples, and the other spellings that the agent accepts.
+    [The manual](json.md) has examples, and the other spellings that the agent accepts.
     Later versions may add fields to answers, and values to their enums.
   license: {name: MIT, identifier: MIT}
 servers:
@@ -262,7 +262,7 @@ components:
           schema: {$ref: "#/components/schemas/Health"}
     Refused:
       description: |
-        [errors.md](errors.md) has the status of each reason. With 504 the outcome is unknown: retry, or read the lock.
+        [The list of errors](errors.md) has the status of each reason. With 504 the outcome is unknown: retry, or read the lock.
         405 is a wrong method, 413 a body of more than 64 KiB, and 415 a wrong `Content-Type`.
       headers:
         Retry-After:
@@ -520,7 +520,7 @@ components:
         session: *session
         shared: {type: boolean}
         permit: *permit
-        reason: {type: string, description: "Why a hold has ended: a reason of [errors.md](errors.md)."}
+        reason: {type: string, description: "Why a hold has ended: a reason from [the list of errors](errors.md)."}
 
     Cluster:
       type: object
@@ -561,7 +561,7 @@ components:
             - `starting`: [no other host may stop yet](hosts.md#autoscaling-groups); see `detail`.
           type: string
           enum: [alive, ready, started, not ready, catching up, draining, starting]
-        reason: {type: string, description: "A reason of [errors.md](errors.md)."}
+        reason: {type: string, description: "A reason from [the list of errors](errors.md)."}
         behind: {type: integer, format: int64}
         detail: {type: string}
 
@@ -575,7 +575,7 @@ components:
       type: object
       required: [reason, message, applied]
       properties:
-        reason: {type: string, description: "For programs: a reason of [errors.md](errors.md), such as `HELD`."}
+        reason: {type: string, description: "For programs: a reason from [the list of errors](errors.md), such as `HELD`."}
         message: {type: string, description: "For people: what is wrong, and what to do."}
         applied:
           description: With `no`, the request changed nothing. With `unknown`, it may have taken effect, or still may.
