@@ -13,7 +13,7 @@ import (
 )
 
 // patience bounds each wait. It is long, because the machine may be busy.
-const patience = 90 * time.Second
+const patience = 3 * time.Minute
 
 var ttl = flag.Duration("ttl", time.Minute, "the TTL of all locks; the default allows for a busy machine")
 

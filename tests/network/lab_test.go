@@ -20,8 +20,9 @@ import (
 var bin string
 
 func TestMain(m *testing.M) {
-	// The tests mostly wait, so more can run at once than there are CPUs. The command line overrides this.
-	_ = flag.Set("test.parallel", "32")
+	// The tests mostly wait, so more can run at once than there are CPUs. All at once would starve their
+	// agents on a busy machine. The command line overrides this.
+	_ = flag.Set("test.parallel", "10")
 	os.Exit(devagent.Main(m, "../..", &bin))
 }
 
