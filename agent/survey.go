@@ -54,8 +54,8 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		causes = append(causes, problem)
 	}
 	members.Outlook = append(causes, members.Outlook...)
-	if advice := a.cfg.Bootstrap.Outgrown(int(members.Voters)); advice != "" {
-		members.Outlook = append(members.Outlook, advice)
+	if advice := a.cfg.Bootstrap.ExpectWarning(int(members.Voters)); advice != "" {
+		members.Warnings = append(members.Warnings, advice)
 	}
 	return members, obstacle
 }

@@ -4524,8 +4524,10 @@ type MembersAnswer struct {
 	TenantLinks []*TenantLink `protobuf:"bytes,22,rep,name=tenant_links,json=tenantLinks,proto3" json:"tenant_links,omitempty"`
 	// What only the answering leader can find. The members' own problems are in their vitals.
 	TenantProblems []*TenantProblem `protobuf:"bytes,23,rep,name=tenant_problems,json=tenantProblems,proto3" json:"tenant_problems,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in the StatusResponse of the public API.
+	Warnings      []string `protobuf:"bytes,24,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MembersAnswer) Reset() {
@@ -4638,6 +4640,13 @@ func (x *MembersAnswer) GetTenantLinks() []*TenantLink {
 func (x *MembersAnswer) GetTenantProblems() []*TenantProblem {
 	if x != nil {
 		return x.TenantProblems
+	}
+	return nil
+}
+
+func (x *MembersAnswer) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -6199,7 +6208,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\"!\n" +
 	"\aMembers\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\xc1\x04\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\xdd\x04\n" +
 	"\rMembersAnswer\x126\n" +
 	"\aservers\x18\x01 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\aservers\x12\x18\n" +
 	"\aoutlook\x18\x02 \x03(\tR\aoutlook\x12\x18\n" +
@@ -6213,7 +6222,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x0ftenants_address\x18\x14 \x01(\tR\x0etenantsAddress\x125\n" +
 	"\atenants\x18\x15 \x03(\v2\x1b.raftlock.link.v1.TenantUseR\atenants\x12?\n" +
 	"\ftenant_links\x18\x16 \x03(\v2\x1c.raftlock.link.v1.TenantLinkR\vtenantLinks\x12H\n" +
-	"\x0ftenant_problems\x18\x17 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\x0etenantProblemsB\x12\n" +
+	"\x0ftenant_problems\x18\x17 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\x0etenantProblems\x12\x1a\n" +
+	"\bwarnings\x18\x18 \x03(\tR\bwarningsB\x12\n" +
 	"\x10_state_max_bytes\"\x94\x01\n" +
 	"\n" +
 	"TenantLink\x12\x14\n" +

@@ -334,6 +334,8 @@ type Status struct {
 	// CriticalMachines names the machines whose loss would stop the cluster now, which may be healthy
 	// nevertheless. It is empty without a quorum, with one voter, and at a tenant's sidecar.
 	CriticalMachines []string `json:"critical_machines,omitempty"`
+	// Warnings lists risks in the layout or the settings, with their cures. They do not affect health.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Tenant says how much of its quotas a tenant uses, as the leader counts.
@@ -607,7 +609,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 		ClusterVersion: r.GetClusterVersion(), ClusterVersionPossible: r.GetClusterVersionPossible(),
 		Keys: []Key{}, Plaintext: r.GetPlaintext(), Starting: r.GetStarting(), KernelLimits: r.GetKernelLimits(),
 		Conditions: append(health.Verdict{}, health.Of(r)...), StateBytes: r.GetStateBytes(), StateMaxBytes: r.StateMaxBytes,
-		TenantsFault: r.GetTenantsFault(), CriticalMachines: r.GetCriticalMachines(),
+		TenantsFault: r.GetTenantsFault(), CriticalMachines: r.GetCriticalMachines(), Warnings: r.GetWarnings(),
 	}
 	if nanos := r.GetCertificateExpiresUnixNanos(); nanos != 0 {
 		s.CertificateExpires = time.Unix(0, nanos).UTC()

@@ -53,9 +53,9 @@ func TestOnlyOperatorsSeeACriticalMachine(t *testing.T) {
 		}
 	}
 	warning, quoted := "the cluster stops if machine "+machine+" fails, because it has 2 of the 3 voters", `"`+stem+`\"%s\\x"`
-	t.Log(shows(status(follower), "healthy:  yes", "1 more may fail, but not machine "+machine, warning))
-	shows(status(follower, "--json"), `"critical_machines"`, `"machine": `+quoted)
-	shows(status(old), warning)
+	t.Log(shows(status(follower), "healthy:  yes", "1 more may fail, but not machine "+machine, "warning:  "+warning))
+	shows(status(follower, "--json"), `"critical_machines"`, `"warnings"`, `"machine": `+quoted)
+	shows(status(old), "healthy:  yes")
 	shows(metrics(leader), "raftlock_machine_critical{machine="+quoted+"} 1", `raftlock_zone_critical{zone="`+zone+`"} 1`)
 	if out := shows(status(shop, "--json"), `"shop"`) + shows(metrics(shop), "raftlock_serving 1"); strings.Contains(out, stem) {
 		t.Errorf("the tenant learns the machine's name:\n%s", out)

@@ -40,9 +40,9 @@ func (b *Bootstrap) awaitsSilentTargets(v snapshot, now time.Time) bool {
 	return false
 }
 
-// Outgrown tells the operator what to change if the cluster has more voters than this agent would
+// ExpectWarning tells the operator what to change if the cluster has more voters than this agent would
 // found one with. Otherwise it returns "".
-func (c Config) Outgrown(voters int) string {
+func (c Config) ExpectWarning(voters int) string {
 	want := min(voters, expectMax)
 	if c.Forwarder || c.Expect >= want {
 		return ""

@@ -97,7 +97,7 @@ func TestFirstStartWaitsOnlyAloneAndForSilence(t *testing.T) {
 	}
 }
 
-func TestOutgrown(t *testing.T) {
+func TestExpectWarning(t *testing.T) {
 	for _, c := range []struct {
 		cfg    Config
 		voters int
@@ -112,7 +112,7 @@ func TestOutgrown(t *testing.T) {
 		{Config{Expect: 1}, 0, ""},
 		{Config{Expect: 1, Forwarder: true}, 3, ""},
 	} {
-		if got := c.cfg.Outgrown(c.voters); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := c.cfg.ExpectWarning(c.voters); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("expect %d with %d voters: got %q, want %q", c.cfg.Expect, c.voters, got, c.want)
 		}
 	}

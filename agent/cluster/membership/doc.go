@@ -49,7 +49,7 @@
 //   - If a data directory is copied, or restored from a backup, promises can be broken.
 //     At the first start, all agents must have the same Expect and Initial.
 //   - An agent with Expect 1 makes a cluster alone. It waits for silent join targets, but only
-//     for a minute. So Expect must be raised when the cluster grows (Config.Outgrown).
+//     for a minute. So Expect must be raised when the cluster grows (Config.ExpectWarning).
 //   - No permanent decision rests on gossip alone. The agent concerned is asked directly,
 //     and its answer contains its server id.
 //

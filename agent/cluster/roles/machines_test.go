@@ -8,8 +8,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-func TestMachinesOutlook(t *testing.T) {
-	const cure = "docs/kubernetes.md#choose-a-layout"
+func TestMachineWarnings(t *testing.T) {
+	const cure, wait = "docs/kubernetes.md#choose-a-layout", "move no voter"
 	// Each word is the machine of a member, or "-" for none, and perhaps the member's state.
 	for layout, want := range map[string][]string{
 		"a":                         nil,
@@ -21,22 +21,29 @@ func TestMachinesOutlook(t *testing.T) {
 		"a a:down b c d":            nil,
 		"a a -":                     {"machine a fails, because it has 2 of the 3 voters", cure},
 		"a a a b c":                 {"machine a fails, because it has 3 of the 5 voters", cure},
-		"a a a:down b c":            {"machine a fails, because it has 3 of the 5 voters", cure},
+		"a a a:down b c":            {"machine a fails, because it has 3 of the 5 voters", wait},
+		"a a b c:removed c:removed": {"machine a fails, because it has 2 of the 3 voters", wait},
 		"a a a a a":                 {"machine a fails, because it has 5 of the 5 voters", cure},
 		"b b a a":                   {"machine a fails, because it has 2 of the 4", "machine b fails, because it has 2 of the 4", cure},
 		"a a b b -:down":            {"machine a or b fails, until"},
 		"a a b b:lags c":            {"machine a fails, until"},
 		"a b:lags c:down":           {"machine a or b fails, until"},
-		"a a a:down b b":            {"machine a fails, because", cure, "machine b fails, until"},
+		"a a a:down b b":            {"machine a fails, because", wait, "machine b fails, until"},
 	} {
 		var members linkpb.MembersAnswer
 		for word := range strings.FieldsSeq(layout) {
 			machine, state, _ := strings.Cut(word, ":")
+			if state != "standby" {
+				members.Voters++
+			}
+			if state == "removed" {
+				continue
+			}
 			members.Servers = append(members.Servers, &linkpb.RaftServer{
 				Machine: strings.Trim(machine, "-"), Voter: state != "standby", Silent: state == "down", Unverified: state == "lags",
 			})
 		}
-		if got := machinesOutlook(members.Machines()); !slices.EqualFunc(got, want, strings.Contains) {
+		if got := machineWarnings(&members); !slices.EqualFunc(got, want, strings.Contains) {
 			t.Errorf("%s: got %q, want %q", layout, got, want)
 		}
 	}

@@ -33,7 +33,7 @@ func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
 			}
 		}
 	}
-	to.Outlook = append(to.Outlook, machinesOutlook(to.Machines())...)
+	to.Warnings = machineWarnings(to)
 	for _, a := range s.links {
 		if id := a.Server.GetId(); !members[id] {
 			other := &linkpb.RaftServer{ServerId: id, Address: a.Server.GetAddress()}

@@ -49,7 +49,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	out.Totals = c.totals
 	out.Doing = cmp.Or(out.Doing, c.obstacle)
 	out.QuorumSize = quorum(c.members.GetServers())
-	out.Outlook, out.VotersWanted = c.members.GetOutlook(), c.members.GetVoters()
+	out.Outlook, out.Warnings, out.VotersWanted = c.members.GetOutlook(), c.members.GetWarnings(), c.members.GetVoters()
 	out.ClusterVersion, out.ClusterVersionPossible = c.members.GetVersion(), c.members.GetVersionPossible()
 	if m := c.members; m != nil {
 		out.StateBytes, out.StateMaxBytes, out.Tenants = m.StateBytes, m.StateMaxBytes, tenants(m.Tenants)

@@ -1212,8 +1212,11 @@ type StatusResponse struct {
 	// The machines (--machine) whose loss would stop the cluster now, sorted by name. Empty without a
 	// quorum, in a cluster of one voter, and at a tenant's sidecar.
 	CriticalMachines []string `protobuf:"bytes,63,rep,name=critical_machines,json=criticalMachines,proto3" json:"critical_machines,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Risks in the layout or the settings, with their cures. They last until the operator acts, so
+	// they are not in the outlook, where scripts wait for pending changes to end.
+	Warnings      []string `protobuf:"bytes,64,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1473,6 +1476,13 @@ func (x *StatusResponse) GetTenantsFault() string {
 func (x *StatusResponse) GetCriticalMachines() []string {
 	if x != nil {
 		return x.CriticalMachines
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2451,7 +2461,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xa7\t\n" +
+	"\rStatusRequest\"\xc3\t\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2492,7 +2502,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"own_tenant\x18= \x01(\v2\x16.raftlock.v1.OwnTenantR\townTenant\x12-\n" +
 	"\atenants\x18< \x03(\v2\x13.raftlock.v1.TenantR\atenants\x12#\n" +
 	"\rtenants_fault\x18> \x01(\tR\ftenantsFault\x12+\n" +
-	"\x11critical_machines\x18? \x03(\tR\x10criticalMachinesB\x12\n" +
+	"\x11critical_machines\x18? \x03(\tR\x10criticalMachines\x12\x1a\n" +
+	"\bwarnings\x18@ \x03(\tR\bwarningsB\x12\n" +
 	"\x10_state_max_bytes\"\xf7\x02\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +

@@ -257,6 +257,7 @@ func changes(s raftlock.Status, v summary) string {
 	}
 	b.WriteString(titled("outlook:", lines))
 	b.WriteString(titled("repair:", repair(s, v)))
+	b.WriteString(titled("warning:", s.Warnings))
 	if v.lost { // suggest recovery last: the lines above may offer an easier fix
 		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they and their disks are gone for good, " +
 			"see \"When the majority is lost\" in recover.md\n")

@@ -110,7 +110,7 @@ groups:
         annotations:
           summary: The cluster stops if the machine {{ $labels.machine }} fails
           description: Locks work, but the voters that count on other machines are no majority.
-          action: Run "raftlock status" on any host. If a voter is missing, bring it back. Otherwise spread the voters over three or more machines. In Kubernetes, set nodes.noMajority as docs/kubernetes.md#choose-a-layout says.
+          action: Run "raftlock status" on any host. Unless it is healthy, repair that first. Then spread the voters over three or more machines. In Kubernetes with three or more nodes, set nodes.noMajority as docs/kubernetes.md#choose-a-layout says.
           runbook: docs/alerts.md#raftlockmachineiscritical
 
       - alert: RaftLockVoterSlow

@@ -300,7 +300,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "critical_machines", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits"]
+    __slots__ = ["agent", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "critical_machines", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits", "warnings"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_EXPIRES_UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -334,6 +334,7 @@ class StatusResponse(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     VOTERS_WANTED_FIELD_NUMBER: _ClassVar[int]
     WAITS_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     agent: str
     behind: int
     certificate_expires_unix_nanos: int
@@ -367,7 +368,8 @@ class StatusResponse(_message.Message):
     version: str
     voters_wanted: int
     waits: int
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ..., critical_machines: _Optional[_Iterable[str]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ..., critical_machines: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Tenant(_message.Message):
     __slots__ = ["memory_bytes", "memory_bytes_max", "name", "refusals", "requests", "requests_per_second_max", "sidecars", "sidecars_max"]
