@@ -126,7 +126,7 @@ deploy-check: ## platforms: test the systemd units, the image and the manifests 
 	$(GO) -C deploy/schematest test -count=1 -timeout $(TEST_TIMEOUT) ./...
 
 .PHONY: kubernetes-test
-kubernetes-test: programs ## platforms: run docs/kubernetes.md and disrupt pods, in a throw-away Kubernetes (as root; RUN=regexp)
+kubernetes-test: programs ## platforms: follow the Kubernetes guides, and disrupt pods and nodes, in a throw-away Kubernetes (as root; RUN=regexp)
 	GO='$(GO)' tests/kubernetes/run.sh all -test.run='$(RUN)'
 
 .PHONY: adapters-test
