@@ -61,6 +61,10 @@ type Daemon struct {
 	rules   *rules      // nil: there is no policy
 	tenants *tenantPort // nil: none
 
+	// cutRaft cancels raftLife, which ends Raft's outgoing connections.
+	raftLife context.Context
+	cutRaft  context.CancelFunc
+
 	// follows is the interface or subnet from which opt.Bind was chosen, or "" if the settings have an address.
 	follows        string
 	addressProblem atomic.Value // see lostAddress
@@ -81,6 +85,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 		return nil, err
 	}
 	d := &Daemon{opt: opt, log: opt.Log, undo: []func(){opt.closeActivated}}
+	d.raftLife, d.cutRaft = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
 			d.closeOpened()
@@ -261,7 +266,7 @@ func (d *Daemon) openStores() (*hraft.Stores, error) {
 func (d *Daemon) transport(raft.ServerID) raft.Transport {
 	address := func(id raft.ServerID) (string, bool) { return d.pool.Address(string(id)) }
 	stream := func(p link.Protocol) hraft.Stream {
-		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.dialer(0)}
+		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.dialer(0), life: d.raftLife}
 	}
 	return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, address, d.log)
 }
@@ -412,6 +417,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	// keeps the applications' downtime short.
 	end(pool)
 	d.awaitHolders()
+	defer time.AfterFunc(raftStopGrace, d.cutRaft).Stop()
 	end(core)
 	d.api.Wait()
 	if d.client != nil {
@@ -462,25 +468,3 @@ func (d *Daemon) awaitHolders() {
 	defer cancel()
 	d.local.Sessions().AwaitHolders(ctx)
 }
-
-// raftStream is one of Raft's protocols on the peer port.
-type raftStream struct {
-	net.Listener
-	protocol link.Protocol
-	addr     string
-	dial     link.DialFunc
-}
-
-// Addr returns this server's advertised address, which Raft sends to its peers.
-func (r *raftStream) Addr() net.Addr { return advertised(r.addr) }
-
-func (r *raftStream) Dial(server raft.ServerID, addr string, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout) // the library has no context
-	defer cancel()
-	return link.DialRaft(ctx, r.dial, r.protocol, addr, string(server))
-}
-
-type advertised string
-
-func (advertised) Network() string  { return "tcp" }
-func (a advertised) String() string { return string(a) }
