@@ -32,10 +32,9 @@ type Config struct {
 	// other agents cannot tell the new process from the old one.
 	Incarnation uint64
 
-	// Bind is the IP address or host name to listen on, without a port. A host name
-	// must resolve when Run starts.
+	// Bind is the IP address to listen on, without a port.
 	Bind string
-	// Advertise is the IP address or host name at which others can reach this agent. If
+	// Advertise is the IP address at which others can reach this agent. If
 	// it is empty, Bind is used. It must be set if Bind is a wildcard address.
 	Advertise string
 	// Port is used for both UDP and TCP. 0 takes any free port, for tests. The default
@@ -110,8 +109,8 @@ func (c Config) Validate() error {
 	}
 	bad(!isName(c.Name), "--name %.40q: give 1 to %d bytes that can be printed, without spaces and slashes", c.Name, nameBytesMax)
 	bad(c.Bind == "", "bind is empty: name the address to listen on with --bind")
-	bad(c.Bind != "" && !isHost(c.Bind), "bind %.40q is not an IP address or host name (without port): change --bind", c.Bind)
-	bad(c.Advertise != "" && !isHost(c.Advertise), "advertise %.40q is not an IP address or host name (without port): change --advertise", c.Advertise)
+	bad(c.Bind != "" && !isIP(c.Bind), "bind %.40q is not an IP address (without port): change --bind", c.Bind)
+	bad(c.Advertise != "" && !isIP(c.Advertise), "advertise %.40q is not an IP address (without port): change --advertise", c.Advertise)
 	bad(isWildcard(c.Bind) && c.Advertise == "", "bind %s is a wildcard: set --advertise to the address at which other agents reach this host", c.Bind)
 	bad(isWildcard(c.Advertise), "advertise %s is a wildcard: set --advertise to one address of this host", c.Advertise)
 	bad(c.Port < 0 || c.Port > 65535, "gossip port %d must be 0 to 65535: change --gossip-port", c.Port)
@@ -146,6 +145,8 @@ func isWildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.Unmap().IsUnspecified()
 }
+
+func isIP(host string) bool { return net.ParseIP(host) != nil }
 
 // isHost accepts IP addresses, and texts that can be a name in DNS or in a hosts file.
 // It refuses IPv6 addresses with a zone: a zone means nothing on other hosts, and

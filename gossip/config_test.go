@@ -64,7 +64,6 @@ func TestConfigIsCheckedAllAtOnce(t *testing.T) {
 	}
 	for name, change := range map[string]func(*Config){
 		"wildcard with an address for others": func(c *Config) { c.Bind, c.Advertise = "0.0.0.0", "10.0.0.1" },
-		"names":                               func(c *Config) { c.Bind, c.Advertise = "localhost", "host-1.example.org" },
 		"any port":                            func(c *Config) { c.Port = 0 },
 		"name in letters of its own":          func(c *Config) { c.Name = "haus-ä#1" },
 	} {

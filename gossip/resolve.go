@@ -54,18 +54,3 @@ func (p *Pool) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	}
 	return found, nil
 }
-
-// resolveOne returns one address of a host. It prefers IPv4, so that "localhost" gives
-// the same address everywhere.
-func (p *Pool) resolveOne(ctx context.Context, host string) (netip.Addr, error) {
-	found, err := p.resolve(ctx, host)
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	for _, ip := range found {
-		if ip.Is4() {
-			return ip, nil
-		}
-	}
-	return found[0], nil
-}

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -27,16 +28,9 @@ const (
 
 // start opens the sockets and starts Serf.
 func (p *Pool) start(ctx context.Context, events chan<- serf.Event) (*serf.Serf, *transport, error) {
-	bind, err := p.resolveOne(ctx, p.cfg.Bind)
-	if err != nil {
-		return nil, nil, fmt.Errorf("resolve the gossip address to listen on: %w: change --bind", err)
-	}
-	advertise := bind
-	if p.cfg.Advertise != "" {
-		if advertise, err = p.resolveOne(ctx, p.cfg.Advertise); err != nil {
-			return nil, nil, fmt.Errorf("resolve the gossip address to advertise: %w: change --advertise", err)
-		}
-	}
+	// Validate has checked both.
+	bind := netip.MustParseAddr(p.cfg.Bind).Unmap()
+	advertise := netip.MustParseAddr(cmp.Or(p.cfg.Advertise, p.cfg.Bind)).Unmap()
 	sockets, err := listen(bind, p.cfg.Port)
 	if err != nil {
 		return nil, nil, err
