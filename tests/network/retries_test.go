@@ -71,6 +71,14 @@ func TestTenantFindsAMovedServerPastADeadNameServer(t *testing.T) {
 	h.grants()
 }
 
+func TestTenantNamesADeadNameServer(t *testing.T) {
+	l := newLab(t)
+	h := l.host(1)
+	h.resolveWith(l.nameServer(53))
+	h.startSidecar("raftlock.test")
+	h.says("cannot resolve a name in --join")
+}
+
 // dropFirstSYN makes the host ignore the first packet of each connection, as some defences against floods do.
 func (h *host) dropFirstSYN() {
 	h.sh(`nft 'table ip wall {

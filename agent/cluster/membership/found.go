@@ -40,6 +40,9 @@ func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
 // settling is the status of an agent that is about to bootstrap a cluster.
 const settling = "waiting for the list of agents to settle"
 
+// trying is its status until every join target was tried once.
+const trying = settling + ": a host in --join, or a name server, has not answered yet"
+
 // makeList starts a bootstrap attempt by saving a list of first voters, if this agent has
 // the lowest eligible name. It returns how long to wait before the next step.
 func (b *Bootstrap) makeList(v snapshot) time.Duration {
@@ -62,7 +65,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return due.Sub(now)
 	}
 	if v.untried {
-		b.setDoing(settling)
+		b.setDoing(trying)
 		return roundPause
 	}
 	id, err := NewID(b.cfg.Rand)
@@ -142,7 +145,7 @@ func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) tim
 		return 0
 	}
 	if v.untried {
-		b.setDoing(settling)
+		b.setDoing(trying)
 		return roundPause
 	}
 	others := v.addressed(l.without(b.cfg.ServerID))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -48,6 +49,8 @@ type tenantSearch struct {
 	// These count attempts: all that failed, and in a row those that were refused, that found no
 	// quorum, and that reached no server.
 	failed, refused, withoutQuorum, unreached int
+	// unresolved says why the latest attempt failed, if that was in the lookup of a name.
+	unresolved string
 }
 
 // search returns an accepted attempt. It returns nil when ctx ends, and when the current link works
@@ -85,7 +88,7 @@ func (t *Tenant) search(ctx context.Context, current *silentLink) *attempt {
 				return nil
 			}
 			if unanswered >= failuresToReport {
-				s.tell(api.Reason_REASON_NO_QUORUM, "the servers of --join do not answer")
+				s.tell(api.Reason_REASON_NO_QUORUM, cmp.Or(s.unresolved, "the servers of --join do not answer, or the name servers do not"))
 			}
 			start(&attempt{address: s.nextAddress()})
 		case a := <-answers:
@@ -161,6 +164,9 @@ func (s *tenantSearch) accept(a *attempt) bool {
 // worth a try.
 func (s *tenantSearch) note(a *attempt) (hint string) {
 	s.cfg.Log.Debug("cannot connect to leader", "to", a.address, "error", a.err)
+	if s.unresolved = ""; errors.As(a.err, new(*net.DNSError)) {
+		s.unresolved = "cannot resolve a name in --join: " + a.err.Error()
+	}
 	w := a.welcome
 	if w != nil {
 		s.unreached = 0
@@ -176,7 +182,7 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	case w == nil:
 		s.unreached++
 		if s.unreached >= len(s.cfg.Join) {
-			detail = "cannot reach the servers: " + a.err.Error()
+			detail = cmp.Or(s.unresolved, "cannot reach the servers: "+a.err.Error())
 		} else if s.refused > 0 {
 			break // one dead server does not outweigh a refusal by the others
 		}
