@@ -3,6 +3,9 @@ package agent
 import (
 	"cmp"
 	"net/netip"
+	"slices"
+
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Addressing tells the status what is wrong with this host's address, or with its name servers. Each
@@ -13,6 +16,8 @@ type Addressing struct {
 	// Loopback says that a loopback address in the settings keeps other hosts out. A proxy can make such
 	// settings work, so the status shows this only as the cause of another symptom.
 	Loopback string
+	// Outer says that the advertised address is not the host's own. That is normal behind a NAT, so it too needs a symptom.
+	Outer string
 	// Unresolved says that a name in --join cannot be looked up.
 	Unresolved func() string
 }
@@ -44,6 +49,11 @@ func onLoopback(name, address string) string {
 func isLoopback(address string) bool {
 	at, err := netip.ParseAddrPort(address)
 	return err == nil && at.Addr().IsLoopback()
+}
+
+// seemsUnreachable reports whether the leader or gossip gets no answer from this agent.
+func (a *Agent) seemsUnreachable(members *linkpb.MembersAnswer) bool {
+	return a.gossipProblem() != "" || slices.ContainsFunc(members.Servers, func(m *linkpb.RaftServer) bool { return m.Silent && m.ServerId == a.ServerID() })
 }
 
 // whyApart returns a known reason why this agent and the others do not find each other, or "".

@@ -35,6 +35,8 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	}
 	if textOf(a.cfg.Addressing.Lost) != "" {
 		causes = nil // they would blame the firewall for what Doing explains
+	} else if outer := a.cfg.Addressing.Outer; outer != "" && a.seemsUnreachable(members) {
+		causes = slices.Insert(causes, 0, outer)
 	}
 	for _, m := range members.Servers {
 		m.Name = a.nameOfMember(m)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -51,14 +53,28 @@ func (o Options) AwaitAddress(ctx context.Context) {
 	}
 }
 
-// hostLacks reports whether the kernel refuses to listen on ip. It also does so for a new IPv6 address,
-// until it has checked that no other host has it.
+// hostLacks reports whether ip is not a usable address of this host. A new IPv6 address is not, until the
+// kernel has checked that no other host has it.
 func hostLacks(ip netip.Addr) bool {
+	if ip = ip.Unmap(); ip.IsGlobalUnicast() && bindsAnywhere(ip) {
+		all, err := net.InterfaceAddrs()
+		return err == nil && !slices.Contains(ipsOf(all), ip)
+	}
 	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
 	if err == nil {
 		_ = conn.Close()
 	}
 	return errors.Is(err, syscall.EADDRNOTAVAIL)
+}
+
+// bindsAnywhere reports whether Linux lets programs listen on other hosts' addresses, as is usual beside keepalived.
+func bindsAnywhere(ip netip.Addr) bool {
+	family := "ipv4"
+	if ip.Is6() {
+		family = "ipv6"
+	}
+	setting, _ := os.ReadFile("/proc/sys/net/" + family + "/ip_nonlocal_bind") // other systems have no such setting
+	return string(setting) == "1\n"
 }
 
 // chooseAddress replaces an interface or subnet in d.opt.Bind by its address.
@@ -83,13 +99,14 @@ func (d *Daemon) watchAddress(ctx context.Context) error {
 		return nil
 	}
 	advertisesOwn := !hostLacks(advertised) // and not that of a NAT
+	choice := addressChoice{follows: d.follows, current: bind}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-chore.After(addressCheckInterval):
 		}
-		next, cure := d.nextAddress(bind)
+		next, cure := choice.next()
 		problem := ""
 		switch {
 		case next != bind:
@@ -106,20 +123,35 @@ func (d *Daemon) watchAddress(ctx context.Context) error {
 	}
 }
 
-// nextAddress returns the address that the agent should have now. If that is the current one, cure says
-// what to do in case the host has lost it.
-func (d *Daemon) nextAddress(current netip.Addr) (next netip.Addr, cure string) {
-	if d.follows == "" {
-		return current, "set --bind to the new address, or to an interface or subnet, and restart the agent"
+// addressChoice decides whether a running agent moves to another address.
+type addressChoice struct {
+	follows string // see Daemon.follows
+	current netip.Addr
+	// beside has the candidates that the host last had together with current. They may be floating addresses.
+	beside []netip.Addr
+}
+
+// next returns the address that the agent should have now. If that is the current one, cure says what to do
+// in case the host has lost it.
+func (c *addressChoice) next() (_ netip.Addr, cure string) {
+	if c.follows == "" {
+		return c.current, "set --bind to the new address, or to an interface or subnet, and restart the agent"
 	}
-	switch next, err := resolveBind(d.follows); {
+	candidates, err := candidatesFor(c.follows)
+	if err != nil {
+		return c.current, err.Error()
+	}
+	switch next, err := onlyAddress(c.follows, candidates); {
+	case slices.Contains(candidates, c.current):
+		c.beside = candidates
 	case err != nil:
-		return current, err.Error()
-	case current.Is4() && next.Is6(), hostLacks(next): // between two DHCP leases, an interface may have only IPv6
-		return current, "the agent waits for a new one that matches --bind " + d.follows
-	default:
+		return c.current, err.Error()
+	case slices.Contains(c.beside, next):
+		return c.current, fmt.Sprintf("restart the agent if it should use %s, which may be a floating address", next)
+	case !hostLacks(next):
 		return next, ""
 	}
+	return c.current, "the agent waits for a usable address that matches --bind " + c.follows
 }
 
 func lostAddressText(ip netip.Addr, cure string) string {

@@ -50,6 +50,14 @@ func (o Options) loopbackRemark() string {
 	return fmt.Sprintf("--advertise %s is a loopback address, which other hosts cannot reach, but --join names %s: give the address at which they reach this host", advertised, o.Join[remote])
 }
 
+// outerRemark says what to check if Advertise is not an address of this host. Otherwise it returns "".
+func (o Options) outerRemark() string {
+	if bind, advertised := o.addresses(); advertised == bind || !hostLacks(advertised) {
+		return ""
+	}
+	return "--advertise " + o.Advertise + " is not an address of this host: check that it is up to date, and that a NAT forwards the gossip and peer ports from there"
+}
+
 // mayBeRemote reports whether a join target may be another host. It asks no name server, so that a start
 // never waits for one.
 func mayBeRemote(target string) bool {

@@ -15,32 +15,37 @@ var errNoAddress = errors.New("matches no address of this host")
 // interfacesNamedMax is how many interfaces an error lists.
 const interfacesNamedMax = 8
 
-// resolveBind returns the address that a value of --bind stands for now. The value is an IP address, a
-// subnet or the name of an interface.
+// resolveBind returns the address that a value of --bind stands for now.
 func resolveBind(bind string) (netip.Addr, error) {
+	candidates, err := candidatesFor(bind)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	return onlyAddress(bind, candidates)
+}
+
+// candidatesFor returns the addresses that match an IP address, a subnet or the name of an interface.
+func candidatesFor(bind string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(bind); err == nil {
-		return ip, refuseLinkLocal(bind, ip)
+		return []netip.Addr{ip}, refuseLinkLocal(bind, ip)
 	}
 	if subnet, err := netip.ParsePrefix(bind); err == nil {
-		if err := refuseLinkLocal(bind, subnet.Addr()); err != nil {
-			return netip.Addr{}, err
-		}
 		all, err := net.InterfaceAddrs()
 		if err != nil {
-			return netip.Addr{}, fmt.Errorf("--bind %s: list this host's addresses: %w", bind, err)
+			return nil, fmt.Errorf("--bind %s: list this host's addresses: %w", bind, err)
 		}
-		return onlyAddress(bind, inSubnet(subnet, ipsOf(all)))
+		return inSubnet(subnet, ipsOf(all)), refuseLinkLocal(bind, subnet.Addr())
 	}
 	device, err := net.InterfaceByName(bind)
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("--bind %q is not an IP address, a subnet or an interface: give an address without a port, "+
+		return nil, fmt.Errorf("--bind %q is not an IP address, a subnet or an interface: give an address without a port, "+
 			"a subnet such as 10.0.0.0/16, or one of this host's interfaces (%s)", bind, interfaceNames())
 	}
 	own, err := device.Addrs()
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("--bind %s: list the interface's addresses: %w", bind, err)
+		return nil, fmt.Errorf("--bind %s: list the interface's addresses: %w", bind, err)
 	}
-	return onlyAddress(bind, ofInterface(ipsOf(own)))
+	return ofInterface(ipsOf(own)), nil
 }
 
 // refuseLinkLocal refuses IPv6 link-local addresses. They work only with a zone, which means nothing on other hosts.
@@ -59,14 +64,10 @@ func inSubnet(subnet netip.Prefix, ips []netip.Addr) []netip.Addr {
 	})
 }
 
-// ofInterface returns the candidates among an interface's addresses: those of IPv4 or, if it has none,
-// those of IPv6. Link-local ones do not count, because a host gives them to itself while it waits for DHCP.
+// ofInterface returns the candidates among an interface's addresses. IPv6 and link-local ones do not count,
+// because an interface often has those while it still waits for DHCP.
 func ofInterface(ips []netip.Addr) []netip.Addr {
-	ips = slices.DeleteFunc(ips, netip.Addr.IsLinkLocalUnicast)
-	if slices.ContainsFunc(ips, netip.Addr.Is4) {
-		return slices.DeleteFunc(ips, netip.Addr.Is6)
-	}
-	return ips
+	return slices.DeleteFunc(ips, func(ip netip.Addr) bool { return ip.Is6() || ip.IsLinkLocalUnicast() })
 }
 
 // onlyAddress refuses to choose among several candidates. One of them may be a floating address, or one
@@ -74,6 +75,9 @@ func ofInterface(ips []netip.Addr) []netip.Addr {
 func onlyAddress(bind string, candidates []netip.Addr) (netip.Addr, error) {
 	switch len(candidates) {
 	case 0:
+		if !strings.Contains(bind, "/") {
+			return netip.Addr{}, fmt.Errorf("--bind %s %w (an interface stands for its IPv4 address; for IPv6, give a subnet)", bind, errNoAddress)
+		}
 		return netip.Addr{}, fmt.Errorf("--bind %s %w", bind, errNoAddress)
 	case 1:
 		return candidates[0], nil

@@ -83,7 +83,7 @@ func TestLateIPv6Address(t *testing.T) {
 	}
 	h := hosts[0]
 	h.sh("ip -4 address flush dev eth0")
-	h.install("--expect=3", "--bind=eth0", "--join=fd77::2")
+	h.install("--expect=3", "--bind=fd77::/64", "--join=fd77::2")
 	started := make(chan error, 1)
 	go func() { started <- h.agent.Start(t.Context()) }()
 	h.logs("waiting for an address")
@@ -169,6 +169,30 @@ func TestFixedAddressChanges(t *testing.T) {
 	}
 }
 
+// The host is set up as for keepalived.
+func TestAgentStaysOffAFloatingAddress(t *testing.T) {
+	h := newLab(t).host(1)
+	h.sh("echo 1 > /proc/sys/net/ipv4/ip_nonlocal_bind")
+	h.start("--expect=1", "--bind=eth0")
+	// The status shows when the agent has looked at the addresses.
+	h.sh("ip address delete 10.77.0.1/24 dev eth0")
+	h.says("no longer has the address")
+	h.sh("ip address add 10.77.0.1/24 dev eth0; ip address add 10.77.0.100/32 dev eth0")
+	h.isHealthy()
+	time.Sleep(5 * time.Second) // two more looks, in case the last fell between the two addresses
+	h.sh("ip address delete 10.77.0.1/24 dev eth0")
+	h.says("10.77.0.100, which may be a floating address")
+}
+
+func TestStatusNamesAStaleAdvertise(t *testing.T) {
+	l := newLab(t)
+	h, other := l.host(1), l.host(2)
+	other.start("--expect=1")
+	other.grants()
+	h.start("--expect=3", "--advertise", address(9), "--join", other.address)
+	h.says("--advertise 10.77.0.9 is not an address of this host")
+}
+
 func TestStatusNamesLoopback(t *testing.T) {
 	l := newLab(t)
 	h, other := l.host(1), l.host(2)
@@ -208,7 +232,7 @@ func TestConfigCheck(t *testing.T) {
 		{flags: "--bind=0.0.0.0 --advertise=127.0.1.1 --join=10.77.0.2", says: "--advertise 127.0.1.1 is a loopback address"},
 		{flags: "--bind=127.0.0.1 --advertise=10.77.0.1", says: "--bind is the loopback address"},
 		{flags: "--bind=10.77.0.9", says: "is not an address of this host"},
-		{flags: "--bind=eth2", says: "matches no address"},
+		{flags: "--bind=eth2", says: "for IPv6, give a subnet"},
 		{flags: "--bind=10.9.0.0/16", says: "matches no address"},
 		{flags: "--bind=10.9.0.0/16 --key-file=", says: "need a key", refused: true},
 		{flags: "--bind=eth0 --key-file=", says: "need a key", refused: true},

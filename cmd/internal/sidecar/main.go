@@ -34,7 +34,8 @@ func Main() int {
 	if status != restartInPlace {
 		return status
 	}
-	if path, found := ownPath(); found && ctx.Err() == nil {
+	// If an upgrade has replaced the file, this starts the new version, as a supervisor would.
+	if path, _ := ownPath(); path != "" && ctx.Err() == nil {
 		startAgain(path)
 	}
 	return exitFailed
