@@ -14,18 +14,23 @@ var releasedLinks = map[string]string{
 	"README.md": "",
 	"alerts.md": `raftlockacquiresfail raftlockagenthasproblem raftlockallhostsdrain raftlockcertificateexpires
 		raftlockdisknearlyfull raftlockhostgetsnolocks raftlocklockslost raftlockmanyelections raftlocknoleader
-		raftlocknometrics raftlockslowcommits raftlocktwoclusters raftlockvotermissing raftlockvoterslow`,
+		raftlocknometrics raftlockslowcommits raftlocktwoclusters raftlockvotermissing raftlockvoterslow
+		raftlocktenantnearquota raftlocktenantsproblem raftlockvoternotcounted raftlockmachineiscritical`,
+	"dead-node.md":  "",
 	"errors.md":     "",
 	"guarantees.md": "fencing-first",
-	"hosts.md":      "stop-a-host autoscaling-groups",
+	"hosts.md":      "stop-a-host autoscaling-groups remove-a-dead-host set-the-number-of-voters",
 	"install.md":    "",
-	"kubernetes.md": "move-a-namespace-to-a-tenant scaling without-helm",
-	"metrics.md":    "dashboard-and-alerts",
+	"json.md":       "events",
+	"kinds.md":      "minimum-time permits shared-locks who-holds-a-lock-and-who-waits",
+	"kubernetes.md": "choose-a-layout move-a-namespace-to-a-tenant scaling without-helm",
+	"metrics.md":    "dashboard-and-alerts jobs-that-hang-or-do-not-run",
 	"operate.md": `a-first-start disks-and-data locks-and-requests no-leader-no-quorum-a-voter-missing when-something-fails
 		data-that-cannot-be-used`,
-	"recover.md":  "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost",
-	"security.md": "certificates-of-your-own",
-	"shell.md":    "",
+	"placement.md": "spread-the-voters-over-machines",
+	"recover.md":   "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost",
+	"security.md":  "certificates-of-your-own",
+	"shell.md":     "",
 }
 
 func TestReleasedLinksStillWork(t *testing.T) {
