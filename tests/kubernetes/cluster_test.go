@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -223,4 +224,19 @@ func (s *site) firstLock(pod string) time.Time {
 	s.Helper()
 	s.until("agent " + pod + " run --wait 1m first -- raftlock get first")
 	return time.Now()
+}
+
+// newToken returns the token of a new grant. Its TTL is short, because a recovery would wait for it.
+func (s *site) newToken() uint64 {
+	s.Helper()
+	token, err := strconv.ParseUint(s.sh("agent raftlock-0 acquire token-$$ --owner test --ttl 10s"), 10, 64)
+	s.must(err)
+	return token
+}
+
+func (s *site) wantTokenAbove(least uint64) {
+	s.Helper()
+	if token := s.newToken(); token <= least {
+		s.Errorf("a new grant has the token %d, want more than %d", token, least)
+	}
 }

@@ -167,7 +167,7 @@ func TestNodesDieWithTheMajority(t *testing.T) {
 			before, cluster := s.placement(), s.status().ClusterID
 			dead := before.nodes()[0]
 			live := before.survivor(dead)
-			s.sh("agent " + live + " acquire kept --owner witness --ttl 1h")
+			token := s.newToken()
 			s.awaitWarning(dead)
 
 			s.power("crash", dead)
@@ -180,7 +180,7 @@ func TestNodesDieWithTheMajority(t *testing.T) {
 			t.Logf("the first lock came %s after the taint", s.firstLock(live).Sub(tainted).Round(time.Second))
 			s.follow("dead-node.md", "Check that it works")
 			s.must(s.hasVoters(5))
-			s.sh("agent raftlock-0 get kept | grep witness")
+			s.wantTokenAbove(token)
 			if now := s.status().ClusterID; volumes == "movable" && now != cluster {
 				t.Errorf("the cluster %s became %s", cluster, now)
 			}

@@ -157,13 +157,13 @@ func TestRecovery(t *testing.T) {
 func TestRestoreOnNewVolumes(t *testing.T) {
 	s := newSite(t, "test-restore")
 	s.install("--set voters=3")
-	s.sh("agent raftlock-0 acquire kept --owner witness --ttl 1h")
+	token := s.newToken()
 	s.follow("kubernetes-operate.md", "Save a backup")
 	s.sh("k scale statefulset raftlock --replicas 0; k delete pvc --all; k scale statefulset raftlock --replicas 3")
 	s.until("agent raftlock-0 status")
 	s.follow("dead-node.md", "Every volume is lost")
 	s.until("agent raftlock-0 status")
-	s.sh("agent raftlock-0 get kept | grep witness")
+	s.wantTokenAbove(token + 1_000_000) // a restore makes tokens jump, and an empty cluster does not
 }
 
 // The voters and the sidecars begin with the image and the manifests of 0.2.0.
