@@ -125,8 +125,9 @@ func TestChartHasTheNewestVersion(t *testing.T) {
 func TestWrongValuesAreRefused(t *testing.T) {
 	for value, named := range map[string]string{
 		"voters=4": "voters", "replicas=3": "replicas", "podMonitor.enable=true": "enable", "storage.size=2": "size",
+		"nodes.noMajority=true,zones.required=true,zones.topologyKey=kubernetes.io/hostname": "set zones.required=false",
 	} {
-		if out, err := run(t, "helm", "template", "raftlock", "--set", value); err == nil || !bytes.Contains(out, []byte(named)) {
+		if out, err := run(t, "helm", "template", "raftlock", "--kube-version=1.34.0", "--set", value); err == nil || !bytes.Contains(out, []byte(named)) {
 			t.Errorf("%s: %v: %s", value, err, out)
 		}
 	}

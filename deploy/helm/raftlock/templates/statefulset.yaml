@@ -39,6 +39,9 @@ spec:
       topologySpreadConstraints:
         {{- /* Kubernetes allows only one strict constraint for a key. A sole voter is a majority on any node. */}}
         {{- if and (.Values.nodes).noMajority (gt (int .Values.voters) 1) }}
+        {{- if and .Values.zones.required (eq .Values.zones.topologyKey "kubernetes.io/hostname") }}
+          {{- fail "nodes.noMajority conflicts with zones.required, because zones.topologyKey is kubernetes.io/hostname: set zones.required=false" }}
+        {{- end }}
         # The skew is counted from the emptiest node, or from 0 if there are fewer nodes than minDomains.
         # Here both are 0, so maxSkew limits the voters on a node, whichever nodes are cordoned.
         - maxSkew: {{ div .Values.voters 2 }}
