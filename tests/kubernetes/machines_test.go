@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // clusterState is the directory of the throw-away cluster. It is empty in any other cluster.
@@ -23,7 +25,7 @@ const usualNodes = 3
 // newSiteOnNodes is newSite for a test that has the cluster to itself, with that many nodes.
 func newSiteOnNodes(t *testing.T, namespace string, nodes int) *site {
 	if clusterState == "" {
-		t.Skip("only the nodes of cluster.sh may be drained and switched off")
+		needs.LeaveOut(t, "the cluster of cluster.sh, whose nodes may be drained and switched off")
 	}
 	cluster := &site{T: t}
 	t.Cleanup(func() {

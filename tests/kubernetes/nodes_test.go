@@ -23,7 +23,7 @@ type layout struct {
 	volumes, values       string
 }
 
-var layoutRow = regexp.MustCompile("(?m)^\\| (\\d) [^|]*\\| (\\w+) \\| `?([^|`]*)`? \\| (.*) \\|$")
+var layoutRow = regexp.MustCompile("(?m)^\\| (\\d) [^|]*\\| (\\w+)[^|]* \\| `?([^|`]*)`? \\| (.*) \\|$")
 
 func layouts(t *testing.T) (all []layout) {
 	s := &site{T: t}
@@ -69,6 +69,16 @@ func (s *site) tryOneNode() {
 	s.power("boot", "node1")
 	s.Logf("the first lock came %s after the node was switched on again", s.firstLock("raftlock-0").Sub(start).Round(time.Second))
 	s.awaitReady(5)
+
+	// The value for production stalls a rollout here.
+	s.sh("helm upgrade raftlock deploy/helm/raftlock -n $NS --reset-then-reuse-values --set " + production)
+	s.until("k get pod raftlock-4 -o jsonpath={.status.conditions} | grep 'topology spread'")
+	const others = "k get pod raftlock-{0..3} -o 'jsonpath={.items[*].metadata.uid}'"
+	before := s.sh(others)
+	s.follow("kubernetes-operate.md", "A voter stays Pending")
+	if s.sh(others) != before {
+		s.Error("the rollback has restarted other voters")
+	}
 	s.refuses("kubectl drain node1 --ignore-daemonsets --delete-emptydir-data --timeout 15s", "disruption budget")
 }
 
