@@ -6,6 +6,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,7 +38,7 @@ func (h *host) says(text string) (problems string) {
 	h.lab.t.Helper()
 	h.until("a status with "+text, func(ctx context.Context) error {
 		s := h.agent.Status(ctx)
-		problems = strings.Join(append(s.Outlook, s.Doing), "\n")
+		problems = strings.Join(slices.Concat(s.Outlook, s.Warnings, []string{s.Doing}), "\n")
 		return contains(problems, text)
 	})
 	return problems
