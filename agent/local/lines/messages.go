@@ -258,7 +258,10 @@ func explain(err error) error {
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
-		if field == "" {
+		switch {
+		case strings.HasPrefix(strings.ToLower(wrong.Field), "metadata."): // since Go 1.27, the client's key follows
+			field = "metadata"
+		case field == "":
 			field = "each message, and each entry of locks,"
 		}
 		return fmt.Errorf("%s must be %s, got %.40s", field, wanted[wrong.Type.Kind()], wrong.Value)
