@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -99,6 +100,9 @@ func (v *voter) start() *Leader {
 		}
 	}
 	v.leader = <-v.elected
+	if _, realTime := v.t.(*testing.B); !realTime {
+		synctest.Wait() // the node refuses reads until Lead has returned
+	}
 	return v.leader
 }
 
