@@ -160,8 +160,12 @@ macos-test: programs ## platforms: run tests/portable on a Mac
 vulncheck: ## check: look up the code that the programs and the Go SDK call in Go's vulnerability database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/... ./sdk/go/...
 
+# The race detector of Go 1.26 can crash when two timers on virtual time fire at once
+# (https://go.dev/issue/78156). Go downloads this version from the module proxy.
+RACE_GO ?= go1.27.3
+
 # Without vet and debug information, less is compiled.
-RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+RACE_TEST = GOTOOLCHAIN=$(RACE_GO) CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 	$(GO) test -race -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
 
 .PHONY: race
