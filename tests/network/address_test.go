@@ -169,6 +169,40 @@ func TestFixedAddressChanges(t *testing.T) {
 	}
 }
 
+func TestTwoVotersSwapAddresses(t *testing.T) {
+	l := newLab(t)
+	a, b, third := l.host(1), l.host(2), l.host(3)
+	for _, h := range []*host{third, a, b} {
+		h.start("--expect=3", "--bind=eth0", "--join", third.address)
+	}
+	a.lead()
+	held := b.lock("job")
+	a.move(2)
+	b.move(1)
+	a.logs("is now 10.77.0.2")
+	b.logs("is now 10.77.0.1")
+	a.leadsAndFollows(b)
+	must(t, held.Unlock(t.Context()))
+}
+
+// An agent takes its configured address for itself, so it cannot use a leader that has got that address.
+func TestLeaderGetsTheFixedAddressOfAnother(t *testing.T) {
+	l := newLab(t)
+	h, leader := l.host(1), l.host(2)
+	leader.start("--expect=1", "--bind=eth0")
+	h.start("--role=forwarder", "--join", leader.address)
+	h.grants()
+	h.move(11)
+	leader.move(1)
+	leader.logs("is now 10.77.0.1")
+	leader.grants()
+	h.blamesOnly("no longer has the address 10.77.0.1")
+	h.agent.Flags = append(h.agent.Flags, "--bind=eth0", "--join", leader.address)
+	h.agent.Restart(t)
+	h.grants()
+	h.isHealthy()
+}
+
 // The host is set up as for keepalived.
 func TestAgentStaysOffAFloatingAddress(t *testing.T) {
 	h := newLab(t).host(1)
