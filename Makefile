@@ -111,7 +111,7 @@ test: build ## check: the first tier: the packages' own tests, a dozen simulated
 	@$(TEST) first
 
 .PHONY: test-all
-test-all: build ## check: both tiers: also the whole simulation, real clusters, the manual, old releases, all clients
+test-all: build ## check: both tiers: also all simulated stories, real clusters, the manual, old releases, all clients
 	@$(TEST) first second
 
 BASE ?= main

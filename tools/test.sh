@@ -148,5 +148,5 @@ for mark in "${failed[@]}"; do
 	failures "$log"
 done
 ((status != 0)) || echo "The tests passed in $SECONDS s."
-[[ $* == *second ]] || echo 'This was the first tier. "make test-all" runs everything.'
+[[ $* == *second ]] || echo 'This was the first tier. "make test-all" runs both.'
 exit $status
