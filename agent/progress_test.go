@@ -301,6 +301,7 @@ func TestHangingDiskStopsNoForwarder(t *testing.T) {
 				t.Errorf("a forwarder whose disk hangs: %v", err)
 			}
 		}
+		synctest.Wait() // the agent logs something else at this very moment
 		if n := strings.Count(out.String(), "does not answer"); n != 4 {
 			t.Errorf("told %d times of the disk, want 4", n)
 		}
