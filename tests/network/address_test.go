@@ -182,10 +182,12 @@ func TestTwoVotersSwapAddresses(t *testing.T) {
 	a.logs("is now 10.77.0.2")
 	b.logs("is now 10.77.0.1")
 	a.leadsAndFollows(b)
+	third.agent.Kill() // now both votes are needed
+	a.grants()
 	must(t, held.Unlock(t.Context()))
 }
 
-// An agent takes its configured address for itself, so it cannot use a leader that has got that address.
+// The agent mistakes the leader for itself. Its status must still name the cause, and the cure must work.
 func TestLeaderGetsTheFixedAddressOfAnother(t *testing.T) {
 	l := newLab(t)
 	h, leader := l.host(1), l.host(2)
