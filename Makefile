@@ -46,7 +46,7 @@ TEST_TIMEOUT ?= 35m
 AT_ONCE ?= $(shell echo $$((2 * $$(nproc))))
 
 # The race detector runs only on packages with goroutines. The core (fsm, lease) has none.
-RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go sim trust uds
+RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go sim telemetry trust uds
 RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
 
 FUZZ_TIME  ?= 20s
@@ -160,13 +160,13 @@ macos-test: programs ## platforms: run tests/portable on a Mac
 vulncheck: ## check: look up the code that the programs and the Go SDK call in Go's vulnerability database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/... ./sdk/go/...
 
-# The race detector of Go 1.26 can crash when two timers on virtual time fire at once
-# (https://go.dev/issue/78156). Go downloads this version from the module proxy.
-RACE_GO ?= go1.27.3
+# With more CPUs for each package, the race detector finds more. But that of Go 1.26 can then crash
+# when two timers on virtual time fire at once (https://go.dev/issue/78156). Go 1.27 has the fix.
+RACE_CPUS ?= 1
 
 # Without vet and debug information, less is compiled.
-RACE_TEST = GOTOOLCHAIN=$(RACE_GO) CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
-	$(GO) test -race -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
+RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+	$(GO) test -race -cpu $(RACE_CPUS) -p $(AT_ONCE) -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
 
 .PHONY: race
 race: host-race programs $(PYTHON_DEV)/$(MADE) ## check: run the tests of packages with goroutines under the race detector, with -short

@@ -22,6 +22,7 @@ jobs:
           - run: make promise-random promise-holes WALK=1h
           - run: make outages
           - run: make race TEST_TIMEOUT=90m
+          - run: GOTOOLCHAIN=go1.27.3 make race-soon RACE_CPUS=4
           - run: make adapters-test
             packages: postgresql
           - run: make release-test
