@@ -21,6 +21,7 @@ jobs:
           - run: make promise DEPTH=5 LIMIT=2h
           - run: make promise-random promise-holes WALK=1h
           - run: make outages
+          - run: go test -timeout 30m ./sim/replay
           - run: make race TEST_TIMEOUT=90m
           - run: GOTOOLCHAIN=go1.27.3 make race-soon RACE_CPUS=4
           - run: make adapters-test

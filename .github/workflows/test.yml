@@ -23,7 +23,7 @@ jobs:
           - make race-soon
           - make promise
           - make --keep-going search promise-random SEARCH=1m WALK=20s
-          - make test-all WITHOUT='first sdk/go/kubelock tests/gorecipes'
+          - make test-all WITHOUT='first sdk/go/kubelock sim/replay tests/gorecipes'
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
