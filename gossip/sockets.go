@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"time"
 
-	metrics "github.com/hashicorp/go-metrics"
+	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/memberlist"
 
 	"github.com/raftlock/raftlock/telemetry/key"

@@ -3,8 +3,7 @@ package telemetry
 import (
 	"fmt"
 
-	armon "github.com/armon/go-metrics"
-	gometrics "github.com/hashicorp/go-metrics"
+	gometrics "github.com/hashicorp/go-metrics/compat"
 )
 
 // Libraries adds the internal metrics of Raft, Serf and memberlist to Handler, as
@@ -22,38 +21,19 @@ func (t *Telemetry) Libraries() error {
 	if _, err := gometrics.NewGlobal(c, librarySink{metrics}); err != nil {
 		return fmt.Errorf("collect the libraries' metrics: %w", err)
 	}
-	old := armon.DefaultConfig("")
-	old.EnableHostname, old.EnableHostnameLabel, old.EnableRuntimeMetrics = false, false, false
-	if _, err := armon.NewGlobal(old, boltDBSink{metrics}); err != nil {
-		return fmt.Errorf("collect raft-boltdb's metrics: %w", err)
-	}
 	return nil
 }
 
-// librarySink takes the measurements of the libraries that use hashicorp/go-metrics.
+// librarySink takes the libraries' measurements. They all report to armon/go-metrics: raft-boltdb
+// directly, and the others through the package compat.
 type librarySink struct{ to *libraryMetrics }
-
-var (
-	_ gometrics.MetricSink               = librarySink{}
-	_ gometrics.PrecisionGaugeMetricSink = librarySink{}
-)
 
 // SetGauge implements gometrics.MetricSink, as the methods below do.
 func (s librarySink) SetGauge(key []string, v float32) { s.SetGaugeWithLabels(key, v, nil) }
 
 // SetGaugeWithLabels sets a gauge.
 func (s librarySink) SetGaugeWithLabels(key []string, v float32, labels []gometrics.Label) {
-	s.SetPrecisionGaugeWithLabels(key, float64(v), labels)
-}
-
-// SetPrecisionGauge sets a gauge.
-func (s librarySink) SetPrecisionGauge(key []string, v float64) {
-	s.SetPrecisionGaugeWithLabels(key, v, nil)
-}
-
-// SetPrecisionGaugeWithLabels sets a gauge.
-func (s librarySink) SetPrecisionGaugeWithLabels(key []string, v float64, labels []gometrics.Label) {
-	s.to.measure(libraryGauge, key, v, labels)
+	s.to.measure(libraryGauge, key, float64(v), labels)
 }
 
 // EmitKey does nothing, because Prometheus has no metric type for individual values.
@@ -73,33 +53,4 @@ func (s librarySink) AddSample(key []string, v float32) { s.AddSampleWithLabels(
 // AddSampleWithLabels adds to a summary.
 func (s librarySink) AddSampleWithLabels(key []string, v float32, labels []gometrics.Label) {
 	s.to.measure(librarySummary, key, float64(v), labels)
-}
-
-// boltDBSink takes the measurements of raft-boltdb. It is the only library here that
-// still uses armon/go-metrics, which is the old name of hashicorp/go-metrics. It uses no
-// labels.
-type boltDBSink struct{ to *libraryMetrics }
-
-func (s boltDBSink) SetGauge(key []string, v float32) {
-	s.to.measure(libraryGauge, key, float64(v), nil)
-}
-
-func (s boltDBSink) IncrCounter(key []string, v float32) {
-	s.to.measure(libraryCounter, key, float64(v), nil)
-}
-
-func (s boltDBSink) AddSample(key []string, v float32) {
-	s.to.measure(librarySummary, key, float64(v), nil)
-}
-
-func (boltDBSink) EmitKey([]string, float32) {}
-
-func (s boltDBSink) SetGaugeWithLabels(key []string, v float32, _ []armon.Label) { s.SetGauge(key, v) }
-
-func (s boltDBSink) IncrCounterWithLabels(key []string, v float32, _ []armon.Label) {
-	s.IncrCounter(key, v)
-}
-
-func (s boltDBSink) AddSampleWithLabels(key []string, v float32, _ []armon.Label) {
-	s.AddSample(key, v)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	armon "github.com/armon/go-metrics"
-	gometrics "github.com/hashicorp/go-metrics"
+	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 )
 
@@ -21,9 +21,10 @@ func TestLibrariesAreBesideTheTable(t *testing.T) {
 	gometrics.SetGauge([]string{"raft", "term"}, 99)
 	gometrics.MeasureSince([]string{"serf", "queue", "Event"}, time.Now())
 	armon.SetGauge([]string{"raft", "boltdb", "freelistBytes"}, 7)
+	gometrics.SetGaugeWithLabels([]string{"memberlist", "node", "instances"}, 3, []gometrics.Label{{Name: "node_state", Value: "alive"}})
 	text := scrape(t, tel, "")
 	for _, want := range []string{"\nlib_raft_apply_total 1\n", "\nlib_raft_term 99\n", "\nraft_term 5\n", "\nlib_serf_queue_event_count 1\n",
-		"\nlib_raft_boltdb_freelist_bytes 7\n"} {
+		"\nlib_raft_boltdb_freelist_bytes 7\n", "\nlib_memberlist_node_instances{node_state=\"alive\"} 3\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not there", want)
 		}
@@ -35,7 +36,6 @@ func withLibraries(t *testing.T, tel *Telemetry) {
 	if err := tel.Libraries(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _, _ = armon.NewGlobal(&armon.Config{}, &armon.BlackholeSink{}) })
 	t.Cleanup(func() { _, _ = gometrics.NewGlobal(&gometrics.Config{}, &gometrics.BlackholeSink{}) })
 }
 
@@ -59,8 +59,6 @@ func TestPromtoolIsContent(t *testing.T) {
 	} {
 		gometrics.SetGauge(key, 1)
 		gometrics.SetGaugeWithLabels(append(key, "labelled"), 1, labels)
-		gometrics.SetPrecisionGauge(append(key, "precise"), 1)
-		gometrics.SetPrecisionGaugeWithLabels(append(key, "both"), 1, labels)
 	}
 	for _, key := range [][]string{
 		{"raft", "fsm", "applyBatchNum"}, {"raft", "net", "getRPCType"}, {"raft", "rpc", "appendEntries"}, {"serf", "coordinate", "adjustment-ms"},

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	gometrics "github.com/hashicorp/go-metrics"
+	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	gometrics "github.com/hashicorp/go-metrics"
+	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 )

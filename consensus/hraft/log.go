@@ -43,7 +43,7 @@ func (l *logger) Log(level hclog.Level, msg string, args ...any) {
 	if ordinary(msg, args) {
 		level = min(level, hclog.Info)
 	}
-	if aboutPipeline(msg, args) {
+	if aboutPipeline(msg, args) || snapshotSkipped(msg, args) {
 		level = hclog.Debug
 	}
 	peer, about := peerOf(args)

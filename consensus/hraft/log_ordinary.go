@@ -43,6 +43,12 @@ func aboutPipeline(msg string, args []any) bool {
 	return msg == "pipelining replication" || msg == "aborting pipeline replication" || msg == "failed to pipeline appendEntries"
 }
 
+// snapshotSkipped reports whether a line says that a snapshot was not needed, or was postponed because
+// the disk refuses files (space_probe.go). The latter repeats at each attempt, and has its own warning.
+func snapshotSkipped(msg string, args []any) bool {
+	return msg == "failed to take snapshot" && errors.Is(errorOf(args), raft.ErrNothingNewToSnapshot)
+}
+
 // errorOf returns the error in a line's attributes, or nil.
 func errorOf(args []any) error {
 	for _, a := range args {

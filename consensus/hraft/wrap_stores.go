@@ -191,7 +191,7 @@ type ownSnapshots struct {
 
 func (m ownSnapshots) Snapshot() (raft.FSMSnapshot, error) {
 	if m.of.diskRefusesSnapshot() {
-		return nil, raft.ErrNothingNewToSnapshot // the library would log any other error at each attempt
+		return nil, raft.ErrNothingNewToSnapshot // any other error would be logged at each attempt
 	}
 	s, err := m.FSM.Snapshot()
 	return ownSnapshot{s}, err
