@@ -4,9 +4,12 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,7 +35,7 @@ func Released(root, version string) (bin string, err error) {
 	// The directory of the source is always the same, because Go's build cache finds
 	// compiled packages by their directory.
 	source, unfinished := filepath.Join(dir, "source"), filepath.Join(dir, "unfinished")
-	if err = Unpack(SourceOf(root, version), source); err == nil {
+	if err = UnpackSource(root, version, source); err == nil {
 		err = Build(source, unfinished)
 	}
 	if err == nil {
@@ -44,6 +47,33 @@ func Released(root, version string) (bin string, err error) {
 // SourceOf returns the path of the archive with a released version's source.
 func SourceOf(root, version string) string {
 	return filepath.Join(root, "tests", "released", "testdata", version, "source.tar.gz")
+}
+
+// libraries are the modules of which a release is built with today's versions. Up to 0.6.0, the
+// releases name hashicorp/raft v1.8.0, which is not approved for our builds. The others have to match it.
+var libraries = []string{
+	"github.com/hashicorp/raft", "github.com/hashicorp/serf", "github.com/hashicorp/memberlist", "github.com/hashicorp/go-metrics",
+}
+
+// UnpackSource unpacks a released version's source into dir, and gives it today's versions of libraries.
+func UnpackSource(root, version, dir string) error {
+	if err := Unpack(SourceOf(root, version), dir); err != nil {
+		return err
+	}
+	list := exec.Command("go", append([]string{"list", "-m", "-f", "-require={{.Path}}@{{.Version}}"}, libraries...)...)
+	list.Dir = root
+	flags, err := list.Output()
+	if err != nil {
+		return fmt.Errorf("%s: %w", list, err)
+	}
+	edit := exec.Command("go", append([]string{"mod", "edit"}, strings.Fields(string(flags))...)...)
+	edit.Dir = dir
+	if out, err := edit.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", edit, err, out)
+	}
+	todays, err := os.ReadFile(filepath.Join(root, "go.sum"))
+	theirs, readErr := os.ReadFile(filepath.Join(dir, "go.sum"))
+	return errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, "go.sum"), append(theirs, todays...), 0o600))
 }
 
 // Unpack unpacks a .tar.gz file into a directory.

@@ -28,7 +28,7 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	for _, version := range releases(t) {
 		t.Run(version, func(t *testing.T) {
 			source := t.TempDir()
-			if err := devagent.Unpack(devagent.SourceOf(root, version), source); err != nil {
+			if err := devagent.UnpackSource(root, version, source); err != nil {
 				t.Fatal(err)
 			}
 			for _, tree := range trees {

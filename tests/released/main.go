@@ -21,6 +21,9 @@
 //		link sdk/go telemetry trust uds go.mod go.sum ':!*_test.go' ':!*/testdata/*' \
 //		> tests/released/testdata/COMMIT/source.tar.gz
 //
+// Tests build that source with today's versions of raft, serf, memberlist and go-metrics (see
+// devagent.UnpackSource).
+//
 // The command reads commands, flags, JSON, errors and metrics from the reference pages and the
 // OpenAPI file, because tests keep those equal to the code. It starts no goroutine.
 package main
