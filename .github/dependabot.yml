@@ -19,8 +19,16 @@ updates:
         exclude-patterns: ["github.com/hashicorp/*"] # each needs a review: see docs/raft-library.md
     ignore: # see docs/decisions/0001-dependencies.md
       - dependency-name: github.com/armon/go-metrics
+      - dependency-name: github.com/hashicorp/go-metrics
+        versions: [">= 0.7.0"]
+      - dependency-name: github.com/hashicorp/memberlist
+        versions: ["0.7.0"]
+      - dependency-name: github.com/hashicorp/raft
+        versions: ["1.8.0"]
       - dependency-name: github.com/hashicorp/raft-boltdb/v2
         versions: ["2.3.1"]
+      - dependency-name: github.com/hashicorp/serf
+        versions: ["0.11.0"]
 
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/install]

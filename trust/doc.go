@@ -29,7 +29,9 @@
 //     the network can also redirect a connection to another agent, so the inner protocols name the
 //     intended server.
 //   - It does not limit a program that has a key. That can exhaust an agent's memory with calls of 4 MiB,
-//     gossip states of 40 MB and log entries of any size, on any number of connections.
+//     gossip states of 40 MB and log entries of any size, on any number of connections. It can also
+//     crash an agent with one gossip message, because memberlist v0.6.0 does not limit decompression and
+//     trusts some lengths. Certificates do not prevent that: a UDP packet needs only the key.
 //   - A recorded gossip packet can be replayed while its key is in use. memberlist has no replay
 //     protection, although its incarnation numbers make agents ignore most old packets. But an
 //     agent that has left or restarted can appear in the list of agents again, or be suspected,

@@ -97,27 +97,49 @@ func TestConsumersModule(t *testing.T) {
 	}
 }
 
-// Our go.mod raises go-metrics to a version that raft-boltdb v2.3.1 cannot use. If this test fails
-// because that has changed, update install-other.md and decision 0001.
-func TestConsumerWithRaftBoltdb(t *testing.T) {
-	needs.Long(t)
+// importer returns a module that imports the SDK, and these modules at these versions.
+func importer(t *testing.T, modules ...string) (dir string) {
+	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	const store = "github.com/hashicorp/raft-boltdb/v2"
-	dir := t.TempDir()
-	program := "package app\nimport _ \"" + store + "\"\nimport _ \"" + ourModule + "/sdk/go\"\n"
+	dir = t.TempDir()
+	t.Setenv("GOWORK", "off")
+	in(t, dir, "go", "mod", "init", "example.com/app")
+	in(t, dir, "go", "mod", "edit", "-require", ourModule+"@v0.0.0", "-replace", ourModule+"="+root)
+	program := "package app\nimport _ \"" + ourModule + "/sdk/go\"\n"
+	for _, module := range modules {
+		in(t, dir, "go", "mod", "edit", "-require", module)
+		path, _, _ := strings.Cut(module, "@")
+		program += "import _ \"" + path + "\"\n"
+	}
 	if err := os.WriteFile(filepath.Join(dir, "app.go"), []byte(program), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("GOWORK", "off")
-	in(t, dir, "go", "mod", "init", "example.com/app")
-	in(t, dir, "go", "mod", "edit", "-require", store+"@v2.3.1", "-require", ourModule+"@v0.0.0", "-replace", ourModule+"="+root)
+	return dir
+}
+
+// An importer builds with either version of raft-boltdb.
+func TestConsumerWithRaftBoltdb(t *testing.T) {
+	needs.Long(t)
+	for _, version := range []string{"v2.3.0", "v2.3.1"} {
+		dir := importer(t, "github.com/hashicorp/raft-boltdb/v2@"+version)
+		in(t, dir, "go", "mod", "tidy")
+		in(t, dir, "go", "build", ".")
+	}
+}
+
+// Our go.mod raises raft to a version that cannot use the go-metrics of memberlist v0.7.0. If this test
+// fails because that has changed, update install-other.md and decision 0001.
+func TestConsumerWithNewMemberlist(t *testing.T) {
+	needs.Long(t)
+	const raft = "github.com/hashicorp/raft"
+	dir := importer(t, raft+"@v1.6.0", "github.com/hashicorp/memberlist@v0.7.0")
 	if said := in(t, dir, "sh", "-c", "! go mod tidy 2>&1"); !strings.Contains(said, "go-metrics/compat") {
 		t.Errorf("go mod tidy says %s", said)
 	}
-	in(t, dir, "go", "mod", "edit", "-replace", store+"="+store+"@v2.3.0") // as install-other.md says
+	in(t, dir, "go", "mod", "edit", "-replace", raft+"="+raft+"@v1.6.0") // as install-other.md says
 	in(t, dir, "go", "mod", "tidy")
 	in(t, dir, "go", "build", ".")
 }
