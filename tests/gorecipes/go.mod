@@ -9,7 +9,7 @@ replace (
 
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
-	github.com/raftlock/raftlock v0.0.0-20261227120248-cc8e7cf0421c
+	github.com/raftlock/raftlock v0.0.0-20261229161718-169a1d66bfaf
 	github.com/raftlock/raftlock/sdk/go/kubelock v0.0.0-00010101000000-000000000000
 	k8s.io/client-go v0.37.2
 	sigs.k8s.io/controller-runtime v0.25.3

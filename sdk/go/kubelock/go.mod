@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/raftlock/raftlock => ../../..
 
 require (
-	github.com/raftlock/raftlock v0.0.0-20261227120248-cc8e7cf0421c // 0.4.0: "go get" ignores the replacement, and needs a version that exists
+	github.com/raftlock/raftlock v0.0.0-20261229161718-169a1d66bfaf // "go get" ignores the replacement, and needs a version that exists
 	k8s.io/apimachinery v0.37.2
 	k8s.io/client-go v0.37.2
 	k8s.io/klog/v2 v2.140.0
