@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -10,47 +11,67 @@ import (
 // withholds its vote at most for each reason, so that a server with a newer log can win.
 const unverifiedTimeouts = 10
 
-// CheckLog reports whether this server's vote counts for a candidate whose log ends at the given
-// entry. If this server's log is unverified (it may have lost entries in a disk restore), it asks
-// all other voters where their logs end. The vote counts if a majority, including this server,
-// answers and no answer shows a newer log than the candidate's. The candidate then has any entry
-// that only this server has lost. (Voters that hear from a leader refuse a candidate anyway.)
-//
-// Each of the two conditions is waived after unverifiedTimeouts, because it could block elections
-// forever: the server with the newer log may be unable to win, or the network may be partitioned.
-func (n *Node) CheckLog(ctx context.Context, candidate LogEnd) LogStatus {
+// CheckLog reports whether this server's vote counts for a candidate. If this server's log is unverified (it
+// may have lost entries in a disk restore), compareLogs decides.
+func (n *Node) CheckLog(ctx context.Context, c Candidate) LogStatus {
 	switch {
 	case n.LogVerified():
 		return LogVerified
 	case !n.started.Load():
 		return LogSuspect // raft is starting
 	}
-	servers, err := n.Servers()
+	return n.compareLogs(ctx, c)
+}
+
+// compareLogs asks the other members where their logs end. It returns LogBestKnown if a majority of the
+// candidate's voters answers, and no voter has a newer log than the candidate. The candidate then has any
+// entry that only one restored disk has lost. (Voters that hear from a leader refuse a candidate anyway.)
+//
+// The configurations of both servers may be out of date. So it asks the members of both, and a server
+// also counts as a voter if it says that it is one.
+//
+// Each of the two conditions is waived after unverifiedTimeouts, because it could block elections
+// forever: the server with the newer log may be unable to win, or the network may be partitioned.
+func (n *Node) compareLogs(ctx context.Context, c Candidate) LogStatus {
+	own, err := n.Servers()
 	if err != nil {
 		return LogSuspect // the node is closing
 	}
+	if len(c.Members) == 0 {
+		c.Members = own
+	}
+	members := slices.Clone(c.Members)
+	for _, s := range own {
+		if !slices.ContainsFunc(c.Members, func(m Server) bool { return m.ID == s.ID }) {
+			members = append(members, Server{ID: s.ID, Address: s.Address})
+		}
+	}
 	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
-	answers := n.askVoters(ctx, servers, n.farthest(), n.verification.fewVoters.isOver(limit))
-	voters, inReach, longerLog := 0, 0, false
+	answers := n.askMembers(ctx, members, n.farthest(), n.verification.fewVoters.isOver(limit))
+	longerLog := false
+	for id, a := range answers {
+		isVoter := c.hasVoter(id) || !a.Standby
+		longerLog = longerLog || isVoter && a.LogEnd.Compare(c.LogEnd) > 0
+	}
+	if longerLog && n.verification.longerLog.mustWait(limit) || !n.majorityAnswered(members, answers) && n.verification.fewVoters.mustWait(limit) {
+		return LogSuspect
+	}
+	return LogBestKnown
+}
+
+// majorityAnswered reports whether most of the voters among servers have answered. This server needs no answer.
+func (n *Node) majorityAnswered(servers []Server, answers map[ServerID]Voter) bool {
+	voters, answered := 0, 0
 	for _, s := range servers {
 		if !s.Voter {
 			continue
 		}
 		voters++
-		if s.ID == n.cfg.ServerID {
-			inReach++
-			continue
-		}
-		a, ok := answers[s.ID]
-		longerLog = longerLog || a.LogEnd.Compare(candidate) > 0
-		if ok {
-			inReach++
+		if _, ok := answers[s.ID]; ok || s.ID == n.cfg.ServerID {
+			answered++
 		}
 	}
-	if longerLog && n.verification.longerLog.mustWait(limit) || inReach <= voters/2 && n.verification.fewVoters.mustWait(limit) {
-		return LogSuspect
-	}
-	return LogBestKnown
+	return answered > voters/2
 }
 
 // reasonToWait measures how long this server has withheld its vote for one reason.
@@ -83,10 +104,10 @@ func (r *reasonToWait) isOver(limit time.Duration) bool {
 	return now.Sub(r.last) <= limit && now.Sub(r.since) >= limit
 }
 
-// askVoters asks all other voters in parallel where their logs end. It waits a quarter of an
+// askMembers asks the other servers in parallel where their logs end. It waits a quarter of an
 // election timeout for all answers, or as long as this round trip needs. After that it waits only for
-// a majority (or, if hurry is set, no longer). The overall limit is one election timeout.
-func (n *Node) askVoters(ctx context.Context, servers []Server, trip time.Duration, hurry bool) map[ServerID]Voter {
+// a majority of the voters (or, if hurry is set, no longer). The overall limit is one election timeout.
+func (n *Node) askMembers(ctx context.Context, servers []Server, trip time.Duration, hurry bool) map[ServerID]Voter {
 	type answer struct {
 		ServerID
 		Voter
@@ -97,12 +118,8 @@ func (n *Node) askVoters(ctx context.Context, servers []Server, trip time.Durati
 	defer asking.Wait()
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
 	defer cancel()
-	voters, asked := 0, 0
+	asked := 0
 	for _, s := range servers {
-		if !s.Voter {
-			continue
-		}
-		voters++
 		if s.ID == n.cfg.ServerID {
 			continue
 		}
@@ -114,7 +131,7 @@ func (n *Node) askVoters(ctx context.Context, servers []Server, trip time.Durati
 	}
 	out := make(map[ServerID]Voter)
 	allDue, passed := time.After(max(n.cfg.ElectionTimeout/4, trip*3/2)), false
-	for asked > 0 && !(passed && (hurry || len(out)+1 > voters/2)) {
+	for asked > 0 && !(passed && (hurry || n.majorityAnswered(servers, out))) {
 		select {
 		case a := <-answers:
 			asked--

@@ -148,7 +148,7 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 		return 0, false
 	}
 	trip := n.electionTrip(leader)
-	answers := n.askVoters(ctx, servers, trip, false)
+	answers := n.askMembers(ctx, servers, trip, false)
 	proofs := 1 // this server counts too
 	for _, a := range answers {
 		if !silent || a.SilentIn == term {

@@ -61,7 +61,7 @@ func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 // behind answers what a voter would have answered one entry ago.
 type behind struct{ Asker }
 
-func (b behind) AskVoter(ctx context.Context, to ServerID, addr string, candidate *LogEnd) (Voter, error) {
+func (b behind) AskVoter(ctx context.Context, to ServerID, addr string, candidate *Candidate) (Voter, error) {
 	v, err := b.Asker.AskVoter(ctx, to, addr, candidate)
 	v.LogEnd.Index--
 	return v, err

@@ -229,10 +229,12 @@ func (a asker) AskTerm(ctx context.Context, to ServerID, addr string) (uint64, e
 	return a.c.ask(ctx, a.from, to, addr)
 }
 
-func (a asker) AskVoter(ctx context.Context, to ServerID, _ string, candidate *LogEnd) (Voter, error) {
+func (a asker) AskVoter(ctx context.Context, to ServerID, _ string, candidate *Candidate) (Voter, error) {
 	return question(ctx, a.c, a.from, to, func(n *Node) Voter {
 		v := Voter{LogEnd: n.LogEnd(), SilentIn: n.SilentIn()}
 		v.Leader, _ = n.LeaderAddr()
+		own := n.candidate(0, 0)
+		v.Standby = len(own.Members) > 0 && !own.hasVoter(to)
 		if candidate != nil {
 			v.Log = n.CheckLog(ctx, *candidate)
 		}

@@ -37,8 +37,7 @@ type Leader interface {
 // It must return when ctx ends. Each server has at most four calls of AskTerm in flight.
 type Asker interface {
 	AskTerm(ctx context.Context, server ServerID, address string) (term uint64, err error)
-	// AskVoter asks a voter where its log ends. If candidate is not nil, it also asks
-	// whether the voter's vote counts for a candidate whose log ends there
-	// (Node.CheckLog).
-	AskVoter(ctx context.Context, server ServerID, address string, candidate *LogEnd) (Voter, error)
+	// AskVoter asks a member where its log ends. If candidate is not nil, it also asks
+	// whether the member's vote counts for that candidate (Node.CheckLog).
+	AskVoter(ctx context.Context, server ServerID, address string, candidate *Candidate) (Voter, error)
 }

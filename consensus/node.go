@@ -39,6 +39,7 @@ type Node struct {
 	contacts     contacts
 	peers        peers
 	verification verification
+	staleVoters  staleVoters
 	// leaderDied is the last term in which this node started an early election to replace a dead or
 	// silent leader.
 	leaderDied atomic.Uint64

@@ -8,8 +8,9 @@ type preVoting interface {
 	raft.WithPreVote
 }
 
-// transport wraps the Raft transport with two rules: a leader that has stepped down sends nothing
-// (giveup.go), and a vote is ignored if the voter's log may have lost entries (election.go).
+// transport wraps the Raft transport with these rules: a leader that has stepped down sends nothing
+// (giveup.go), a removal is committed before the removed server gets it (removedvoter.go), and votes
+// are checked (election.go).
 type transport struct {
 	preVoting
 	node *Node
@@ -17,7 +18,7 @@ type transport struct {
 
 // AppendEntries sends heartbeats and entries of the log, as the leader of a term.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	if t.node.mustBeSilent(q.Term) {
+	if !t.node.awaitRemoval(id, q) || t.node.mustBeSilent(q.Term) {
 		return ErrClosed
 	}
 	t.node.contacts.sends(id, q)

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
 )
 
@@ -17,8 +18,8 @@ import (
 // (lostentries.go).
 //
 // One risk remains. Two hosts can hold the same lock if committed entries were lost from
-// restored disks, and the only other servers that have them cannot be reached. Even then
-// the two hosts have different tokens.
+// restored disks, and the only other servers that have them cannot be reached, or are unknown
+// to the restored voters and the candidate. Even then the two hosts have different tokens.
 
 // LogStatus says whether a voter has verified its log, and so whether its vote counts.
 type LogStatus int
@@ -43,6 +44,17 @@ func (e LogEnd) Compare(other LogEnd) int {
 	return cmp.Or(cmp.Compare(e.Term, other.Term), cmp.Compare(e.Index, other.Index))
 }
 
+// Candidate is what a voter needs to know of a candidate, to say whether its vote counts.
+type Candidate struct {
+	LogEnd LogEnd
+	// Members is the candidate's configuration. It is empty if the candidate runs 0.6.0 or older.
+	Members []Server
+}
+
+func (c Candidate) hasVoter(id ServerID) bool {
+	return slices.ContainsFunc(c.Members, func(s Server) bool { return s.ID == id && s.Voter })
+}
+
 // Voter is a voter's answer to Asker.AskVoter.
 type Voter struct {
 	// LogEnd is zero if the voter runs a version that does not report it.
@@ -50,6 +62,8 @@ type Voter struct {
 	// Log says whether the vote counts for the candidate named in the request. It is LogVerified
 	// if none was named.
 	Log LogStatus
+	// Standby is true if the server does not vote according to its own configuration.
+	Standby bool
 	// Leader is the leader as far as the voter knows. It is empty if the voter knows none, as while it
 	// is a candidate.
 	Leader ServerID

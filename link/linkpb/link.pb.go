@@ -4327,6 +4327,9 @@ type Term struct {
 	// is set, whether its vote counts for a candidate whose log ends there.
 	Election  bool    `protobuf:"varint,1,opt,name=election,proto3" json:"election,omitempty"`
 	Candidate *LogEnd `protobuf:"bytes,3,opt,name=candidate,proto3" json:"candidate,omitempty"`
+	// The candidate's configuration: server_id, address and voter. Agents up to release 0.6.0 neither
+	// send nor read it.
+	CandidateMembers []*RaftServer `protobuf:"bytes,5,rep,name=candidate_members,json=candidateMembers,proto3" json:"candidate_members,omitempty"`
 	// Set if both agents have the same Raft server id, because a data directory was copied. This
 	// tells each of them about the other.
 	Twin *Twin `protobuf:"bytes,2,opt,name=twin,proto3" json:"twin,omitempty"`
@@ -4376,6 +4379,13 @@ func (x *Term) GetElection() bool {
 func (x *Term) GetCandidate() *LogEnd {
 	if x != nil {
 		return x.Candidate
+	}
+	return nil
+}
+
+func (x *Term) GetCandidateMembers() []*RaftServer {
+	if x != nil {
+		return x.CandidateMembers
 	}
 	return nil
 }
@@ -6197,10 +6207,11 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"lastNumber\x12*\n" +
 	"\x11longest_ttl_nanos\x18\t \x01(\x04R\x0flongestTtlNanos\x12\x16\n" +
 	"\x06begins\x18\n" +
-	" \x01(\bR\x06begins\"\xa0\x01\n" +
+	" \x01(\bR\x06begins\"\xeb\x01\n" +
 	"\x04Term\x12\x1a\n" +
 	"\belection\x18\x01 \x01(\bR\belection\x126\n" +
-	"\tcandidate\x18\x03 \x01(\v2\x18.raftlock.link.v1.LogEndR\tcandidate\x12*\n" +
+	"\tcandidate\x18\x03 \x01(\v2\x18.raftlock.link.v1.LogEndR\tcandidate\x12I\n" +
+	"\x11candidate_members\x18\x05 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\x10candidateMembers\x12*\n" +
 	"\x04twin\x18\x02 \x01(\v2\x16.raftlock.link.v1.TwinR\x04twin\x12\x18\n" +
 	"\aconnect\x18\x04 \x01(\bR\aconnect\"_\n" +
 	"\x04Twin\x12\x1b\n" +
@@ -6512,39 +6523,40 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	57, // 65: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
 	58, // 66: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
 	58, // 67: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	51, // 68: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	55, // 69: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	55, // 70: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	15, // 71: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
-	54, // 72: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
-	21, // 73: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
-	19, // 74: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
-	57, // 75: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	66, // 76: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	53, // 77: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	36, // 78: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	45, // 79: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	49, // 80: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	1,  // 81: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	58, // 82: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	62, // 83: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	63, // 84: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	64, // 85: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	65, // 86: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	61, // 87: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	60, // 88: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 89: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 90: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	42, // 91: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 92: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	10, // 93: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	56, // 94: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 95: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	93, // [93:96] is the sub-list for method output_type
-	90, // [90:93] is the sub-list for method input_type
-	90, // [90:90] is the sub-list for extension type_name
-	90, // [90:90] is the sub-list for extension extendee
-	0,  // [0:90] is the sub-list for field type_name
+	55, // 68: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
+	51, // 69: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	55, // 70: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	55, // 71: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	15, // 72: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
+	54, // 73: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
+	21, // 74: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
+	19, // 75: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	57, // 76: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	66, // 77: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	53, // 78: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	36, // 79: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	45, // 80: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	49, // 81: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	1,  // 82: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	58, // 83: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	62, // 84: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	63, // 85: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	64, // 86: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	65, // 87: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	61, // 88: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	60, // 89: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	5,  // 90: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	8,  // 91: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	42, // 92: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	6,  // 93: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	10, // 94: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	56, // 95: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	7,  // 96: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	94, // [94:97] is the sub-list for method output_type
+	91, // [91:94] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }

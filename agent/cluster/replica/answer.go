@@ -48,7 +48,11 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 	out.LogEnd = &linkpb.LogEnd{Term: end.Term, Index: end.Index}
 	out.SilentIn = node.SilentIn()
 	if c := q.Candidate; c != nil {
-		status := node.CheckLog(ctx, consensus.LogEnd{Term: c.Term, Index: c.Index})
+		candidate := consensus.Candidate{LogEnd: consensus.LogEnd{Term: c.Term, Index: c.Index}}
+		for _, m := range q.CandidateMembers {
+			candidate.Members = append(candidate.Members, consensus.Server{ID: consensus.ServerID(m.ServerId), Address: m.Address, Voter: m.Voter})
+		}
+		status := node.CheckLog(ctx, candidate)
 		for theirs, ours := range logStatuses {
 			if ours == status {
 				out.Memory = theirs

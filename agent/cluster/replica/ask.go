@@ -23,10 +23,13 @@ func (s *Server) AskTerm(ctx context.Context, server consensus.ServerID, address
 
 // AskVoter implements consensus.Asker. It asks a voter for its last log entry, and whether its log
 // may have lost entries, in which case its vote is ignored.
-func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, address string, candidate *consensus.LogEnd) (consensus.Voter, error) {
+func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, address string, candidate *consensus.Candidate) (consensus.Voter, error) {
 	q := &linkpb.Term{Election: true}
 	if candidate != nil {
-		q.Candidate = &linkpb.LogEnd{Term: candidate.Term, Index: candidate.Index}
+		q.Candidate = &linkpb.LogEnd{Term: candidate.LogEnd.Term, Index: candidate.LogEnd.Index}
+		for _, m := range candidate.Members {
+			q.CandidateMembers = append(q.CandidateMembers, &linkpb.RaftServer{ServerId: string(m.ID), Address: m.Address, Voter: m.Voter})
+		}
 	}
 	t, err := s.askVoter(ctx, server, address, q)
 	if err != nil {
@@ -39,6 +42,7 @@ func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, addres
 	return consensus.Voter{
 		LogEnd:   consensus.LogEnd{Term: t.LogEnd.GetTerm(), Index: t.LogEnd.GetIndex()},
 		Log:      status,
+		Standby:  t.Standby,
 		Leader:   consensus.ServerID(t.LeaderId),
 		SilentIn: t.SilentIn,
 	}, nil

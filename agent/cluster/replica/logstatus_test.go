@@ -29,7 +29,7 @@ func TestLogStatusOfAVoter(t *testing.T) {
 	} {
 		s := New(Config{Network: answersLogStatus{status: said}, Gossip: pool{}})
 		s.clusterID = "c"
-		v, err := s.AskVoter(t.Context(), "s", "address", &consensus.LogEnd{})
+		v, err := s.AskVoter(t.Context(), "s", "address", &consensus.Candidate{})
 		if err != nil || v.Log != want {
 			t.Errorf("%v is taken for %v, %v", said, v.Log, err)
 		}
