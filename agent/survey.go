@@ -11,12 +11,17 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// namedMax is how many agents one message lists.
-const namedMax = 7
+const (
+	// namedMax is how many agents one message lists.
+	namedMax = 7
+	// electionOverdue is how long a majority may need to elect a leader. Log verification can take 10 s of it.
+	electionOverdue = 15 * time.Second
+)
 
 // Survey returns the named members for raftlock status, and adds blocked ports and sick hosts to
 // members.Outlook. If no leader is reachable, Survey asks the voters directly, and sets Silent on
@@ -116,28 +121,38 @@ const (
 )
 
 // askVoters asks every possible voter who the leader is, and sets Silent on members that do not
-// answer. If this agent has no member list, it fetches one from another agent.
+// answer. The member list is that of the newest log, because this agent's may be missing or out of date.
 func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (causes []string, obstacle string) {
 	asking, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	addresses := a.router.Voters()
+	question := &linkpb.Term{Election: true}
 	answers := membership.Each(addresses, func(at string) *linkpb.Answer {
-		r, _ := a.cfg.Network.Ask(asking, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}})
+		r, _ := a.cfg.Network.Ask(asking, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Term{Term: question}})
 		return r // nil after an error
 	})
-	answered, newest, informed := map[string]bool{a.ServerID(): true}, a.raft.Term(), ""
+	answered, newest := map[string]bool{a.ServerID(): true}, a.raft.AnswerTerm(ctx, question)
+	newestLog, informed := logEndOf(newest), ""
 	for i, r := range answers {
 		if r.GetClusterId() != a.ClusterID() {
 			continue
 		}
 		answered[r.ServerId] = true
-		if t := r.GetTerm(); t.GetMember() && (t.Term > newest.Term || t.Term == newest.Term && t.LeaderId != "") {
-			newest, informed = t, addresses[i]
+		t := r.GetTerm()
+		if !t.GetMember() {
+			continue
+		}
+		if t.Term > newest.Term || t.Term == newest.Term && t.LeaderId != "" {
+			newest = t
+		}
+		if logEndOf(t).Compare(newestLog) > 0 || informed == "" && len(members.Servers) == 0 {
+			newestLog, informed = logEndOf(t), addresses[i]
 		}
 	}
-	if len(members.Servers) == 0 && informed != "" {
-		theirs, _ := a.askMembers(ctx, informed) // if it fails, the members stay unknown
-		members.Servers = theirs.GetServers()
+	if informed != "" {
+		if theirs, _ := a.askMembers(ctx, informed); len(theirs.GetServers()) > 0 { // otherwise the list stays as it is
+			members.Servers = theirs.Servers
+		}
 	}
 	for _, m := range members.Servers {
 		m.Silent = !answered[m.ServerId]
@@ -157,8 +172,32 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 	}
 	if id := newest.LeaderId; id != "" && !answered[id] {
 		obstacle = fmt.Sprintf("cannot connect to the leader %s at %s", cmp.Or(a.nameOf(id), id), newest.LeaderAddress)
+	} else if id == "" && a.Sessions().ReachAge() >= electionOverdue {
+		obstacle = stuckElection(members.Servers)
 	}
 	return causes, obstacle
+}
+
+func logEndOf(t *linkpb.TermAnswer) consensus.LogEnd {
+	return consensus.LogEnd{Term: t.GetLogEnd().GetTerm(), Index: t.GetLogEnd().GetIndex()}
+}
+
+// stuckElection describes a cluster that has long had no leader. It is empty unless most voters answer.
+func stuckElection(servers []*linkpb.RaftServer) string {
+	voters, answering := 0, 0
+	for _, m := range servers {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		if !m.Silent {
+			answering++
+		}
+	}
+	if answering <= voters/2 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d voters answer, but elect no leader: see docs/operate.md#a-majority-elects-no-leader", answering, voters)
 }
 
 // diskObstacle names the agents whose hung disks keep the leader from granting locks. It is empty

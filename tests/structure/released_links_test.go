@@ -26,7 +26,7 @@ var releasedLinks = map[string]string{
 	"kubernetes.md": "choose-a-layout move-a-namespace-to-a-tenant scaling without-helm",
 	"metrics.md":    "dashboard-and-alerts jobs-that-hang-or-do-not-run",
 	"operate.md": `a-first-start disks-and-data locks-and-requests no-leader-no-quorum-a-voter-missing when-something-fails
-		data-that-cannot-be-used`,
+		data-that-cannot-be-used a-majority-elects-no-leader`,
 	"placement.md": "spread-the-voters-over-machines",
 	"recover.md":   "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost",
 	"security.md":  "certificates-of-your-own",
