@@ -20,8 +20,8 @@ import (
 // was full. Shrink gives that space back. Its steps are in an order that needs hardly any free
 // space, and a crash after any of them loses nothing.
 //
-// Tests: TestShrink in package consensus, and TestDisksThatTheLogHasFilled and
-// TestDisksWithoutOneFreeBlock in package sim/processes.
+// Tests: TestShrink in package consensus, and TestDisksThatAnOldReleaseHasFilled and
+// TestDisksThatAnOldReleaseLeftWithoutAFreeBlock in package sim/processes.
 
 const (
 	// shrinkMin is the size of raft.db below which it is left alone.

@@ -31,8 +31,8 @@ const (
 
 // A cluster has several agents. Each is a process.
 type cluster struct {
-	// release is the release that old agents run.
-	release string
+	// oldPrograms is the directory with the programs of the release that old agents run.
+	oldPrograms string
 
 	t      testing.TB // the current test; the shared cluster is used by several, one after another
 	dir    string
@@ -60,7 +60,7 @@ type agent struct {
 	// old means that the agent runs the program of its cluster's release. With alternates, each
 	// start changes old.
 	old, alternates bool
-	// news are flags that the last release does not know.
+	// news are flags that the old release may not know.
 	news []string
 }
 
@@ -236,7 +236,7 @@ func (a *agent) startAs(s spawn) {
 		a.old = !a.old
 	}
 	if a.old {
-		s.path, s.args = releasedProgram(a.c.t, a.c.release, agentProgram), a.args
+		s.path, s.args = filepath.Join(a.c.oldPrograms, agentProgram), a.args
 	} else {
 		s.path, s.args = program(a.c.t, agentProgram), slices.Concat(a.args, a.news)
 	}

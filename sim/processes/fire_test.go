@@ -18,6 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/sim/fire"
+	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 // Seven agents, five of them voters, each in its own network namespace, are killed,
@@ -39,8 +41,11 @@ func TestUnderFire(t *testing.T) {
 		t.Cleanup(func() { must(t, unix.Unmount(data, unix.MNT_DETACH)) })
 	}
 	if seed%2 == 1 {
-		f.release = []string{release1, release2, release3}[seed/4%3]
-		fmt.Println("agents of", f.release, "and of this tree run together: each start of an agent changes its program")
+		needs.Long(t)
+		releases := released.InUse()
+		old := releases[seed/4%uint64(len(releases))]
+		f.oldPrograms = old.Programs(t, root)
+		fmt.Println("agents of", old.Version, "and of this tree run together: each start of an agent changes its program")
 	}
 	if seed%4 >= 2 {
 		fmt.Println("voters are replaced when they have been away for 5s")

@@ -20,6 +20,7 @@ import (
 
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 // This binary is started for several purposes. The variable partEnv says for which one.
@@ -229,23 +230,16 @@ func clock() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// build builds the programs that we ship, and those of the releases. Only the outer process can do this, because a
-// module proxy cannot be reached from inside the network namespaces.
+// build builds the programs that we ship, and downloads what the releases need. Only the outer process can
+// do this, because a module proxy cannot be reached from inside the network namespaces.
 func build(dir string) error {
 	bin := filepath.Join(dir, "bin")
-	if err := errors.Join(os.Mkdir(bin, 0o700), devagent.Programs(root, bin)); err != nil {
+	if err := errors.Join(os.Mkdir(bin, 0o700), devagent.Programs(root, bin)); err != nil || testing.Short() {
 		return err
 	}
-	if testing.Short() {
-		return nil
-	}
-	for _, release := range []string{release1, release2, release3} {
-		released, err := devagent.Released(root, release)
-		if err == nil {
-			err = os.Symlink(released, filepath.Join(dir, release))
-		}
-		if err != nil {
-			return fmt.Errorf("build the programs of %s: %w", release, err)
+	for _, r := range released.InUse() {
+		if err := r.Download(root); err != nil {
+			return fmt.Errorf("download the modules of %s: %w", r.Version, err)
 		}
 	}
 	return nil
@@ -255,9 +249,6 @@ const (
 	root         = "../.." // the module's directory
 	agentProgram = "raftlock-sidecar"
 	toolProgram  = "raftlock"
-	release1     = "46062b7"  // 0.1.0
-	release2     = "1f140e07" // 0.2.0
-	release3     = "44f275b2" // 0.3.0
 )
 
 // shipped says where the source of each program is.
@@ -279,12 +270,4 @@ func program(t testing.TB, name string) string {
 	t.Helper()
 	must(t, noteFiles(filepath.Join(root, shipped[name])))
 	return runPath("bin", name)
-}
-
-// releasedProgram returns the path of a program of a release. Only "make test-all" builds those.
-func releasedProgram(t testing.TB, release, name string) string {
-	t.Helper()
-	needs.Long(t)
-	must(t, noteFiles(devagent.SourceOf(root, release)))
-	return runPath(release, name)
 }

@@ -160,14 +160,14 @@ func TestMetricsOfACluster(t *testing.T) {
 	c.play(story{"a kill", func() { second.kill() }, r.voters[0], map[string]float64{
 		`lock_release_total{how="session_ended"}`: 1, active: -1, "raftlock_sessions": -1,
 	}})
-	c.play(story{"raftlock run", func() { at.types(t, "run", "r", "--", "true").exits(0) }, at, map[string]float64{granted: 1, released: 1, active: 0}})
+	c.play(story{"raftlock run", func() { at.types(t, "run", "r", "--", "true").exits(0) }, at, map[string]float64{granted: 1, releases: 1, active: 0}})
 	plainThroughTwo(c, at, r.voters[0])
 	raftNumbers(c, c.roles()) // a busy machine may have caused an election
 }
 
 const (
 	granted  = `lock_acquire_total{outcome="granted"}`
-	released = `lock_release_total{how="released"}`
+	releases = `lock_release_total{how="released"}`
 	active   = "lock_active_count"
 )
 
@@ -187,8 +187,8 @@ func handOff(c *cluster, holder, next *application) {
 			series string
 			by     float64
 		}{
-			{holder.at, released, 1}, {holder.at, active, -1}, {holder.at, granted, 0},
-			{next.at, released, 0}, {next.at, active, 1}, {next.at, granted, 1}, {next.at, "raftlock_waiters", -1},
+			{holder.at, releases, 1}, {holder.at, active, -1}, {holder.at, granted, 0},
+			{next.at, releases, 0}, {next.at, active, 1}, {next.at, granted, 1}, {next.at, "raftlock_waiters", -1},
 		} {
 			if got := after[want.at.name][want.series] - before[want.at.name][want.series]; got != want.by {
 				return fmt.Errorf("%s of %s moved by %v, want %v", want.series, want.at.name, got, want.by)
@@ -235,7 +235,7 @@ func plainThroughTwo(c *cluster, one, other *agent) {
 			granted: 1, active: 1, "lock_renew_total": 0, `raftlock_rpc_total{code="200",rpc="POST /locks/acquire"}`: 1,
 		}},
 		{"the same through another agent", post(other, "acquire"), other, map[string]float64{"lock_renew_total": 1, granted: 0}},
-		{"a plain release", post(other, "release"), other, map[string]float64{released: 1}},
+		{"a plain release", post(other, "release"), other, map[string]float64{releases: 1}},
 	} {
 		c.play(s)
 	}

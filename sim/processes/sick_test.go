@@ -20,6 +20,7 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 // smallDisks returns three voters that are not started yet. Each has a file system of its own.
@@ -187,12 +188,10 @@ func TestDisksWithoutInodes(t *testing.T) {
 }
 
 // Agents of 0.3.0 have filled their disks with the log, and ended. Upgrading them is enough.
-func TestDisksThatTheLogHasFilled(t *testing.T) {
+func TestDisksThatAnOldReleaseHasFilled(t *testing.T) {
+	old := released.Only(t, "0.3.0")
 	c := smallDisks(t, "60m")
-	c.release = release3
-	for _, a := range c.agents {
-		a.old = true
-	}
+	c.beginWith(old)
 	c.startAll()
 	at := c.agents[0]
 	kept := at.post("acquire", `{"key":"kept","owner":"keeper","ttl":"1h"}`).is(t, 200, "")
@@ -230,12 +229,10 @@ func TestDisksThatTheLogHasFilled(t *testing.T) {
 }
 
 // The same, if the last write of 0.3.0 took exactly the space that was left.
-func TestDisksWithoutOneFreeBlock(t *testing.T) {
+func TestDisksThatAnOldReleaseLeftWithoutAFreeBlock(t *testing.T) {
+	old := released.Only(t, "0.3.0")
 	c := smallDisks(t, "60m")
-	c.release = release3
-	for _, a := range c.agents {
-		a.old = true
-	}
+	c.beginWith(old)
 	c.startAll()
 	at := c.agents[0]
 	s := longSession(t, at)

@@ -6,20 +6,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 // A cluster of 0.3.0 is upgraded under load, and one agent goes back and forward again. A minimum
 // time of six days is refused until the upgrade is finished, by old leaders and by new ones.
-func TestRollingUpgradeOfTheThirdRelease(t *testing.T) {
-	needs.Long(t)
+func TestUpgradeOfAnOldReleaseAddsLongMinimumTimes(t *testing.T) {
+	old := released.Only(t, "0.3.0")
 	t.Parallel()
 	p := plan{agents: 4, expect: 3}
 	c := newCluster(t, p)
-	c.release = release3
-	for _, a := range c.agents {
-		a.old = true
-	}
+	c.beginWith(old)
 	c.form(p)
 	w := c.witnessed(c.agents)
 	r := c.roles()

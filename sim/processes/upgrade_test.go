@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,22 +15,55 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
-// A cluster of 0.1.0 is upgraded under load, agent by agent, as docs/upgrade.md
-// says. Nobody may lose a lock or wait for long, and tokens must rise. One agent goes back
-// to the last release and forward again. That works until the upgrade is finished. Shared locks
-// are refused until then, because the last release does not know them.
-func TestRollingUpgrade(t *testing.T) {
-	needs.Long(t)
-	t.Parallel()
-	p := plan{agents: 6, expect: 5}
-	c := newCluster(t, p)
-	c.release = release1
+// beginWith lets all agents run a release, until they are changed.
+func (c *cluster) beginWith(r released.Release) {
+	c.oldPrograms = r.Programs(c.t, root)
 	for _, a := range c.agents {
 		a.old = true
 	}
+}
+
+// A cluster is upgraded under load, agent by agent, as docs/upgrade.md says, and then rolled back. Nobody may
+// lose a lock or wait for long, and tokens must rise. The leader changes after the other voters, so each
+// version leads the other. Releases before 0.4.0 have the tests below.
+func TestRollingUpgradeFromOldReleases(t *testing.T) {
+	t.Parallel()
+	for _, old := range released.Since(t, "0.4.0") {
+		t.Run(old.Version, func(t *testing.T) {
+			p := plan{agents: 4, expect: 3}
+			c := newCluster(t, p)
+			c.beginWith(old)
+			c.form(p)
+			w := c.witnessed(c.agents)
+			r := c.roles()
+			job := r.voters[0].startOldJob("a long job")
+			for _, a := range slices.Concat(r.others, r.voters, []*agent{r.leader}) {
+				w.change(a, false)
+				a.shares("")
+			}
+			r = c.roles()
+			for _, a := range slices.Concat(r.voters, []*agent{r.leader}, r.others) {
+				w.change(a, true)
+				a.shares("")
+			}
+			job.end()
+			w.leave()
+		})
+	}
+}
+
+// The same for a cluster of 0.1.0. One agent goes back
+// to the old release and forward again. That works until the upgrade is finished. Shared locks
+// are refused until then, because the old release does not know them.
+func TestUpgradeOfAnOldReleaseAddsSharedLocks(t *testing.T) {
+	old := released.Only(t, "0.1.0")
+	t.Parallel()
+	p := plan{agents: 6, expect: 5}
+	c := newCluster(t, p)
+	c.beginWith(old)
 	c.form(p)
 	w := c.witnessed(c.agents)
 	var took []time.Duration
@@ -67,15 +101,12 @@ func TestRollingUpgrade(t *testing.T) {
 
 // The same for a cluster of 0.2.0, which has shared locks throughout. When the upgrade is finished,
 // a plain lock that 0.2.0 granted keeps its age through an election.
-func TestRollingUpgradeOfTheSecondRelease(t *testing.T) {
-	needs.Long(t)
+func TestUpgradeOfAnOldReleaseAddsTicks(t *testing.T) {
+	old := released.Only(t, "0.2.0")
 	t.Parallel()
 	p := plan{agents: 4, expect: 3}
 	c := newCluster(t, p)
-	c.release = release2
-	for _, a := range c.agents {
-		a.old = true
-	}
+	c.beginWith(old)
 	c.form(p)
 	w := c.witnessed(c.agents)
 	r := c.roles()
@@ -120,7 +151,7 @@ func (a *agent) refusesToFinish(old *agent) {
 	until(t, formTime, "finish-upgrade names "+old.name, func() error {
 		err := a.finishUpgrade()
 		if err == nil {
-			t.Fatalf("finish-upgrade succeeds while %s runs the last release", old.name)
+			t.Fatalf("finish-upgrade succeeds while %s runs the old release", old.name)
 		}
 		// The leader needs a moment to notice the change. An older leader names nobody.
 		if strings.Contains(err.Error(), old.name) || a.c.roles().leader == old && strings.Contains(err.Error(), "older release") {
@@ -152,14 +183,14 @@ func (a *agent) leaseLeft(lock string) time.Duration {
 // A voter of 0.1.0 dies during an upgrade, and is replaced. Then it comes back
 // with its old program, which never notices that it was replaced. Its applications must be
 // served, and the voters must stay as they are.
-func TestReplacedVoterOfTheLastReleaseReturns(t *testing.T) {
-	needs.Long(t)
+func TestReplacedVoterOfAnOldReleaseReturns(t *testing.T) {
+	old := released.Only(t, "0.1.0")
 	t.Parallel()
 	p := plan{agents: 4, expect: 3}
 	c := newCluster(t, p)
-	c.release = release1
+	c.beginWith(old)
 	for _, a := range c.agents {
-		a.old, a.news = true, []string{"--replace-after", "5s"}
+		a.news = []string{"--replace-after", "5s"}
 	}
 	c.form(p)
 	r := c.roles()
@@ -181,7 +212,7 @@ func TestReplacedVoterOfTheLastReleaseReturns(t *testing.T) {
 	}
 }
 
-// change upgrades an agent, or brings it back to the last release, as an operator does. It
+// change upgrades an agent, or brings it back to the old release, as an operator does. It
 // checks that no lock was lost, and returns how long the change took.
 func (w *witnesses) change(a *agent, old bool) time.Duration {
 	w.t.Helper()
@@ -193,7 +224,7 @@ func (w *witnesses) change(a *agent, old bool) time.Duration {
 	return took
 }
 
-// change stops an agent, starts it again with the program of the last release or with
+// change stops an agent, starts it again with the program of the old release or with
 // today's, and waits until the CLI says that the cluster is healthy.
 func (a *agent) change(old bool) {
 	t := a.c.t
@@ -227,7 +258,7 @@ func (a *agent) tries(t testing.TB, args ...string) error {
 	return nil
 }
 
-// An oldJob runs under a lock. The command "raftlock run" of the last release started it,
+// An oldJob runs under a lock. The command "raftlock run" of the old release started it,
 // so its client stays old while the agents are upgraded.
 type oldJob struct {
 	at     *agent
@@ -239,7 +270,7 @@ func (a *agent) startOldJob(lock string) *oldJob {
 	t := a.c.t
 	t.Helper()
 	j := &oldJob{at: a, runner: home.start(t, spawn{
-		path: releasedProgram(t, a.c.release, toolProgram), args: []string{"run", "--socket", a.socket, lock, "--", "sleep", "1h"}, log: a.log,
+		path: filepath.Join(a.c.oldPrograms, toolProgram), args: []string{"run", "--socket", a.socket, lock, "--", "sleep", "1h"}, log: a.log,
 	})}
 	t.Cleanup(j.runner.kill)
 	until(t, formTime, "the job has its lock", func() (err error) {
@@ -262,7 +293,7 @@ func (j *oldJob) end() {
 	<-j.runner.done
 }
 
-// refusesOld checks that the program of the last release does not start on the agent's
+// refusesOld checks that the program of the old release does not start on the agent's
 // data, and says why.
 func (a *agent) refusesOld() {
 	t := a.c.t
@@ -276,7 +307,7 @@ func (a *agent) refusesOld() {
 	select {
 	case <-a.proc.done:
 	case <-time.After(formTime):
-		t.Fatalf("the last release runs on the data of %s although the upgrade is finished", a.name)
+		t.Fatalf("the old release runs on the data of %s although the upgrade is finished", a.name)
 	}
 	log, err := os.ReadFile(a.log.Name())
 	must(t, err)

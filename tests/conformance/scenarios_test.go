@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 func TestOurClientsPass(t *testing.T) {
@@ -27,14 +28,10 @@ func TestOurClientsPassThroughATenantsSidecar(t *testing.T) {
 	clientsPass(t, bin, true, strings.Fields(cmp.Or(os.Getenv("TENANT_CLIENTS"), "page"))...)
 }
 
-func TestOurClientsPassWithAgentsOfTheThirdRelease(t *testing.T) {
-	needs.Long(t)
+// 0.3.0 is the first release with JSON lines.
+func TestOurClientsPassWithAgentsOfAnOldRelease(t *testing.T) {
 	t.Parallel()
-	released, err := devagent.Released(root, "44f275b2") // 0.3.0
-	if err != nil {
-		t.Fatal(err)
-	}
-	clientsPass(t, released, false, "node", "java")
+	clientsPass(t, released.Since(t, "0.3.0")[0].Programs(t, root), false, "node", "java")
 }
 
 func clientsPass(t *testing.T, bin string, withTenant bool, clients ...string) {

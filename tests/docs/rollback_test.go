@@ -5,15 +5,16 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 // An agent does not start with a setting that it does not know, so a new setting needs a place in the table.
 func TestRollbackNamesTheSettingsThatAReleaseLacks(t *testing.T) {
-	commits := map[string]string{"0.5.0": "364d5165", "0.4.0": "cc8e7cf0", "0.3.0": "44f275b2", "0.2.0": "1f140e07", "0.1.0": "46062b7"}
 	settings := regexp.MustCompile("`--([a-z-]+)[^`]*` \\| `(RAFTLOCK_\\w+)`").FindAllStringSubmatch(read(t, "docs/reference-sidecar.md"), -1)
 	table := rows(read(t, "docs/rollback.md"))
-	if len(settings) == 0 || len(table) != len(commits) {
-		t.Fatalf("found %d settings, and %d rows for %d releases", len(settings), len(table), len(commits))
+	if len(settings) == 0 || len(table) != len(released.All()) {
+		t.Fatalf("found %d settings, and %d rows for %d releases", len(settings), len(table), len(released.All()))
 	}
 	variables := regexp.MustCompile(`RAFTLOCK_\w+`)
 	patterns := []string{"test"} // no cluster runs with it
@@ -21,7 +22,11 @@ func TestRollbackNamesTheSettingsThatAReleaseLacks(t *testing.T) {
 		for _, m := range marked.FindAllStringSubmatch(row[1], -1) {
 			patterns = append(patterns, m[1])
 		}
-		known := variables.FindAllString(read(t, "tests/released/testdata/"+commits[row[0]]+".txt"), -1)
+		release, err := released.Find(row[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		known := variables.FindAllString(read(t, release.ListingFile(".")), -1)
 		for _, m := range settings {
 			name, variable := m[1], m[2]
 			listed := slices.ContainsFunc(patterns, func(pattern string) bool {

@@ -9,7 +9,7 @@
 #
 #   KUBE_CONTEXT=kind-kind LOAD_IMAGE='kind load image-archive' make kubernetes-test
 #
-# That replaces the images raftlock:latest, :0.2.0, :0.3.0, :0.5.0 and :0.6.0 there, and needs helm and
+# That replaces the images raftlock:latest and raftlock:VERSION there, and needs helm and
 # kubectl. It skips the tests named TestNodes..., which drain, label and switch off nodes.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -52,10 +52,10 @@ image() { $here/image.sh "$@" >"$work/image.tar" && "${load[@]}" "$work/image.ta
 "$go" test -c -vet=off -tags kubernetes -o "$work/tests" ./$here
 image shell raftlock-worker:latest "$work/worker"
 image agent raftlock:latest bin
-image agent raftlock:0.6.0 bin
+image agent "raftlock:$(awk '/^## / { print $2; exit }' CHANGELOG.md)" bin
 if [[ $form == all ]]; then
-	image agent raftlock:0.2.0 "$("$go" run ./$here/released 1f140e07)"
-	image agent raftlock:0.3.0 "$("$go" run ./$here/released 44f275b2)"
-	image agent raftlock:0.5.0 "$("$go" run ./$here/released 364d5165)"
+	for version in 0.2.0 0.3.0 0.5.0; do # the tests upgrade from these
+		image agent raftlock:$version "$("$go" run ./tests/released/cmd/build $version)"
+	done
 fi
 "${enter[@]}" env -C $here "$work/tests" -test.v -test.parallel=3 -test.timeout=80m "${flags[@]}"

@@ -44,6 +44,12 @@ func Long(t testing.TB) {
 	}
 }
 
+// ReleaseCheck ends a test that only "make release-check" runs.
+func ReleaseCheck(t testing.TB) {
+	t.Helper()
+	t.Skip(`"make release-check" runs it`)
+}
+
 // Programs leaves the test out if one of the programs is not on this host.
 func Programs(t testing.TB, programs ...string) {
 	t.Helper()

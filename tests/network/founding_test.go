@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 // The default is longer than an agent takes to found a cluster if nothing holds it back.
@@ -133,16 +133,15 @@ func TestLoneFounderWaitsForEachKindOfSilence(t *testing.T) {
 	}
 }
 
-// The settings are raised host by host, with an agent of 0.5.0 among them. Then all first voters lose
+// The settings are raised host by host, with an agent of an old release among them. Then all first voters lose
 // their disks, and reach only each other.
-func TestRaisedSettingsPreventASecondCluster(t *testing.T) {
+func TestRaisedSettingsPreventASecondClusterWithAnOldRelease(t *testing.T) {
 	t.Parallel()
+	old := released.Since(t, "0.5.0")[0].Programs(t, "../..")
 	for first, all := range map[int]int{1: 3, 3: 5} {
 		t.Run(fmt.Sprintf("%d grown to %d", first, all), func(t *testing.T) {
 			l := newLab(t)
-			released, err := devagent.Released("../..", "364d5165")
-			must(t, err)
-			hosts := l.grownCluster(first, all, released)
+			hosts := l.grownCluster(first, all, old)
 			founder, last := hosts[0], hosts[all-1]
 			founder.says(fmt.Sprintf("set expect: %d", all))
 			for _, h := range hosts {

@@ -1,4 +1,4 @@
-package main
+package released
 
 import (
 	"os/exec"
@@ -7,12 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/raftlock/raftlock/tests/devagent"
 )
 
 // apidiff notices changes that the listings do not show, such as a struct that is no longer comparable.
-func TestReleasedGoAPIIsCompatible(t *testing.T) {
+func TestGoAPIIsCompatibleWithOldReleases(t *testing.T) {
 	t.Parallel()
 	apidiff := strings.TrimSpace(output(t, root, "go", "tool", "-modfile=tools/go.mod", "-n", "apidiff"))
 	trees := []string{"api", "sdk/go"}
@@ -25,15 +23,15 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	for _, tree := range trees {
 		today[tree] = export(t, root, tree)
 	}
-	for _, version := range releases(t) {
-		t.Run(version, func(t *testing.T) {
+	for _, r := range Since(t, "0.1.0") {
+		t.Run(r.Version, func(t *testing.T) {
 			source := t.TempDir()
-			if err := devagent.UnpackSource(root, version, source); err != nil {
+			if err := r.Unpack(root, source); err != nil {
 				t.Fatal(err)
 			}
 			for _, tree := range trees {
 				for change := range strings.Lines(output(t, root, apidiff, "-m", "-incompatible", export(t, source, tree), today[tree])) {
-					if !wasReleased(version, change) {
+					if !wasReleased(r.Version, change) {
 						t.Errorf("this change breaks programs: %s", change)
 					}
 				}
@@ -47,7 +45,7 @@ var newRPC = regexp.MustCompile(`api/raftlock/v1\.\w+Client\.\w+: added`)
 // wasReleased reports whether a change cannot be taken back. Up to 0.4.0, new RPCs added methods to gRPC's
 // generated client interfaces. The comparison with later versions still notices any further one.
 func wasReleased(version, change string) bool {
-	return slices.Contains([]string{"46062b7", "1f140e07", "44f275b2"}, version) && newRPC.MatchString(change)
+	return slices.Contains([]string{"0.1.0", "0.2.0", "0.3.0"}, version) && newRPC.MatchString(change)
 }
 
 func output(t *testing.T, dir string, args ...string) string {

@@ -1,8 +1,7 @@
-package main
+package released
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -23,19 +22,15 @@ func TestReleasedCommandsGetNoFields(t *testing.T) {
 	}
 	inLog := make(map[string]bool)
 	logged((&command.Entry{}).ProtoReflect().Descriptor(), inLog)
-	listings, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(listings) == 0 {
-		t.Fatalf("no listings of released versions: %v", err)
-	}
-	for _, path := range listings {
-		text, err := os.ReadFile(path)
+	for _, r := range All() {
+		text, err := os.ReadFile(r.ListingFile(root))
 		if err != nil {
 			t.Fatal(err)
 		}
 		released := parse(string(text))
 		for _, o := range added(released, now) {
 			if inLog[o.thing] && !isKind(o) {
-				t.Errorf("%s is new in %s since %s: make a new kind of command", o.part, o.thing, filepath.Base(path))
+				t.Errorf("%s is new in %s since %s: make a new kind of command", o.part, o.thing, r.Version)
 			}
 		}
 	}

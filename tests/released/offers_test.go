@@ -1,4 +1,4 @@
-package main
+package released
 
 import (
 	"os"
@@ -42,22 +42,10 @@ func needsClient(t *testing.T, client, missing string) {
 	}
 }
 
-// releases returns the commits of the released versions.
-func releases(t *testing.T) (versions []string) {
-	listings, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(listings) == 0 {
-		t.Fatalf("no listings of released versions: %v", err)
-	}
-	for _, path := range listings {
-		versions = append(versions, strings.TrimSuffix(filepath.Base(path), ".txt"))
-	}
-	return versions
-}
-
 // offersStay looks in now for each released offer for which covered returns true.
 func offersStay(t *testing.T, now []offer, covered func(offer) bool) {
-	for _, version := range releases(t) {
-		path := filepath.Join("testdata", version+".txt")
+	for _, r := range All() {
+		version, path := r.Version, r.ListingFile(root)
 		t.Run(version, func(t *testing.T) {
 			text, err := os.ReadFile(path)
 			if err != nil {

@@ -1,14 +1,17 @@
-package main
+package released
 
 import (
 	"cmp"
 	"context"
+	encoding "encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,61 +32,38 @@ func TestMain(m *testing.M) {
 // startWithin is how long an agent may take until it has a leader.
 const startWithin = time.Minute
 
-// kept and night are locks in the archives. Every archive has kept.
-func kept(token uint64) raftlock.LockInfo {
-	return raftlock.LockInfo{Name: "kept", Owner: "keeper", Token: token, Metadata: map[string]string{"why": "fixture"}}
+// eachStored calls test for each of the releases' backups, or else for each of their data directories. Data
+// without a list of locks has a test of its own.
+func eachStored(t *testing.T, backups bool, test func(t *testing.T, name string, locks []Lock)) {
+	for _, r := range All() {
+		lists, _ := filepath.Glob(filepath.Join("testdata", r.Commit, "*.json"))
+		if len(lists) == 0 {
+			t.Errorf("release %s has no stored data", r.Version)
+		}
+		for _, list := range lists {
+			name := r.Commit + "/" + strings.TrimSuffix(filepath.Base(list), ".json")
+			if strings.Contains(name, "backup") == backups {
+				t.Run(name, func(t *testing.T) { test(t, name, locksOf(t, name)) })
+			}
+		}
+	}
 }
 
-func night(token uint64) raftlock.LockInfo {
-	return raftlock.LockInfo{Name: "späte schicht/nacht 1", Owner: "keeper", Token: token}
-}
-
-// backedUp has the locks of the backup that 1f140e07 saved.
-var backedUp = []raftlock.LockInfo{
-	kept(1), night(2),
-	{Name: "read", Owner: "r2", Token: 3, Shared: true, HeldBy: []raftlock.Holder{{Owner: "r2", Token: 3}, {Owner: "r1", Token: 3}}},
-	{Name: "gpu", Owner: "g1", Token: 4, HeldBy: []raftlock.Holder{{Owner: "g1", Token: 4}, {Owner: "g2", Token: 5}}},
-	{
-		Name: "nightly", Owner: "uid:0@vm", Token: 6, Kept: 22 * time.Hour,
-		Metadata: map[string]string{"command": "sh", "pid": "22202", "started": "2026-12-26T01:51:58Z", "user": "root"},
-	},
-}
-
-// backedUpWithTicks has the locks of the backup that 44f275b2 saved.
-var backedUpWithTicks = append(slices.Clone(backedUp[:4]),
-	raftlock.LockInfo{
-		Name: "nightly", Owner: "uid:0@vm", Token: 6, Kept: 22 * time.Hour,
-		Metadata: map[string]string{"command": "sh", "pid": "13574", "started": "2026-12-26T13:10:45Z", "user": "root"},
-	},
-	raftlock.LockInfo{Name: "tenants/shop:a", Owner: "keeper", Token: 7},
-)
-
-// The locks of the backups that cc8e7cf0 and 364d5165 saved.
-var (
-	backedUpBy4 = backedUpForLong("18923", "2026-12-27T13:32:41Z")
-	backedUpBy5 = backedUpForLong("2626", "2026-12-29T00:03:56Z")
-)
-
-func backedUpForLong(pid, started string) []raftlock.LockInfo {
-	return append(slices.Clone(backedUp[:4]),
-		raftlock.LockInfo{
-			Name: "nightly", Owner: "uid:0@vm", Token: 6, Kept: 7999 * time.Hour,
-			Metadata: map[string]string{"command": "true", "pid": pid, "started": started, "user": "root"},
-		},
-		raftlock.LockInfo{Name: "tenants/shop:a", Owner: "keeper", Token: 7},
-	)
+func locksOf(t *testing.T, name string) (locks []Lock) {
+	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
+	if err := errors.Join(err, encoding.Unmarshal(text, &locks)); err != nil {
+		t.Fatal(err)
+	}
+	return locks
 }
 
 // A backup that a released version saved can be restored, with all its locks.
 func TestBackupIsRestored(t *testing.T) {
 	t.Parallel()
-	t.Run("1f140e07", func(t *testing.T) { checkRestored(t, "testdata/1f140e07/backup.snap", backedUp) })
-	t.Run("44f275b2", func(t *testing.T) { checkRestored(t, "testdata/44f275b2/backup.snap", backedUpWithTicks) })
-	t.Run("cc8e7cf0", func(t *testing.T) { checkRestored(t, "testdata/cc8e7cf0/backup.snap", backedUpBy4) })
-	t.Run("364d5165", func(t *testing.T) { checkRestored(t, "testdata/364d5165/backup.snap", backedUpBy5) })
+	eachStored(t, true, func(t *testing.T, name string, locks []Lock) { checkRestored(t, "testdata/"+name+".snap", locks) })
 }
 
-func checkRestored(t *testing.T, backup string, locks []raftlock.LockInfo) {
+func checkRestored(t *testing.T, backup string, locks []Lock) {
 	dir, err := os.MkdirTemp("", "rl") // short: a socket's path has a bound
 	if err != nil {
 		t.Fatal(err)
@@ -107,61 +87,23 @@ func checkRestored(t *testing.T, backup string, locks []raftlock.LockInfo) {
 // change files.
 func TestStoredDataOpens(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		archive string
-		locks   []raftlock.LockInfo
-		// args is the command that starts all agents. The directory with their data is
-		// appended to it. socket is a file in that directory.
-		args   []string
-		socket string
-	}{
-		{
-			"46062b7/one-agent", []raftlock.LockInfo{kept(4), night(5)},
-			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
-		},
-		{
-			"46062b7/one-agent-with-snapshot",
-			[]raftlock.LockInfo{{Name: "after-snapshot", Owner: "keeper", Token: 4195}, kept(4193), night(4194)},
-			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
-		},
-		{
-			"46062b7/three-voters", []raftlock.LockInfo{kept(6)},
-			[]string{"raftlock", "demo", "--voters", "3", "--forwarders", "1", "--dir"}, "f1.sock",
-		},
-		{
-			"1f140e07/one-agent-killed", append(slices.Clone(backedUp), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 7}),
-			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
-		},
-		{
-			"44f275b2/one-agent-killed", append(slices.Clone(backedUpWithTicks), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 8}),
-			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
-		},
-		{
-			"cc8e7cf0/one-agent-killed", append(slices.Clone(backedUpBy4), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 8}),
-			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
-		},
-		{
-			"364d5165/one-agent-killed", append(slices.Clone(backedUpBy5), raftlock.LockInfo{Name: "in-journal", Owner: "keeper", Token: 8}),
-			[]string{"raftlock-sidecar", "--dev", "--dev-dir"}, "raftlock.sock",
-		},
-	} {
-		t.Run(c.archive, func(t *testing.T) {
-			oneAtATime(t)
-			dir := unpack(t, c.archive)
-			locks := c.locks
-			for _, name := range []string{"new 1", "new 2"} {
-				args := append(slices.Clone(c.args), dir)
-				stop := devagent.Run(t, exec.Command(filepath.Join(bin, args[0]), args[1:]...))
-				taken := checkStored(t, filepath.Join(dir, c.socket), locks, name)
-				stop()
-				locks = append(slices.Clone(locks), taken)
-			}
-		})
-	}
+	eachStored(t, false, func(t *testing.T, archive string, locks []Lock) {
+		oneAtATime(t)
+		dir := unpack(t, archive)
+		args, socket := []string{"raftlock-sidecar", "--dev", "--dev-dir", dir}, "raftlock.sock"
+		if strings.HasSuffix(archive, "three-voters") {
+			args, socket = []string{"raftlock", "demo", "--voters", "3", "--forwarders", "1", "--dir", dir}, "f1.sock"
+		}
+		for _, name := range []string{"new 1", "new 2"} {
+			stop := devagent.Run(t, exec.Command(filepath.Join(bin, args[0]), args[1:]...))
+			locks = append(locks, checkStored(t, filepath.Join(dir, socket), locks, name))
+			stop()
+		}
+	})
 }
 
 // checkStored compares all locks of an agent with want, and then acquires one more.
-func checkStored(t *testing.T, socket string, want []raftlock.LockInfo, name string) raftlock.LockInfo {
+func checkStored(t *testing.T, socket string, want []Lock, name string) Lock {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), startWithin)
 	defer cancel()
@@ -174,12 +116,12 @@ func checkStored(t *testing.T, socket string, want []raftlock.LockInfo, name str
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameHolder := func(a, b raftlock.Holder) bool { return a.Owner == b.Owner && a.Token == b.Token }
-	same := func(got, want raftlock.LockInfo) bool {
+	same := func(info raftlock.LockInfo, want Lock) bool {
+		got := LockOf(info)
 		return got.Name == want.Name && got.Owner == want.Owner && got.Token == want.Token && maps.Equal(got.Metadata, want.Metadata) &&
-			got.Shared == want.Shared && got.Kept >= want.Kept && (want.HeldBy == nil || slices.EqualFunc(got.HeldBy, want.HeldBy, sameHolder))
+			got.Shared == want.Shared && got.KeptHours >= want.KeptHours && slices.Equal(got.Holders, want.Holders)
 	}
-	byName := func(a, b raftlock.LockInfo) int { return cmp.Compare(a.Name, b.Name) }
+	byName := func(a, b Lock) int { return cmp.Compare(a.Name, b.Name) }
 	if want = slices.SortedFunc(slices.Values(want), byName); !slices.EqualFunc(page.Locks, want, same) {
 		t.Fatalf("before %q was taken the agent has\n%+v\nand not\n%+v", name, page.Locks, want)
 	}
@@ -192,7 +134,7 @@ func checkStored(t *testing.T, socket string, want []raftlock.LockInfo, name str
 			t.Errorf("%q has token %d, and %q was granted before with %d", name, taken.Token, old.Name, old.Token)
 		}
 	}
-	return raftlock.LockInfo{Name: name, Owner: "later", Token: taken.Token}
+	return Lock{Name: name, Owner: "later", Token: taken.Token}
 }
 
 // oneAtATime waits until no other test on this host uses stored clusters. Their agents
@@ -218,7 +160,7 @@ func unpack(t *testing.T, archive string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(to) })
-	if err := devagent.Unpack(filepath.Join("testdata", archive+".tar.gz"), to); err != nil {
+	if err := untar(filepath.Join("testdata", archive+".tar.gz"), to); err != nil {
 		t.Fatal(err)
 	}
 	folders, err := os.ReadDir(to)
@@ -234,9 +176,7 @@ func TestStoredDataGetsAJournal(t *testing.T) {
 	needs.Long(t)
 	oneAtATime(t)
 	dir := unpack(t, "46062b7/one-agent-with-snapshot")
-	socket, locks := filepath.Join(dir, "raftlock.sock"), []raftlock.LockInfo{
-		{Name: "after-snapshot", Owner: "keeper", Token: 4195}, kept(4193), night(4194),
-	}
+	socket, locks := filepath.Join(dir, "raftlock.sock"), locksOf(t, "46062b7/one-agent-with-snapshot")
 	for i := range 3 {
 		agent := exec.Command(filepath.Join(bin, "raftlock-sidecar"), "--dev", "--dev-dir", dir)
 		ended := devagent.Run(t, agent)

@@ -1,4 +1,4 @@
-package main
+package released
 
 import (
 	"os/exec"
@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -56,5 +55,5 @@ func TestStoredTenantsOpen(t *testing.T) {
 	awaitStatus(`shop, may use "shop/*", "migrations/*"`)
 	awaitStatus("of 7 sidecars")
 	awaitStatus("of 3.0 MiB memory, at most 700 requests a second")
-	checkStored(t, socket, []raftlock.LockInfo{kept(1)}, "new")
+	checkStored(t, socket, []Lock{{Name: "kept", Owner: "keeper", Token: 1, Metadata: map[string]string{"why": "fixture"}}}, "new")
 }

@@ -6,19 +6,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
-// Two of three voters are upgraded from 0.5.0, and say that they share a machine. Its name is as long
+// Two of three voters are upgraded, and say that they share a machine. Its name is as long
 // as allowed, and has characters that mean something in some output.
-func TestOnlyOperatorsSeeACriticalMachine(t *testing.T) {
-	needs.Long(t)
+func TestOnlyOperatorsSeeACriticalMachineBesideAnOldRelease(t *testing.T) {
 	needs.Programs(t, "curl")
 	t.Parallel()
-	released, err := devagent.Released("../..", "364d5165") // 0.5.0
-	must(t, err)
-	c := startClusterOf(t, released, 3, map[string]string{"shop": ""})
+	c := startClusterOf(t, released.Since(t, "0.5.0")[0].Programs(t, "../.."), 3, map[string]string{"shop": ""})
 	leader, follower, old := c.servers[0], c.servers[1], c.servers[2]
 	stem, zone := strings.Repeat("m", 248), strings.Repeat("z", 100)
 	machine := stem + `"%s\x`

@@ -1,35 +1,6 @@
-// Command released lists what a version of RaftLock offers to programs, scripts and
-// settings files. Whatever a released version offered has to stay. So the tests of this
-// directory compare the listing of each released version with what today's tree offers.
-//
-// To add a version, list a work tree of its commit:
-//
-//	git worktree add /tmp/released COMMIT
-//	make -C /tmp/released java-driver
-//	go run ./tests/released /tmp/released > tests/released/testdata/COMMIT.txt
-//
-// This needs a Python interpreter that has the dependencies of that commit's SDK. The
-// variable RAFTLOCK_PYTHON names it. Beside the listing, the directory testdata/COMMIT has
-// programs that were written for the release, and data that the release stored. The
-// tests run the programs unchanged against today's agent, and open the data with it. The
-// Node.js client has no listing: a program in TypeScript uses all that it exports.
-//
-// The directory also has the release's source, for apidiff and for clusters of old and new
-// agents. A clone may lack old commits, so it is in an archive, without tests:
-//
-//	git archive --format=tar.gz -9 COMMIT -- agent api cmd consensus fsm gossip internal lease \
-//		link sdk/go telemetry trust uds go.mod go.sum ':!*_test.go' ':!*/testdata/*' \
-//		> tests/released/testdata/COMMIT/source.tar.gz
-//
-// Tests build that source with today's versions of raft, serf, memberlist and go-metrics (see
-// devagent.UnpackSource).
-//
-// The command reads commands, flags, JSON, errors and metrics from the reference pages and the
-// OpenAPI file, because tests keep those equal to the code. It starts no goroutine.
-package main
+package released
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -42,19 +13,15 @@ import (
 	_ "embed"
 )
 
-func main() {
-	root := "."
-	if len(os.Args) > 1 {
-		root = os.Args[1]
-	}
-	python := cmp.Or(os.Getenv("RAFTLOCK_PYTHON"), "python3")
+// Listing returns what the tree at root offers to programs, scripts and settings files. Its Java client
+// must be compiled, and python needs the dependencies of its Python client.
+//
+// It reads commands, flags, JSON, errors and metrics from the reference pages and the OpenAPI file,
+// because tests keep those equal to the code.
+func Listing(root, python string) (string, error) {
 	all, err := list(root, python)
 	java, javaErr := javaAPI(root)
-	if err := errors.Join(err, javaErr); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	fmt.Print(format(append(all, java...)))
+	return format(append(all, java...)), errors.Join(err, javaErr)
 }
 
 // An offer is something that programs may rely on: a part, such as "--ttl

@@ -1,25 +1,55 @@
-package devagent
+package released
 
 import (
 	"archive/tar"
 	"compress/gzip"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/devagent"
 )
 
-// Released returns the directory with the programs of a released version, such as
-// "46062b7". They have the same names as today's: raftlock-sidecar and raftlock. The
-// first call compiles them from the source in tests/released/testdata, and keeps them
-// under .cache. That needs the Go modules of that version. root is this module's directory.
-func Released(root, version string) (bin string, err error) {
-	dir, err := filepath.Abs(filepath.Join(root, ".cache", "released", version))
+// Programs is Build for a test.
+func (r Release) Programs(t testing.TB, root string) (bin string) {
+	t.Helper()
+	bin, err := r.Build(root)
+	if err != nil {
+		t.Fatalf("build release %s: %v", r.Version, err)
+	}
+	return bin
+}
+
+// Build returns the directory with the release's raftlock-sidecar and raftlock. The first call compiles them,
+// and keeps them under .cache. root is this module's directory.
+func (r Release) Build(root string) (bin string, err error) {
+	return r.unlessBuilt(root, func(source, bin string) error {
+		unfinished := bin + ".tmp"
+		if err := devagent.Build(source, unfinished); err != nil {
+			return err
+		}
+		return errors.Join(os.Rename(unfinished, bin), os.RemoveAll(source))
+	})
+}
+
+// Download fetches the release's Go modules, so that Build needs no network.
+func (r Release) Download(root string) error {
+	_, err := r.unlessBuilt(root, func(source, _ string) error {
+		_, err := goCommand(source, "list", "-deps", "./cmd/sidecar", "./cmd/raftlock")
+		return err
+	})
+	return err
+}
+
+// unlessBuilt unpacks the source and calls do, unless the programs are there already.
+func (r Release) unlessBuilt(root string, do func(source, bin string) error) (bin string, err error) {
+	dir, err := filepath.Abs(filepath.Join(root, ".cache", "released", r.Commit))
 	if err != nil {
 		return "", err
 	}
@@ -34,19 +64,11 @@ func Released(root, version string) (bin string, err error) {
 	}
 	// The directory of the source is always the same, because Go's build cache finds
 	// compiled packages by their directory.
-	source, unfinished := filepath.Join(dir, "source"), filepath.Join(dir, "unfinished")
-	if err = UnpackSource(root, version, source); err == nil {
-		err = Build(source, unfinished)
+	source := filepath.Join(dir, "source")
+	if err := r.Unpack(root, source); err != nil {
+		return "", err
 	}
-	if err == nil {
-		err = errors.Join(os.RemoveAll(source), os.Rename(unfinished, bin))
-	}
-	return bin, err
-}
-
-// SourceOf returns the path of the archive with a released version's source.
-func SourceOf(root, version string) string {
-	return filepath.Join(root, "tests", "released", "testdata", version, "source.tar.gz")
+	return bin, do(source, bin)
 }
 
 // libraries are the modules of which a release is built with today's versions. Up to 0.6.0, the
@@ -55,29 +77,35 @@ var libraries = []string{
 	"github.com/hashicorp/raft", "github.com/hashicorp/serf", "github.com/hashicorp/memberlist", "github.com/hashicorp/go-metrics",
 }
 
-// UnpackSource unpacks a released version's source into dir, and gives it today's versions of libraries.
-func UnpackSource(root, version, dir string) error {
-	if err := Unpack(SourceOf(root, version), dir); err != nil {
+// Unpack unpacks the release's source into dir, and gives it today's versions of libraries.
+func (r Release) Unpack(root, dir string) error {
+	if err := untar(r.SourceFile(root), dir); err != nil {
 		return err
 	}
-	list := exec.Command("go", append([]string{"list", "-m", "-f", "-require={{.Path}}@{{.Version}}"}, libraries...)...)
-	list.Dir = root
-	flags, err := list.Output()
+	flags, err := goCommand(root, append([]string{"list", "-m", "-f", "-require={{.Path}}@{{.Version}}"}, libraries...)...)
 	if err != nil {
-		return fmt.Errorf("%s: %w", list, err)
+		return err
 	}
-	edit := exec.Command("go", append([]string{"mod", "edit"}, strings.Fields(string(flags))...)...)
-	edit.Dir = dir
-	if out, err := edit.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", edit, err, out)
+	if _, err := goCommand(dir, append([]string{"mod", "edit"}, strings.Fields(flags)...)...); err != nil {
+		return err
 	}
 	todays, err := os.ReadFile(filepath.Join(root, "go.sum"))
 	theirs, readErr := os.ReadFile(filepath.Join(dir, "go.sum"))
 	return errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, "go.sum"), append(theirs, todays...), 0o600))
 }
 
-// Unpack unpacks a .tar.gz file into a directory.
-func Unpack(archive, to string) error {
+func goCommand(dir string, args ...string) (string, error) {
+	cmd := exec.Command("go", args...)
+	cmd.Dir = dir
+	out, err := cmd.Output()
+	if err != nil {
+		return "", said(cmd.String(), err)
+	}
+	return string(out), nil
+}
+
+// untar unpacks a .tar.gz file into a directory.
+func untar(archive, to string) error {
 	file, err := os.Open(archive)
 	if err != nil {
 		return err

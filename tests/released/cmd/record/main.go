@@ -1,0 +1,129 @@
+// Command record adds a release to tests/released: its source, its API and data that it has stored. Its
+// argument is the release's commit. "make record-release" runs it in the module's directory.
+//
+// It needs git, tar, a JDK, Maven, and in RAFTLOCK_PYTHON a Python with the SDK's dependencies. It starts
+// no goroutine.
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/raftlock/raftlock/tests/released"
+)
+
+const root = "."
+
+// sources are what the programs and the Go SDK are built from.
+var sources = strings.Fields(`agent api cmd consensus fsm gossip internal lease link sdk/go telemetry trust uds go.mod go.sum
+	:!*_test.go :!*/testdata/*`)
+
+func main() {
+	if len(os.Args) != 2 {
+		fmt.Fprintln(os.Stderr, "usage: make record-release COMMIT=v1.2.3")
+		os.Exit(2)
+	}
+	if err := record(os.Args[1]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// record changes nothing if it fails.
+func record(revision string) (err error) {
+	r, err := identify(revision)
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(r.Dir(root), 0o755); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, os.RemoveAll(r.Dir(root)), os.RemoveAll(r.ListingFile(root)))
+		}
+	}()
+	archive := append([]string{"archive", "--format=tar.gz", "-9", "--output", r.SourceFile(root), r.Commit, "--"}, sources...)
+	if _, err := run("git", archive...); err != nil {
+		return err
+	}
+	if err := recordAPI(r); err != nil {
+		return fmt.Errorf("list the API: %w", err)
+	}
+	if err := recordData(r); err != nil {
+		return fmt.Errorf("store data: %w", err)
+	}
+	table, err := os.OpenFile(filepath.Join(root, "tests", "released", "releases.txt"), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(table, r.Version, r.Commit)
+	if err = errors.Join(err, table.Close()); err == nil {
+		fmt.Printf("Recorded %s in %s.\n", r.Version, r.Dir(root))
+	}
+	return err
+}
+
+// identify returns the release that a revision is, according to its changelog.
+func identify(revision string) (released.Release, error) {
+	commit, err := run("git", "rev-parse", "--verify", "--short=8", "--end-of-options", revision+"^{commit}")
+	if err != nil {
+		return released.Release{}, fmt.Errorf("%q is no commit of this repository: %w", revision, err)
+	}
+	changelog, err := run("git", "show", commit+":CHANGELOG.md")
+	if err != nil {
+		return released.Release{}, err
+	}
+	heading := regexp.MustCompile(`(?m)^## (\S+)`).FindStringSubmatch(changelog)
+	if heading == nil {
+		return released.Release{}, fmt.Errorf("the changelog of %s names no version", commit)
+	}
+	if known, err := released.Find(heading[1]); err == nil {
+		return released.Release{}, fmt.Errorf("%s has version %s, which is already recorded as commit %s", commit, known.Version, known.Commit)
+	}
+	return released.Release{Version: heading[1], Commit: commit}, nil
+}
+
+func recordAPI(r released.Release) error {
+	tree, err := os.MkdirTemp("", "release")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(tree) }()
+	repository, err := filepath.Abs(filepath.Join(root, ".bin", "maven"))
+	if err != nil {
+		return err
+	}
+	if _, err := run("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -x -C "$1"`, r.Commit, tree); err != nil {
+		return err
+	}
+	if err := r.Unpack(root, tree); err != nil { // for its go.mod
+		return err
+	}
+	if _, err := run("mvn", "--batch-mode", "--quiet", "-Dmaven.repo.local="+repository, "--file", filepath.Join(tree, "sdk", "java"), "compile"); err != nil {
+		return err
+	}
+	listing, err := released.Listing(tree, cmp.Or(os.Getenv("RAFTLOCK_PYTHON"), "python3"))
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(r.ListingFile(root), []byte(listing), 0o644)
+}
+
+// run returns what a program has printed.
+func run(program string, args ...string) (string, error) {
+	cmd := exec.Command(program, args...)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s%s", cmd, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
