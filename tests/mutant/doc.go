@@ -17,6 +17,9 @@
 // "+" lines, and lines that begin with a space only help to find the place. The "-" lines
 // and those with a space must be in the file exactly once, in this order.
 //
+// If the test can pass without the rule by chance, a line after the pattern says why, as in
+// "retry: the right server can win the election anyway". Only such a mutant is tried again.
+//
 // All edits are made at once, in copies of the source files that the compiler gets instead
 // (go build -overlay). ruleOff reports whether the variable RAFTLOCK_MUTANT names the
 // rule. So a package is compiled once for all of its rules, and not once for each.

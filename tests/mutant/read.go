@@ -17,7 +17,9 @@ type Mutant struct {
 	// Package is the directory of the package whose test notices, relative to the module's.
 	Package string
 	// Test is a pattern for the name of that test, as "go test -run" takes it.
-	Test  string
+	Test string
+	// Retry says why the test can pass without the rule now and then. Only such a mutant is tried again.
+	Retry string
 	edits []edit
 }
 
@@ -69,10 +71,11 @@ func Read(root string) ([]Mutant, error) {
 func parse(text string) (Mutant, error) {
 	head, body, _ := strings.Cut(text, "\n\n")
 	rule, test, ok := strings.Cut(head, "\ntest: ")
-	if !ok || test == "" || strings.Contains(head, "\n\n") {
-		return Mutant{}, fmt.Errorf("want a line that says the rule, a line \"test: PATTERN\", and an empty line")
+	test, retry, retries := strings.Cut(test, "\nretry: ")
+	if !ok || test == "" || retries && strings.TrimSpace(retry) == "" || strings.Contains(test+retry, "\n") {
+		return Mutant{}, fmt.Errorf("want a line that says the rule, a line \"test: PATTERN\", optionally a line \"retry: REASON\", and an empty line")
 	}
-	m := Mutant{Rule: rule, Test: test}
+	m := Mutant{Rule: rule, Test: test, Retry: retry}
 	for l := range strings.SplitSeq(strings.TrimRight(body, "\n"), "\n") {
 		switch {
 		case l == "": // it may stand between two edits, or for an empty line of the source

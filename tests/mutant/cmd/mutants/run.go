@@ -18,8 +18,8 @@ import (
 	"github.com/raftlock/raftlock/tests/mutant"
 )
 
-// triesMax is how often a test must pass before its mutant counts as a survivor. Raft draws random
-// election timeouts, so the right server can win by luck although a rule is missing.
+// triesMax is how often a test must pass before its mutant counts as a survivor, if the mutant asks for
+// retries (mutant.Mutant.Retry).
 const triesMax = 5
 
 // A runner takes rules out and finds out whether their tests notice.
@@ -162,8 +162,8 @@ func (r *runner) hunt(ctx context.Context, rules []mutant.Mutant, binaries map[s
 		if whole[story{rules[i].Package, rules[i].Test}]().verdict != passed {
 			return outcome{verdict: notRun}
 		}
-		o := outcome{verdict: passed}
-		for try := 0; try < triesMax && o.verdict == passed; try++ {
+		o := r.test(ctx, binaries[rules[i].Package], rules[i].Test, rules[i].Name)
+		for try := 1; try < triesMax && rules[i].Retry != "" && o.verdict == passed; try++ {
 			o = r.test(ctx, binaries[rules[i].Package], rules[i].Test, rules[i].Name)
 		}
 		return o

@@ -110,6 +110,30 @@ func TestRunner(t *testing.T) {
 	}
 }
 
+// The test notices the missing rule only at its second run.
+func TestOnlyAMutantWithAReasonIsTriedAgain(t *testing.T) {
+	const lucky = `package guard
+
+import (
+	"os"
+	"testing"
+)
+
+func TestNotices(t *testing.T) {
+	if !rule("noticed") && os.Mkdir("ran", 0o700) != nil {
+		t.Error("noticed")
+	}
+}
+`
+	for retry, want := range map[string]bool{"": false, "it is a matter of luck": true} {
+		r, mutants, out := newRunner(t, lucky, "noticed")
+		mutants[0].Retry = retry
+		if caught, err := r.run(t.Context(), mutants); err != nil || caught != want {
+			t.Errorf("with the reason %q: caught %v, %v\n%s", retry, caught, err, out)
+		}
+	}
+}
+
 func TestSeek(t *testing.T) {
 	r, mutants, out := newRunner(t, guardTest, "noticed", "unguarded")
 	all, err := r.seek(t.Context(), mutants, story{".", "^TestSeed$"}, 4)
