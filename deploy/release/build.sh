@@ -3,7 +3,7 @@
 #
 #   deploy/release/build.sh VERSION FOLDER [PART...]
 #
-# The parts are packages (.deb and .rpm), archives, images, sboms, python, node, wheels and npm;
+# The parts are packages (.deb and .rpm), archives, images, sboms, python, node, java, wheels and npm;
 # without any, all of them are built. ARCHITECTURES says for which CPUs ("amd64 arm64"), and SYSTEMS
 # for which systems ("linux darwin windows"). Windows gets only an archive with the CLI.
 #
@@ -17,7 +17,7 @@ mkdir -p "$2"
 dist=$(realpath "$2")
 shift 2
 parts=("$@")
-((${#parts[@]} > 0)) || parts=(packages archives images sboms python node wheels npm)
+((${#parts[@]} > 0)) || parts=(packages archives images sboms python node java wheels npm)
 read -ra architectures <<<"${ARCHITECTURES:-amd64 arm64}"
 read -ra systems <<<"${SYSTEMS:-linux darwin windows}"
 
@@ -169,6 +169,15 @@ python() {
 # The client for Node.js has its version in its package.json.
 node() {
 	(cd sdk/node && command npm pack --loglevel=warn --pack-destination "$dist")
+}
+
+# The client for Java has its version in its pom.xml. A copy is built, because target/ may have old classes.
+java() {
+	mkdir -p "$work/sdk/java"
+	cp -r sdk/java/{pom.xml,src} "$work/sdk/java/"
+	mvn --batch-mode --quiet ${MAVEN_REPOSITORY:+"-Dmaven.repo.local=$MAVEN_REPOSITORY"} --file "$work/sdk/java" \
+		-Dmaven.test.skip -Dmaven.javadoc.skip -Dmaven.source.skip package
+	cp "$work"/sdk/java/target/raftlock-*.jar "$dist/"
 }
 
 # The programs for pip: one wheel for each platform.
