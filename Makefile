@@ -114,6 +114,18 @@ test: build ## check: the first tier: the packages' own tests, a dozen simulated
 test-all: build ## check: both tiers: also all simulated stories, real clusters, the manual, old releases, all clients
 	@$(TEST) first second
 
+.PHONY: release-check
+release-check: ## check: everything that .ci/run leaves out, once and short (STEPS='fuzz site', or FROM=step)
+	@tools/steps.sh release $(if $(FROM),--from $(FROM),$(STEPS))
+
+# The packages whose tests run the programs of a release.
+WITH_RELEASES = ./tests/released $$($(GO) list -f '{{range .TestImports}}{{if eq . "github.com/raftlock/raftlock/tests/released"}}{{$$.ImportPath}}{{end}}{{end}}' ./...)
+
+.PHONY: old-releases-test
+old-releases-test: python-venv node-driver java-driver programs ## platforms: upgrade under load from every release, and run the other tests with old agents
+	while read -r version _; do $(GO) run ./tests/released/cmd/build $$version; done <tests/released/releases.txt
+	RAFTLOCK_RELEASES=all RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run OldRelease $(WITH_RELEASES)
+
 BASE ?= main
 
 .PHONY: repeat
@@ -454,6 +466,14 @@ openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agen
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
 		$(GO) test -count=1 -v -tags schemathesis ./tests/openapi
 
+.PHONY: set-version record-release
+set-version: ## publish: begin the version VERSION, in the changelog and wherever else it stands
+	tools/set_version.sh '$(VERSION)'
+record-release: python-venv ## publish: add the release COMMIT to tests/released, with its API, source and data
+	$(if $(COMMIT),,$(error Say which commit or tag was released: make record-release COMMIT=v1.2.3))
+	@$(HOST) go java maven
+	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' $(GO) run ./tests/released/cmd/record '$(COMMIT)'
+
 # The newest version in the changelog.
 VERSION = $(shell awk '/^## / { print $$2; exit }' CHANGELOG.md)
 
@@ -465,7 +485,7 @@ $(PYTHON_RELEASE)/$(MADE): sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MAD
 	$(PIP) $$(grep ^hatchling== $<)
 	@touch $@
 
-RELEASE := HATCHLING='$(CURDIR)/$(PYTHON_RELEASE)/bin/hatchling' GO='$(GO)' deploy/release/build.sh
+RELEASE := MAVEN_REPOSITORY='$(CURDIR)/$(BIN)/maven' HATCHLING='$(CURDIR)/$(PYTHON_RELEASE)/bin/hatchling' GO='$(GO)' deploy/release/build.sh
 
 .PHONY: packages
 packages: ## use: build the .deb and .rpm into dist/; needs only Go (ARCHITECTURES='amd64 arm64'; default: this host's)
@@ -474,8 +494,8 @@ packages: ## use: build the .deb and .rpm into dist/; needs only Go (ARCHITECTUR
 	SYSTEMS=linux ARCHITECTURES="$${ARCHITECTURES:-$$($(GO) env GOARCH)}" $(RELEASE) $(VERSION) dist packages
 
 .PHONY: release
-release: $(PYTHON_RELEASE)/$(MADE) node-tools ## publish: build packages, archives, images, wheels and npm packages into dist/
-	@$(HOST) go
+release: $(PYTHON_RELEASE)/$(MADE) node-tools ## publish: build packages, archives, images, wheels, npm packages and the jar into dist/
+	@$(HOST) go java maven
 	rm -rf dist
 	$(RELEASE) $(VERSION) dist
 
@@ -497,7 +517,7 @@ release-test: release ## publish: install, upgrade and remove the packages in fr
 	deploy/release/lifecycle.sh $(BIN)/release/old dist
 
 .PHONY: kernel-test
-kernel-test: ## platforms: run tests/kernels on a real older kernel in QEMU: KERNEL=FILE (see tests/kernels/qemu.sh)
+kernel-test: ## platforms: run tests/kernels on a real older kernel in QEMU: Debian's, or KERNEL=FILE
 	tests/kernels/qemu.sh $(KERNEL)
 
 # python-generate,DIRECTORY: the messages that the SDK uses. The files keep their
@@ -580,6 +600,11 @@ verify-structure:
 mutants: ## check: remove each safety rule and check that a test notices (MUTANT=regexp)
 	$(simulate) ./tests/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
+# The rules of the state machine, of leases and of elections. Their packages compile quickly.
+.PHONY: mutants-sample
+mutants-sample: ## check: make mutants for a fixed sample
+	$(MAKE) mutants MUTANT='^(fsm|lease|stale|verify)-'
+
 # docs/simulation.md. Seeds are random unless SEED says where to begin.
 SEEDS ?= 100
 SEED  ?=
@@ -626,8 +651,7 @@ minimise: ## faults: leave faults out of a failing seed while it still fails (SE
 	$(if $(SEED),,$(error Say which seed to minimise: make minimise SEED=7))
 	$(simulate) ./sim/replay -seed $(SEED) -minimise
 
-# These look for unknown bugs, which are rarely caused by the current change. So "make test-all" omits
-# them, and "make search" runs them.
+# These look for unknown bugs. "make test-all" omits them, and "make search" and "make search-soon" run them.
 SEARCHES := ^(TestSchedules|TestUnderFire)$$
 # These also run in the ordinary tests, with fixed seeds. Here they get fresh ones.
 DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances)$$
@@ -643,6 +667,14 @@ search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fre
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|$(DRAWING)' \
 		./agent/cluster/roles ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
+
+# Each commit has seeds of its own, so CI keeps searching, and a second run tries the same faults again.
+COMMIT_SEED = $$((16#$$(git -c safe.directory='*' rev-parse HEAD 2>/dev/null | cut -c1-9 | grep . || echo 1)))
+
+.PHONY: search-soon
+search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and a minute of faults on real processes, with this commit's seeds
+	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-$(COMMIT_SEED)} RAFTLOCK_SCHEDULES=100 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)' ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)'
 
 # docs/promise.md.
 DEPTH   ?= 2

@@ -10,6 +10,12 @@
 #   tools/host.sh maven       Maven
 #   tools/host.sh cluster     what a cluster of real processes needs: ip, curl, and
 #                             the right to make network namespaces
+#   tools/host.sh root        root on Debian, to install packages
+#   tools/host.sh micromamba  micromamba, for runtimes from conda-forge
+#   tools/host.sh qemu        QEMU, and what its guest's disk is made with
+#   tools/host.sh kubernetes  what tests/kubernetes/run.sh needs for a cluster
+#   tools/host.sh vulndb      a name server that knows Go's vulnerability database
+#   tools/host.sh macos       macOS
 #
 # GO, PYTHON and CC name other programs than go, python3 and gcc.
 set -euo pipefail
@@ -61,6 +67,24 @@ for check in "$@"; do
 		hash curl ip 2>/dev/null || fail "This needs curl and ip. On Debian: apt-get install curl iproute2"
 		why=$(why_no_namespaces)
 		[[ -z $why ]] || fail "This runs a cluster of real processes in network namespaces, and none can be made here ($why)." "$namespaces_help"
+		;;
+	root)
+		((EUID == 0)) && hash apt-get 2>/dev/null || fail "This needs root on Debian."
+		;;
+	micromamba)
+		hash micromamba 2>/dev/null || fail "This needs micromamba: https://mamba.readthedocs.io/"
+		;;
+	qemu)
+		hash qemu-system-x86_64 busybox cpio 2>/dev/null || fail "This needs QEMU. On Debian: apt-get install qemu-system-x86 busybox-static cpio"
+		;;
+	kubernetes)
+		[[ -n ${KUBE_CONTEXT:-} ]] || { tools/host.sh micromamba && tests/kubernetes/cluster.sh check; } || exit
+		;;
+	vulndb)
+		getent hosts vuln.go.dev >/dev/null || fail "This needs the internet, and vuln.go.dev does not resolve."
+		;;
+	macos)
+		[[ $OSTYPE == darwin* ]] || fail "This needs a Mac."
 		;;
 	*) fail "tools/host.sh has no check \"$check\"" ;;
 	esac

@@ -11,7 +11,7 @@ logs=$PWD/.bin/test-logs
 rm -rf "$logs" && mkdir -p "$logs" || exit
 left_out=$logs/left-out
 
-# Random tests draw the same numbers each time. "make search" tries others.
+# Random tests draw the same numbers each time. "make search" and "make search-soon" try others.
 export RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS=$PWD/bin
 
 # "make verify" vets.

@@ -12,12 +12,14 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
 
+  check:
+    uses: ./.github/workflows/release-check.yml
+
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
       image: golang:1.26-bookworm
-      options: --privileged --init # the packages are installed in a booted Debian
     steps:
       - uses: actions/checkout@v7
         with:
@@ -25,16 +27,14 @@ jobs:
       - name: Compare the tag with the changelog
         run: test "$(grep -m1 '^## ' CHANGELOG.md | cut -d' ' -f2)" = "${GITHUB_REF_NAME#v}"
       - uses: ./.github/actions/install
-      - run: apt-get install -y --no-install-recommends libarchive-tools mmdebstrap
-      - run: make vulncheck
-      - run: make release-test
+      - run: make release
       - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: dist
 
   draft:
-    needs: [test, build]
+    needs: [test, check, build]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     permissions:

@@ -1,4 +1,4 @@
-# What a change must pass: the steps of .ci/run, in parallel.
+# What a change must pass.
 name: Test
 
 on:
@@ -12,20 +12,8 @@ permissions:
 
 jobs:
   linux:
-    name: ${{ matrix.run }}
-    strategy:
-      fail-fast: false
-      matrix:
-        run:
-          - .ci/as-user make test
-          - make --keep-going lint verify-generated verify-tidy
-          - make mutants hunt-soon
-          - make race-soon
-          - make promise
-          - make --keep-going search promise-random SEARCH=1m WALK=20s
-          - make test-all WITHOUT='first sdk/go/kubelock sim/replay tests/gorecipes'
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     container:
       image: golang:1.26-bookworm
       options: --privileged --init # tests create namespaces, and their orphans have to be reaped
@@ -34,8 +22,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/install
-      - run: ${{ matrix.run }}
-        continue-on-error: ${{ contains(matrix.run, ' search ') }} # fresh seeds may find old bugs
+      - run: .ci/run
 
   macos:
     runs-on: macos-latest

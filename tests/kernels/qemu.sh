@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
-# Runs TestKernels on a real kernel, without any imitation: qemu.sh VMLINUZ. The clients in Python
-# are left out. It needs qemu-system-x86, busybox-static and cpio, and neither root nor KVM.
-#
-# On Debian 12, this fetches Linux 6.1:
-#
-#   apt-get download "$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends: linux-image/ {print $2}')"
-#   dpkg-deb --extract linux-image-*.deb /tmp/linux    # it is /tmp/linux/boot/vmlinuz-*
+# Runs TestKernels on a real kernel, without any imitation: qemu.sh [VMLINUZ]. Without the argument, it
+# downloads Debian's kernel, which is Linux 6.1 on Debian 12. The clients in Python are left out. It needs
+# qemu-system-x86, busybox-static and cpio, and neither root nor KVM.
 set -euo pipefail
-if [[ $# != 1 || ! -f $1 ]]; then
+if (($# > 1)) || [[ $# == 1 && ! -f $1 ]]; then
 	echo "give the file of a kernel for x86-64, such as make kernel-test KERNEL=/boot/vmlinuz-6.1.0-59-amd64; got '$*'" >&2
 	exit 2
 fi
-kernel=$(realpath "$1")
-cd "$(dirname "$0")/../.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+if (($# == 0)); then
+	package=$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends: linux-image/ { print $2 }')
+	(cd "$work" && apt-get -qq -o APT::Sandbox::User="$(id -un)" download "$package" && dpkg-deb --extract ./*.deb linux)
+	set -- "$work"/linux/boot/vmlinuz-*
+fi
+kernel=$(realpath "$1")
+cd "$(dirname "$0")/../.."
 
 mkdir -p "$work"/root/{bin,dev,proc,sys,tmp}
 export CGO_ENABLED=0 GOOS=linux GOARCH=amd64

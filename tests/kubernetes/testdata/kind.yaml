@@ -1,4 +1,4 @@
-# The cluster of the nightly workflow. The values for production need three nodes that take pods.
+# The cluster of release-check.yml. The values for production need three nodes that take pods.
 apiVersion: kind.x-k8s.io/v1alpha4
 kind: Cluster
 nodes:

@@ -1,0 +1,96 @@
+#!/usr/bin/env bash
+# Runs the steps of tests/steps.txt that belong to a set, and reports each one's result and time. Every step
+# runs, whichever fails.
+#
+#   tools/steps.sh ci|release              all steps of the set
+#   tools/steps.sh ci|release STEP...      only these
+#   tools/steps.sh ci|release --from STEP  this one, and all after it
+#
+# If this host lacks what a step needs, the report says so. That fails the set ci, but not release.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+
+usage() {
+	echo "$1" >&2
+	exit 2
+}
+
+readonly set=${1:-}
+[[ $set == ci || $set == release ]] || usage "there is no set \"$set\": choose ci or release"
+shift
+
+names=()
+declare -A limits needs commands
+while read -r sets name limit need command; do
+	[[ ,$sets, == *,$set,* ]] || continue
+	names+=("$name")
+	limits[$name]=$limit needs[$name]=${need//[,-]/ } commands[$name]=$command
+done <tests/steps.txt
+
+from=''
+if [[ ${1:-} == --from && $# == 2 ]]; then from=$2 && shift; fi
+for name; do
+	[[ -n $name && -v commands[$name] ]] || usage "there is no step \"$name\": choose among ${names[*]}"
+done
+if [[ -n $from ]]; then
+	while [[ ${names[0]} != "$from" ]]; do names=("${names[@]:1}"); done
+elif (($# > 0)); then
+	names=("$@")
+fi
+
+logs=$PWD/.bin/$set-steps
+mkdir -p "$logs" || exit
+
+minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
+
+# run NAME sets result. A step is a job of its own, so that Ctrl-C and its time limit end all its processes.
+run() {
+	local why status left_out=$logs/$1.left-out
+	# shellcheck disable=SC2086 # a list of checks
+	if ! why=$(tools/host.sh ${needs[$1]} 2>&1); then
+		result="NOT RUN: ${why%%$'\n'*}"
+		return
+	fi
+	rm -f "$left_out"
+	set -m
+	RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -c "${commands[$1]}" </dev/null > >(tee "$logs/$1.log") 2>&1 &
+	job=$!
+	set +m
+	wait "$job"
+	status=$?
+	job=''
+	case $status in
+	0) result=ok ;;
+	124) result="FAILED: out of time, see ${logs#"$PWD"/}/$1.log" ;;
+	*) result="FAILED: see ${logs#"$PWD"/}/$1.log" ;;
+	esac
+	if ((status == 0)) && [[ -s $left_out ]]; then
+		result="NOT RUN in part: this host lacks $(LC_ALL=C sort -u "$left_out" | paste -s -d ,)"
+	fi
+}
+
+report=() job='' status=0
+print_report() { printf '%s\n' '' "${report[@]}" "$(printf '%-13s %6s' 'all steps' "$(minutes $SECONDS)")"; }
+
+interrupted() {
+	[[ -z $job ]] || { kill "$job" && wait "$job"; }
+	print_report
+	[[ $set != release ]] || echo "Interrupted. To go on: make release-check FROM=$name"
+	exit 130
+}
+trap interrupted INT TERM
+
+printf '%s, %s cores\n' "$(go version)" "$(nproc)"
+for name in "${names[@]}"; do
+	printf '\n==> %s: %s\n' "$name" "${commands[$name]}"
+	began=$SECONDS
+	run "$name"
+	report+=("$(printf '%-13s %6s  %s' "$name" "$(minutes $((SECONDS - began)))" "$result")")
+	printf '==> %s\n' "${report[-1]}"
+	case $set:$result in
+	*:ok | release:NOT*) ;;
+	*) status=1 ;;
+	esac
+done
+print_report
+exit $status
