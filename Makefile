@@ -603,7 +603,7 @@ mutants: ## check: remove each safety rule and check that a test notices (MUTANT
 # The rules of the state machine, of leases and of elections. Their packages compile quickly.
 .PHONY: mutants-sample
 mutants-sample: ## check: make mutants for a fixed sample
-	$(MAKE) mutants MUTANT='^(fsm|lease|stale|verify)-'
+	$(MAKE) mutants MUTANT='^(fsm|lease|nonvoter|stale|verify)-'
 
 # docs/simulation.md. Seeds are random unless SEED says where to begin.
 SEEDS ?= 100

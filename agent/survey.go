@@ -34,7 +34,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	}
 	var causes []string
 	if a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK {
-		causes, obstacle = a.askVoters(ctx, members)
+		causes, obstacle = a.askVoters(ctx, members, leader != "")
 	} else {
 		causes, obstacle = a.blockedPorts(members), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
@@ -121,8 +121,9 @@ const (
 )
 
 // askVoters asks every possible voter who the leader is, and sets Silent on members that do not
-// answer. The member list is that of the newest log, because this agent's may be missing or out of date.
-func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (causes []string, obstacle string) {
+// answer. It takes the member list from the newest log, because this agent's may be missing or out of date.
+// A linked agent keeps its list, which has the leader's findings.
+func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes []string, obstacle string) {
 	asking, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	addresses := a.router.Voters()
@@ -149,7 +150,7 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer) (c
 			newestLog, informed = logEndOf(t), addresses[i]
 		}
 	}
-	if informed != "" {
+	if informed != "" && (!linked || len(members.Servers) == 0) {
 		if theirs, _ := a.askMembers(ctx, informed); len(theirs.GetServers()) > 0 { // otherwise the list stays as it is
 			members.Servers = theirs.Servers
 		}

@@ -12,7 +12,9 @@ import (
 const unverifiedTimeouts = 10
 
 // CheckLog reports whether this server's vote counts for a candidate. If this server's log is unverified (it
-// may have lost entries in a disk restore), compareLogs decides.
+// may have lost entries in a disk restore), the vote counts if a majority of the candidate's voters answers,
+// and no voter has a newer log than the candidate. The candidate then has any entry that only this server
+// has lost. (Voters that hear from a leader refuse a candidate anyway.)
 func (n *Node) CheckLog(ctx context.Context, c Candidate) LogStatus {
 	switch {
 	case n.LogVerified():
@@ -20,43 +22,43 @@ func (n *Node) CheckLog(ctx context.Context, c Candidate) LogStatus {
 	case !n.started.Load():
 		return LogSuspect // raft is starting
 	}
-	return n.compareLogs(ctx, c)
+	return n.verdict(n.compareLogs(ctx, c))
 }
 
-// compareLogs asks the other members where their logs end. It returns LogBestKnown if a majority of the
-// candidate's voters answers, and no voter has a newer log than the candidate. The candidate then has any
-// entry that only one restored disk has lost. (Voters that hear from a leader refuse a candidate anyway.)
-//
-// The configurations of both servers may be out of date. So it asks the members of both, and a server
-// also counts as a voter if it says that it is one.
-//
-// Each of the two conditions is waived after unverifiedTimeouts, because it could block elections
-// forever: the server with the newer log may be unable to win, or the network may be partitioned.
-func (n *Node) compareLogs(ctx context.Context, c Candidate) LogStatus {
-	own, err := n.Servers()
-	if err != nil {
-		return LogSuspect // the node is closing
+// doubts are the reasons to withhold an unverified vote.
+type doubts struct{ longerLog, fewVoters bool }
+
+// verdict waives each reason after unverifiedTimeouts, because it could block elections forever: the
+// server with the newer log may be unable to win, or the network may be partitioned.
+func (n *Node) verdict(d doubts) LogStatus {
+	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
+	if d.longerLog && n.verification.longerLog.mustWait(limit) || d.fewVoters && n.verification.fewVoters.mustWait(limit) {
+		return LogSuspect
 	}
+	return LogBestKnown
+}
+
+// compareLogs asks the other members where their logs end. The configurations of this server and of the
+// candidate may both be out of date. So it asks the members of both, and a server also counts as a voter
+// if it says that it is one.
+func (n *Node) compareLogs(ctx context.Context, c Candidate) doubts {
+	own, _ := n.Servers() // none if the node is closing
 	if len(c.Members) == 0 {
 		c.Members = own
 	}
 	members := slices.Clone(c.Members)
 	for _, s := range own {
 		if !slices.ContainsFunc(c.Members, func(m Server) bool { return m.ID == s.ID }) {
-			members = append(members, Server{ID: s.ID, Address: s.Address})
+			members = append(members, Server{ID: s.ID, Address: s.Address}) // no Voter, so that it does not count for the majority
 		}
 	}
-	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
-	answers := n.askMembers(ctx, members, n.farthest(), n.verification.fewVoters.isOver(limit))
-	longerLog := false
+	answers := n.askMembers(ctx, members, n.farthest(), n.verification.fewVoters.isOver(unverifiedTimeouts*n.cfg.ElectionTimeout))
+	d := doubts{fewVoters: !n.majorityAnswered(members, answers)}
 	for id, a := range answers {
-		isVoter := c.hasVoter(id) || !a.Standby
-		longerLog = longerLog || isVoter && a.LogEnd.Compare(c.LogEnd) > 0
+		isVoter := hasVoter(c.Members, id) || !a.Standby
+		d.longerLog = d.longerLog || isVoter && a.LogEnd.Compare(c.LogEnd) > 0
 	}
-	if longerLog && n.verification.longerLog.mustWait(limit) || !n.majorityAnswered(members, answers) && n.verification.fewVoters.mustWait(limit) {
-		return LogSuspect
-	}
-	return LogBestKnown
+	return d
 }
 
 // majorityAnswered reports whether most of the voters among servers have answered. This server needs no answer.

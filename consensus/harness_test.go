@@ -234,7 +234,7 @@ func (a asker) AskVoter(ctx context.Context, to ServerID, _ string, candidate *C
 		v := Voter{LogEnd: n.LogEnd(), SilentIn: n.SilentIn()}
 		v.Leader, _ = n.LeaderAddr()
 		own := n.candidate(0, 0)
-		v.Standby = len(own.Members) > 0 && !own.hasVoter(to)
+		v.Standby = len(own.Members) > 0 && !hasVoter(own.Members, to)
 		if candidate != nil {
 			v.Log = n.CheckLog(ctx, *candidate)
 		}

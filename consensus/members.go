@@ -21,6 +21,10 @@ type Server struct {
 	Voter bool
 }
 
+func hasVoter(servers []Server, id ServerID) bool {
+	return slices.ContainsFunc(servers, func(s Server) bool { return s.ID == id && s.Voter })
+}
+
 // Bootstrap makes this replica the first of a new cluster with exactly these members. The
 // stores must be empty. Otherwise the error is raft.ErrCantBootstrap.
 func (n *Node) Bootstrap(servers []Server) error {

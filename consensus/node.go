@@ -103,6 +103,7 @@ func Open(cfg Config) (*Node, error) {
 	n.started.Store(true)
 	n.spawn(n.noteApplied)
 	n.spawn(n.replaceSilent)
+	n.spawn(n.finishOwnRemoval)
 	n.spawn(n.postponeElections)
 	n.spawn(n.watchPeers)
 	go func() {

@@ -9,8 +9,8 @@ type preVoting interface {
 }
 
 // transport wraps the Raft transport with these rules: a leader that has stepped down sends nothing
-// (giveup.go), a removal is committed before the removed server gets it (removedvoter.go), and votes
-// are checked (election.go).
+// (giveup.go), a server without a vote gets some entries only after their commit (nonvoter.go), and
+// votes are checked (election.go).
 type transport struct {
 	preVoting
 	node *Node
@@ -18,7 +18,7 @@ type transport struct {
 
 // AppendEntries sends heartbeats and entries of the log, as the leader of a term.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	if !t.node.awaitRemoval(id, q) || t.node.mustBeSilent(q.Term) {
+	if !t.node.awaitCommit(id, q) || t.node.mustBeSilent(q.Term) {
 		return ErrClosed
 	}
 	t.node.contacts.sends(id, q)

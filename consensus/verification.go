@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"cmp"
-	"slices"
 	"sync/atomic"
 )
 
@@ -49,10 +48,6 @@ type Candidate struct {
 	LogEnd LogEnd
 	// Members is the candidate's configuration. It is empty if the candidate runs 0.6.0 or older.
 	Members []Server
-}
-
-func (c Candidate) hasVoter(id ServerID) bool {
-	return slices.ContainsFunc(c.Members, func(s Server) bool { return s.ID == id && s.Voter })
 }
 
 // Voter is a voter's answer to Asker.AskVoter.
