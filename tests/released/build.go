@@ -49,7 +49,7 @@ func (r Release) Download(root string) error {
 
 // unlessBuilt unpacks the source and calls do, unless the programs are there already.
 func (r Release) unlessBuilt(root string, do func(source, bin string) error) (bin string, err error) {
-	dir, err := filepath.Abs(filepath.Join(root, ".cache", "released", r.Commit))
+	dir, err := filepath.Abs(filepath.Join(root, ".cache", "releases", r.Version))
 	if err != nil {
 		return "", err
 	}
@@ -86,7 +86,8 @@ func (r Release) Unpack(root, dir string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := goCommand(dir, append([]string{"mod", "edit"}, strings.Fields(flags)...)...); err != nil {
+	const standIn = "github.com/hashicorp/go-metrics/compat" // 0.1.0 has its own, and go-metrics now has it too
+	if _, err := goCommand(dir, append([]string{"mod", "edit", "-droprequire=" + standIn, "-dropreplace=" + standIn}, strings.Fields(flags)...)...); err != nil {
 		return err
 	}
 	todays, err := os.ReadFile(filepath.Join(root, "go.sum"))

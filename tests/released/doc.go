@@ -8,7 +8,8 @@
 //   - COMMIT/*.tar.gz and backup.snap: data that it stored. A JSON file of the same name lists the locks.
 //   - Programs that were written for it. The tests run them unchanged against today's agent.
 //
-// "make record-release" writes all of these but the programs.
+// "make record-release" writes all of these but the programs. The files run-job* hold the same locks as the
+// others, but "raftlock run" took the lock nightly.
 //
 // Other packages run a release's agents and CLI. Compiling one takes a minute, so only the previous release
 // is in use, unless RAFTLOCK_RELEASES is "all". "make release-check" sets that, and runs the tests whose
