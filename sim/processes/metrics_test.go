@@ -2,6 +2,7 @@ package processes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -163,6 +164,26 @@ func TestMetricsOfACluster(t *testing.T) {
 	c.play(story{"raftlock run", func() { at.types(t, "run", "r", "--", "true").exits(0) }, at, map[string]float64{granted: 1, releases: 1, active: 0}})
 	plainThroughTwo(c, at, r.voters[0])
 	raftNumbers(c, c.roles()) // a busy machine may have caused an election
+	libraryLabels(c)
+}
+
+// libraryLabels checks that the libraries' metrics keep their labels, which they lose in some sinks.
+func libraryLabels(c *cluster) {
+	until(c.t, formTime, "the libraries' metrics have labels", func() error {
+		values, err := c.roles().leader.scrape()
+		if err != nil {
+			return err
+		}
+		if alive := values[`lib_memberlist_node_instances{node_state="alive"}`]; int(alive) != len(c.agents) {
+			return fmt.Errorf("memberlist counts %v of %d agents", alive, len(c.agents))
+		}
+		for series := range values {
+			if strings.HasPrefix(series, "lib_raft_replication_heartbeat_count{peer_id=") {
+				return nil
+			}
+		}
+		return errors.New("no heartbeat has a peer_id")
+	})
 }
 
 const (
