@@ -600,7 +600,7 @@ verify-structure:
 mutants: ## check: remove each safety rule and check that a test notices (MUTANT=regexp)
 	$(simulate) ./tests/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
-# The rules of the state machine, of leases and of elections. Their packages compile quickly.
+# The sample has few packages, because compiling takes longer than the tests.
 .PHONY: mutants-sample
 mutants-sample: ## check: make mutants for a fixed sample
 	$(MAKE) mutants MUTANT='^(fsm|lease|nonvoter|stale|verify)-'
@@ -654,25 +654,25 @@ minimise: ## faults: leave faults out of a failing seed while it still fails (SE
 # These look for unknown bugs. "make test-all" omits them, and "make search" and "make search-soon" run them.
 SEARCHES := ^(TestSchedules|TestUnderFire)$$
 # These also run in the ordinary tests, with fixed seeds. Here they get fresh ones.
-DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances)$$
+DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances|TestRandomSchedules|TestSchedulesWithALiar)$$
 
 # How long to keep starting schedules, such as 1m. If it is empty, RAFTLOCK_SCHEDULES of them run.
 SEARCH ?=
 
 .PHONY: search
 search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fresh seeds: virtual time and real processes
-	@failed=0; seed=$${RAFTLOCK_SEED:-$$(od -An -N5 -tu8 /dev/urandom | tr -d ' ')}; \
+	@failed=0; seed=$${RAFTLOCK_SEED:-$$(od -An -N5 -tu8 /dev/urandom | tr -d ' ')}; echo "RAFTLOCK_SEED=$$seed"; \
 	RAFTLOCK_SEED=$$seed $(PYTHON_DEV)/$(PYTEST)/test_chaos.py sdk/python/tests/test_hostile.py sdk/python/tests/test_promise.py::test_the_promise_holds >$(BIN)/search.log 2>&1 & python=$$!; \
-	RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+	RAFTLOCK_SEED=$$seed RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|$(DRAWING)' \
-		./agent/cluster/roles ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
+		./agent/cluster/membership ./agent/cluster/roles ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
 # Each commit has seeds of its own, so CI keeps searching, and a second run tries the same faults again.
 COMMIT_SEED = $$((16#$$(git -c safe.directory='*' rev-parse HEAD 2>/dev/null | cut -c1-9 | grep . || echo 1)))
 
 .PHONY: search-soon
-search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and a minute of faults on real processes, with this commit's seeds
+search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and 45 s of faults on real processes, with this commit's seeds
 	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-$(COMMIT_SEED)} RAFTLOCK_SCHEDULES=100 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)' ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)'
 
@@ -706,7 +706,7 @@ host-fire:
 # handshake draws random numbers, so nearly every input would seem interesting.
 .PHONY: fuzz
 fuzz: ## faults: fuzz every target for FUZZ_TIME (20s)
-	@{ grep -rEo --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . || true; } | sort | while IFS=: read -r file target; do \
+	@{ grep -rEo --exclude-dir='.?*' --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . || true; } | sort | while IFS=: read -r file target; do \
 		echo "fuzz $$(dirname "$$file") $${target#func }"; \
 		$(GO) test -run '^$$' -fuzz "^$${target#func }\$$" -fuzztime $(FUZZ_TIME) -fuzzminimizetime 100x "$$(dirname "$$file")"; \
 	done

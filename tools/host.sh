@@ -78,7 +78,7 @@ for check in "$@"; do
 		hash qemu-system-x86_64 busybox cpio 2>/dev/null || fail "This needs QEMU. On Debian: apt-get install qemu-system-x86 busybox-static cpio"
 		;;
 	kubernetes)
-		[[ -n ${KUBE_CONTEXT:-} ]] || { tools/host.sh micromamba && tests/kubernetes/cluster.sh check; } || exit
+		[[ -n ${KUBE_CONTEXT:-} ]] || { tools/host.sh micromamba && tests/kubernetes/cluster.sh check; } || exit 1
 		;;
 	vulndb)
 		getent hosts vuln.go.dev >/dev/null || fail "This needs the internet, and vuln.go.dev does not resolve."
@@ -86,6 +86,6 @@ for check in "$@"; do
 	macos)
 		[[ $OSTYPE == darwin* ]] || fail "This needs a Mac."
 		;;
-	*) fail "tools/host.sh has no check \"$check\"" ;;
+	*) echo "tools/host.sh has no check \"$check\"" >&2 && exit 64 ;;
 	esac
 done

@@ -12,7 +12,7 @@ readonly files=(
 )
 
 old=$(awk '/^## / { print $2; exit }' CHANGELOG.md) new=${1:-}
-if [[ ! $new =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]] || printf '%s\n' "$new" "$old" | sort --version-sort --check=quiet; then
+if [[ ! $new =~ ^((0|[1-9][0-9]*)\.){2}(0|[1-9][0-9]*)$ ]] || printf '%s\n' "$new" "$old" | sort --version-sort --check=quiet; then
 	echo "the version \"$new\" must be three numbers, and higher than $old: make set-version VERSION=1.2.3" >&2
 	exit 2
 fi

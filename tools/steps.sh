@@ -21,8 +21,8 @@ shift
 
 names=()
 declare -A limits needs commands
-while read -r sets name limit need command; do
-	[[ ,$sets, == *,$set,* ]] || continue
+while read -r of name limit need command; do
+	[[ $of == "$set" ]] || continue
 	names+=("$name")
 	limits[$name]=$limit needs[$name]=${need//[,-]/ } commands[$name]=$command
 done <tests/steps.txt
@@ -47,10 +47,12 @@ minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 run() {
 	local why status left_out=$logs/$1.left-out
 	# shellcheck disable=SC2086 # a list of checks
-	if ! why=$(tools/host.sh ${needs[$1]} 2>&1); then
-		result="NOT RUN: ${why%%$'\n'*}"
-		return
-	fi
+	why=$(tools/host.sh ${needs[$1]} 2>&1)
+	case $? in
+	0) ;;
+	64) result="FAILED: $why" && return ;;
+	*) result="NOT RUN: ${why%%$'\n'*}" && return ;;
+	esac
 	rm -f "$left_out"
 	set -m
 	RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -c "${commands[$1]}" </dev/null > >(tee "$logs/$1.log") 2>&1 &
@@ -78,7 +80,7 @@ interrupted() {
 	[[ $set != release ]] || echo "Interrupted. To go on: make release-check FROM=$name"
 	exit 130
 }
-trap interrupted INT TERM
+trap interrupted HUP INT TERM
 
 printf '%s, %s cores\n' "$(go version)" "$(nproc)"
 for name in "${names[@]}"; do

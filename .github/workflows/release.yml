@@ -25,7 +25,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Compare the tag with the changelog
-        run: test "$(grep -m1 '^## ' CHANGELOG.md | cut -d' ' -f2)" = "${GITHUB_REF_NAME#v}"
+        run: test "$(grep -m1 '^## ' CHANGELOG.md | cut -d' ' -f2)" = "${GITHUB_REF_NAME#v}" && ! grep -qx 'Not released yet.' CHANGELOG.md
       - uses: ./.github/actions/install
       - run: make release
       - uses: actions/upload-artifact@v7

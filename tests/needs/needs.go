@@ -1,7 +1,7 @@
 // Package needs is the only way for a test to be left out: because it belongs to the second tier
 // (tests/tiers.txt), or because this host lacks something. What the host lacks goes into the file
 // that RAFTLOCK_LEFT_OUT names. "make test-all" prints that file in one line, and fails
-// for it in CI. So a green run in CI means that everything was tested.
+// for it in CI.
 //
 // It starts no goroutine.
 package needs
