@@ -22,15 +22,15 @@ func (n *Node) CheckLog(ctx context.Context, c Candidate) LogStatus {
 	case !n.started.Load():
 		return LogSuspect // raft is starting
 	}
-	return n.verdict(n.compareLogs(ctx, c))
+	return n.statusAfterTimeouts(n.compareLogs(ctx, c))
 }
 
-// doubts are the reasons to withhold an unverified vote.
-type doubts struct{ longerLog, fewVoters bool }
+// logCheck has the reasons to withhold an unverified vote.
+type logCheck struct{ longerLog, fewVoters bool }
 
-// verdict waives each reason after unverifiedTimeouts, because it could block elections forever: the
+// statusAfterTimeouts waives each reason after unverifiedTimeouts, because it could block elections forever: the
 // server with the newer log may be unable to win, or the network may be partitioned.
-func (n *Node) verdict(d doubts) LogStatus {
+func (n *Node) statusAfterTimeouts(d logCheck) LogStatus {
 	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
 	if d.longerLog && n.verification.longerLog.mustWait(limit) || d.fewVoters && n.verification.fewVoters.mustWait(limit) {
 		return LogSuspect
@@ -41,7 +41,7 @@ func (n *Node) verdict(d doubts) LogStatus {
 // compareLogs asks the other members where their logs end. The configurations of this server and of the
 // candidate may both be out of date. So it asks the members of both, and a server also counts as a voter
 // if it says that it is one.
-func (n *Node) compareLogs(ctx context.Context, c Candidate) doubts {
+func (n *Node) compareLogs(ctx context.Context, c Candidate) logCheck {
 	own, _ := n.Servers() // none if the node is closing
 	if len(c.Members) == 0 {
 		c.Members = own
@@ -53,7 +53,7 @@ func (n *Node) compareLogs(ctx context.Context, c Candidate) doubts {
 		}
 	}
 	answers := n.askMembers(ctx, members, n.farthest(), n.verification.fewVoters.isOver(unverifiedTimeouts*n.cfg.ElectionTimeout))
-	d := doubts{fewVoters: !n.majorityAnswered(members, answers)}
+	d := logCheck{fewVoters: !n.majorityAnswered(members, answers)}
 	for id, a := range answers {
 		isVoter := hasVoter(c.Members, id) || !a.Standby
 		d.longerLog = d.longerLog || isVoter && a.LogEnd.Compare(c.LogEnd) > 0

@@ -9,13 +9,15 @@ import (
 
 // The fault (no upstream issue): a majority of the voters runs, but no leader is ever elected.
 //
-// When: a server has the newest log, and is no voter according to it, but the others need its vote. It
-// refuses that, and the library does not let it become a candidate. This takes an uncommitted entry: the
-// server's removal, or the first entry of a term, while another server has the standby's promotion.
+// When: the others take a server for a voter, and need its vote. It refuses, because its log is newer. But
+// its own configuration gives it no vote, so the library never makes it a candidate. There are two cases:
 //
-// The repair: the leader sends these two entries to such a server only after the commit, for which it is not
-// needed. That leaves a leader that has removed itself. It becomes a candidate, as Raft requires
-// (dissertation, section 4.2.2), commits the removal, and steps down.
+//   - Only a voter has the entry that removes it.
+//   - Only a standby has the first entry of a term, and another server has an older entry that promotes it.
+//
+// The repair: the leader sends a server its removal, and a standby the first entry, only after the commit.
+// That leaves a leader that has removed itself. It becomes a candidate, as Raft requires (dissertation,
+// section 4.2.2), commits the removal, and steps down.
 //
 // Tests: those in nonvoter_test.go, and TestLibraryNeverElectsARemovedVoter in package hraft.
 
