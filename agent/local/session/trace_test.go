@@ -318,7 +318,7 @@ func TestReleaseIsTraced(t *testing.T) {
 
 // Most requests belong to no trace. For them, tracing costs only the check.
 func TestWhatNobodyRecordsIsFree(t *testing.T) {
-	h := New(Config{Log: slog.New(slog.DiscardHandler)})
+	h := New(Config{Clock: func() time.Duration { return 0 }, Log: slog.New(slog.DiscardHandler)})
 	s := newSession(h, ID{1}, nil)
 	e := &entry{seq: 1, acquire: true, lock: "l"}
 	to := &uplink.Link{}

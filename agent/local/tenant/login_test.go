@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/link"
@@ -19,6 +20,7 @@ func (f files) Save(key string, value []byte) error { f[key] = value; return nil
 
 func newSidecar(t *testing.T, cfg Config) *Sidecar {
 	cfg.Name, cfg.Join, cfg.Rand, cfg.Log = "pod", []string{"a"}, rand.Reader, slog.New(slog.DiscardHandler)
+	cfg.Clock = func() time.Duration { return 0 }
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
