@@ -2,10 +2,13 @@
 
 import asyncio
 import contextlib
+import inspect
 import signal
+import sys
 from collections.abc import Awaitable, Callable
 
 import pytest
+import uvloop
 from conftest import Agent
 
 import raftlock
@@ -22,10 +25,11 @@ async def failed_task_group() -> None:
             group.create_task(fail())
 
 
-async def timeout_without_uncancel() -> None:
+async def timer_that_uncancels() -> None:
     asyncio.get_running_loop().call_later(0, asyncio.current_task().cancel)
     with contextlib.suppress(asyncio.CancelledError):
         await asyncio.sleep(30)
+    asyncio.current_task().uncancel()
 
 
 async def timeout() -> None:
@@ -36,7 +40,7 @@ async def timeout() -> None:
 
 async def several() -> None:
     await failed_task_group()  # first: since Python 3.13 it cancels a task whose count is raised
-    await timeout_without_uncancel()
+    await timer_that_uncancels()
     asyncio.current_task().cancel()
     with contextlib.suppress(asyncio.CancelledError):
         await asyncio.sleep(30)
@@ -48,7 +52,7 @@ async def lose(lock: raftlock.AsyncLock | raftlock.Lock) -> None:
     await asyncio.sleep(30)
 
 
-@pytest.fixture(params=[failed_task_group, timeout_without_uncancel, timeout, several])
+@pytest.fixture(params=[failed_task_group, timer_that_uncancels, timeout, several])
 def disturb(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Step:
     monkeypatch.setattr("raftlock._election.CAMPAIGN_EVERY", 0.001)
     return request.param
@@ -184,6 +188,41 @@ def test_a_stop_in_the_context_of_the_work_ends_run(
     assert len(terms) == 1
 
 
+@pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
+@pytest.mark.parametrize("then", ["returns", "loses the lock"])
+def test_a_stop_from_a_timer_of_the_work_ends_run(agent: Agent, new_loop: Callable, then: str) -> None:
+    terms = []
+
+    async def main() -> None:
+        task = asyncio.current_task()
+
+        def timeout() -> None:  # the name of aiohttp's callback, which means nothing
+            task.cancel()
+
+        async def work(term: raftlock.AsyncLock) -> None:
+            terms.append(term)
+            assert len(terms) == 1
+            asyncio.get_running_loop().call_later(0.01, timeout)
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.sleep(30)
+            if then == "loses the lock":
+                await lose(term)
+
+        async with raftlock.AsyncClient(agent.socket) as client:
+            await raftlock.AsyncElection(client, "cancels/timer").run(work)
+
+    with pytest.raises(asyncio.CancelledError), asyncio.Runner(loop_factory=new_loop) as runner:
+        runner.run(main())
+
+
+def test_a_task_is_wrapped_only_where_task_groups_need_it(agent: Agent) -> None:
+    async def test(client: raftlock.AsyncClient) -> None:
+        async with client.lock("cancels/wrapped"):
+            assert inspect.isbuiltin(asyncio.current_task().cancel) == (sys.version_info >= (3, 13))
+
+    run(agent, test)
+
+
 def test_nested_task_groups_that_fail_together(agent: Agent) -> None:
     async def fail() -> None:
         raise KeyError
@@ -231,7 +270,7 @@ def test_healthy_work_is_not_reported_as_overdue(
 
     @raftlock.scheduled("cancels/healthy", at_least=0, socket=agent.socket)
     async def job() -> None:
-        await timeout_without_uncancel()
+        await failed_task_group()
         await asyncio.sleep(1.3)  # the count is read once a second
 
     asyncio.run(job())

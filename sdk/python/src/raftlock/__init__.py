@@ -98,7 +98,7 @@ marked * are also builtin TimeoutErrors.
 #   _client, _lock, _several, _election  the public classes
 #   _aio, _aio_lock                      the same for asyncio
 #   _work                                how managed work is told to stop, and the grace
-#   _threads, _cancels                   blocking calls for tasks; who has cancelled a task
+#   _threads, _cancels, _task_group_bug  blocking calls for tasks; who has cancelled a task
 
 import importlib
 import typing

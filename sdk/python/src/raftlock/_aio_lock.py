@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine, Generator
-from contextvars import copy_context
 from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -238,8 +237,6 @@ class _Block:
         for lost in self._losses:
             lost.forget(self._callback)
         del self._callback  # it refers to this block
-        if self._cancelled:
-            self.cancels.take_back()
         self.cancels.close()
         return self._cancelled and kind is asyncio.CancelledError and not self.cancels.stopped()
 
@@ -261,12 +258,12 @@ class AsyncEvent:
 
 
 def _for_any_thread(call: Callable[[], object]) -> Callable[[], None]:
-    """Return a thread-safe callback that schedules `call` on the current event loop, in this context."""
-    loop, context = asyncio.get_running_loop(), copy_context()
+    """Return a thread-safe callback that schedules `call` on the current event loop."""
+    loop = asyncio.get_running_loop()
 
     def callback() -> None:
         try:
-            loop.call_soon_threadsafe(call, context=context)
+            loop.call_soon_threadsafe(call)
         except RuntimeError:
             pass  # the loop is closed, so no task waits
 

@@ -14,7 +14,6 @@ from typing import Any, NoReturn, TypeVar
 from raftlock._aio import AsyncClient
 from raftlock._aio_lock import Acquiring, AsyncLock, _Block, _wait
 from raftlock._campaigns import Campaigns, excused
-from raftlock._cancels import Cancels
 from raftlock._checks import check_name, check_text, ttl_nanos
 from raftlock._client import Client
 from raftlock._clock import boottime
@@ -281,8 +280,7 @@ class AsyncElection:
         same. Cancelling does not stop a thread of asyncio.to_thread: the work must stop it and wait for it
         (see docs/asyncio.md).
 
-        run ends even if the work swallows this task's cancellation, unless that came from a timer or a task
-        group of the work itself.
+        run ends even if the work swallows this task's cancellation.
         """
         if not callable(work):
             raise TypeError(f"work must be an async function, got {work!r}")
@@ -298,11 +296,9 @@ class AsyncElection:
                     campaigns.failed(err)
                 else:
                     try:
-                        with contextlib.closing(Cancels()) as cancels:
-                            self._work = Work(term._lock, client._sessions.works, cancels.stopped)
-                            self._term = term
-                            with campaigns.term(self._work):
-                                await _lead(self._work, term, work, cancels.stopped)
+                        self._work, self._term = Work(term._lock, client._sessions.works), term
+                        with campaigns.term(self._work):
+                            await _lead(self._work, term, work)
                     finally:
                         with contextlib.suppress(RaftLockError):  # the lock is lost, or the release goes on
                             await term.release()
@@ -366,16 +362,12 @@ class AsyncElection:
         return None
 
 
-async def _lead(
-    work: Work,
-    term: AsyncLock,
-    function: Callable[[AsyncLock], Awaitable[object]],
-    stopped: Callable[[], bool],
-) -> None:
-    """Await the work of one term. stopped says whether somebody else has cancelled this task."""
+async def _lead(work: Work, term: AsyncLock, function: Callable[[AsyncLock], Awaitable[object]]) -> None:
+    """Await the work of one term."""
     if work.told.is_set():
         return
     block = _Block(work.told)
+    stopped = work.cancelled = block.cancels.stopped
     _allow_own_release(work)
     try:
         started = function(term)

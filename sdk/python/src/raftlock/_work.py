@@ -48,16 +48,16 @@ class Work:
     """One call of the function. Call start before it, and end when it has returned.
 
     A thread of its own keeps the times, so that they also end while the work or its event loop is stuck.
-    works is the client's set of running work. cancelled says whether the caller has cancelled its task.
+    works is the client's set of running work.
     """
 
-    def __init__(self, lock: Lock, works: set[Work], cancelled: Callable[[], bool] = lambda: False) -> None:
+    def __init__(self, lock: Lock, works: set[Work]) -> None:
         self.lock = lock
         self.told = Event()  # the work must stop
         self.over = Event()  # it has returned, or its grace has ended
         self.dismissed = False  # the client was closed, or somebody else has called resign
         self._works = works
-        self.cancelled = cancelled
+        self.cancelled: Callable[[], bool] = lambda: False  # whether the caller has cancelled its task
         self._returned = False
         self._cut_short = False  # see give_up
         self._grace_ends = math.inf
