@@ -3,6 +3,8 @@
 import asyncio
 import signal
 import socket
+import subprocess
+import sys
 import threading
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -103,6 +105,30 @@ def test_stuck_reads_delay_no_timeout_renewal_or_release(agent: Agent, gate: Gat
             assert [info.held for info in await reads] == [False] * 100
 
     asyncio.run(main())
+
+
+def test_calls_in_a_row_reuse_their_threads(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:
+    started, start = [], threading.Thread.start
+
+    def count(thread: threading.Thread) -> None:
+        started.append(thread.name)
+        start(thread)
+
+    async def main() -> None:
+        async with raftlock.AsyncClient(agent.socket) as client:
+            for _ in range(200):
+                await client.acquire("threads/reused", "me")
+                await client.release("threads/reused", "me")
+                await _threads.clean_up(lambda: None)
+
+    monkeypatch.setattr(threading.Thread, "start", count)
+    asyncio.run(main())
+    assert started.count("raftlock-call") <= 20
+
+
+def test_an_idle_thread_does_not_delay_the_exit() -> None:
+    program = "from raftlock import _threads as t; t.IDLE_TIMEOUT = 3600; t.pool_for().submit(int).result()"
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
 
 
 def test_a_queue_that_moves_uses_up_no_timeout() -> None:

@@ -1,12 +1,14 @@
 """The threads in which tasks make blocking calls.
 
 Nothing in this package uses the event loop's default executor, because the application can fill it. These
-threads end as soon as they have nothing to do. They are no daemons, so that an exit cuts no release short.
+threads end after a second without work. They are not daemon threads, so the process finishes its releases
+before it exits.
 """
 
 from __future__ import annotations
 
 import asyncio
+import sys
 import threading
 import time
 from collections import OrderedDict
@@ -28,6 +30,9 @@ R = TypeVar("R")
 
 # How many calls of one kind run at once. Each has a connection, and the agent limits those.
 THREADS_MAX = 32
+# In seconds: how long a thread waits for another call, and how often it checks if the process wants to exit.
+IDLE_TIMEOUT = 1.0
+EXIT_CHECK_EVERY = 0.02
 
 
 class Pool:
@@ -36,9 +41,11 @@ class Pool:
     def __init__(self, size: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._size = size
-        self._mutex = new_mutex()  # guards the next two
+        self._mutex = new_mutex()  # guards the next three
         self._queue: OrderedDict[Future[Any], Callable[[], object]] = OrderedDict()
         self._threads = 0
+        self._idle = 0  # how many of the threads wait for a call
+        self._queued = threading.Condition(self._mutex)
         self._answered_at = 0.0  # when a call last ended with anything but a timeout
 
     def submit(self, call: Callable[[], R]) -> Future[R]:
@@ -46,10 +53,11 @@ class Pool:
         future: Future[R] = Future()
         future.add_done_callback(self._dequeue)
         with self._mutex:
-            if self._threads < self._size:
+            if len(self._queue) >= self._idle and self._threads < self._size:
                 threading.Thread(target=self._work, name="raftlock-call", daemon=False).start()
                 self._threads += 1
             self._queue[future] = partial(copy_context().run, call)
+            self._queued.notify()
         return future
 
     def submit_within(
@@ -88,27 +96,42 @@ class Pool:
             return self._queue.pop(future, None) is not None
 
     def _work(self) -> None:
-        while True:
-            with self._mutex:
-                if not self._queue:
-                    self._threads -= 1
-                    return
-                future, call = self._queue.popitem(last=False)
-            if future.set_running_or_notify_cancel():
-                try:
-                    future.set_result(call())
-                except BaseException as err:
-                    future.set_exception(err)
-                if not isinstance(future.exception(), TimeoutError):
-                    self._answered_at = self._clock()
+        while self._run_next():
+            pass
+
+    def _run_next(self) -> bool:
+        """Run one call. Return False if none has come, and this thread ends."""
+        with self._mutex:
+            self._idle += 1
+            end = time.monotonic() + IDLE_TIMEOUT
+            while not self._queue and time.monotonic() < end and threading.main_thread().is_alive():
+                self._queued.wait(EXIT_CHECK_EVERY)
+            self._idle -= 1
+            if not self._queue:
+                self._threads -= 1
+                return False
+            future, call = self._queue.popitem(last=False)
+        if future.set_running_or_notify_cancel():
+            try:
+                future.set_result(call())
+            except BaseException as err:
+                future.set_exception(err)
+            if not isinstance(future.exception(), TimeoutError):
+                self._answered_at = self._clock()
+        return True
 
 
 _pools: WeakValueDictionary[Hashable, Pool] = WeakValueDictionary()
 
 
-def pool_for(*kind: Hashable) -> Pool:
+def pool_for(*kind: Hashable, size: int = THREADS_MAX) -> Pool:
     """Return this process's pool for one kind of call. So reads, for example, never delay a renewal."""
-    return _pools.setdefault((this_process(), kind), Pool(THREADS_MAX))
+    return _pools.setdefault((this_process(), kind), Pool(size))
+
+
+def _unlimited() -> Pool:
+    """Return the pool for calls that must not wait for each other."""
+    return pool_for("unlimited", size=sys.maxsize)
 
 
 async def to_its_end(call: Future[R]) -> R:
@@ -120,20 +143,22 @@ async def to_its_end(call: Future[R]) -> R:
 
 
 async def clean_up(call: Callable[[], object]) -> None:
-    """Make a call in a new thread, even if this task is cancelled."""
-    await to_its_end(Pool(1).submit(call))
+    """Make a call at once, even if this task is cancelled."""
+    await to_its_end(_unlimited().submit(call))
 
 
 async def in_own_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
-    """Wait for a lock in a new thread. In a pool, the waiters for one lock would block those for another.
+    """Wait for a lock in a thread. With a limit, the waiters for one lock would block those for another.
 
     If the task is cancelled, the call's Abort is set, and undo runs in a thread after the call.
     """
-    thread, abort = Pool(1), Abort()
+    abort = Abort()
+    waiting = _unlimited().submit(lambda: call(abort))
     try:
-        return await asyncio.wrap_future(thread.submit(lambda: call(abort)))
+        return await asyncio.wrap_future(waiting)
     except asyncio.CancelledError:
         abort.set()
         if undo is not None:
-            thread.submit(undo)
+            in_context = partial(copy_context().run, undo)
+            waiting.add_done_callback(lambda _: _unlimited().submit(in_context))
         raise
