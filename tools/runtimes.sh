@@ -19,7 +19,7 @@ versions_of() {
 	go) echo local "$NEWEST_GO" ;;
 	python) echo python=3.11.0 python ;;
 	node) echo nodejs=18.18 nodejs ;;
-	java) echo openjdk=17 openjdk ;;
+	java) echo openjdk=17 openjdk=21 openjdk ;; # 21 schedules virtual threads in another way
 	bun | deno) echo "$1" ;;
 	*)
 		echo "tools/runtimes.sh: there is no client \"$1\"; choose among: ${all[*]}" >&2

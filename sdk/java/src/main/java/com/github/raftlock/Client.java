@@ -144,15 +144,7 @@ public final class Client implements AutoCloseable {
    */
   @Override
   public void close() {
-    List<ManagedWork> works;
-    synchronized (session) {
-      works = session.beginClose();
-      if (closer == null && !works.isEmpty()) {
-        works.forEach(ManagedWork::tell);
-        closer = Session.daemon("close", () -> closeAfter(works));
-        closer.start();
-      }
-    }
+    List<ManagedWork> works = Monitor.call(session, this::beginClose);
     if (works.stream().anyMatch(work -> work.thread == Thread.currentThread())) {
       return;
     }
@@ -167,6 +159,16 @@ public final class Client implements AutoCloseable {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
+  }
+
+  private List<ManagedWork> beginClose() {
+    List<ManagedWork> works = session.beginClose();
+    if (closer == null && !works.isEmpty()) {
+      works.forEach(ManagedWork::tell);
+      closer = Session.daemon("close", () -> closeAfter(works));
+      closer.start();
+    }
+    return works;
   }
 
   private void closeAfter(List<ManagedWork> works) {

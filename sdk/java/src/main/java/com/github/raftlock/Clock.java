@@ -3,6 +3,7 @@ package com.github.raftlock;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.charset.StandardCharsets;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.LongSupplier;
 
 /**
@@ -25,6 +26,7 @@ final class Clock {
   private final LongSupplier nanos;
   private final Reference uptime = new Reference(this::readUptime);
   private final Reference timeOfDay;
+  private final AtomicBoolean reading = new AtomicBoolean(); // guards the rest, and both references
   private RandomAccessFile file;
   private long nextOpen;
   private long offset;
@@ -38,11 +40,19 @@ final class Clock {
     millis();
   }
 
-  synchronized long millis() {
-    long gain = uptime.gain();
-    long fallback = timeOfDay.gain();
-    offset += gain != UNKNOWN ? gain : Math.max(fallback, 0);
-    return (nanos.getAsLong() + offset) / MS;
+  // In a lock's queue, the session's thread could wait behind a virtual thread without a carrier.
+  long millis() {
+    while (!reading.compareAndSet(false, true)) {
+      Thread.yield();
+    }
+    try {
+      long gain = uptime.gain();
+      long fallback = timeOfDay.gain();
+      offset += gain != UNKNOWN ? gain : Math.max(fallback, 0);
+      return (nanos.getAsLong() + offset) / MS;
+    } finally {
+      reading.set(false);
+    }
   }
 
   private long readUptime() {

@@ -16,7 +16,11 @@ final class Event {
   private final Deque<CompletableFuture<String>> futures = new ArrayDeque<>(0);
   private Consumer<CompletableFuture<String>> outcome;
 
-  synchronized CompletableFuture<String> future() {
+  CompletableFuture<String> future() {
+    return Monitor.call(this, this::addFuture);
+  }
+
+  private CompletableFuture<String> addFuture() {
     CompletableFuture<String> future = new CompletableFuture<>();
     if (outcome != null) {
       outcome.accept(future);

@@ -88,47 +88,52 @@ public final class Lock implements AutoCloseable {
   }
 
   private void replace(LockOptions times) {
-    Request.Change wanted;
-    long oldLimit;
-    synchronized (session) {
-      token();
-      long now = session.clock.millis();
-      oldLimit = hold.limit;
-      hold.limit = now + times.holdAtMostMs;
-      session.wake();
-      if (times.holdAtLeastMs == 0 && hold.minimumEnd <= now && hold.change == null) {
-        return;
-      }
-      wanted =
-          hold.change = new Request.Change(now + times.holdAtLeastMs, new CompletableFuture<>());
+    long oldLimit = hold.limit;
+    Request.Change wanted = Monitor.call(session, () -> beginChange(times));
+    if (wanted == null) {
+      return;
     }
     String late = "the minimum time of " + this + " is not confirmed yet";
     RaftLockException refusal =
         Waits.await(wanted.answer(), Session.PATIENCE_MS, new RaftLockException("", late));
-    synchronized (session) {
-      token();
-      if (refusal == null) {
-        return;
-      }
-      // ShedLock's keep-alive asks for the same end again and again. That must not cost the lock
-      // while an upgrade is unfinished.
-      boolean covered =
-          hold.minimumEnd != 0 && wanted.end() <= hold.minimumEnd + Session.PATIENCE_MS;
-      if (!refusal.reason().isEmpty() && !(covered && refusal.reason().equals("UNSUPPORTED"))) {
-        hold.limit = oldLimit;
-        session.wake();
-        throw new RaftLockException(refusal.reason(), refusal.getMessage());
-      }
+    Monitor.run(session, () -> endChange(wanted, refusal, oldLimit));
+    if (refusal != null) {
+      Session.LOG.log(Level.WARNING, refusal.getMessage());
     }
-    Session.LOG.log(Level.WARNING, refusal.getMessage());
+  }
+
+  // Returns null if the minimum time stays as it is.
+  private Request.Change beginChange(LockOptions times) {
+    token();
+    long now = session.clock.millis();
+    hold.limit = now + times.holdAtMostMs;
+    session.wake();
+    if (times.holdAtLeastMs == 0 && hold.minimumEnd <= now && hold.change == null) {
+      return null;
+    }
+    hold.change = new Request.Change(now + times.holdAtLeastMs, new CompletableFuture<>());
+    return hold.change;
+  }
+
+  private void endChange(Request.Change wanted, RaftLockException refusal, long oldLimit) {
+    token();
+    if (refusal == null) {
+      return;
+    }
+    // ShedLock's keep-alive asks for the same end again and again. That must not cost the lock
+    // while an upgrade is unfinished.
+    boolean covered = hold.minimumEnd != 0 && wanted.end() <= hold.minimumEnd + Session.PATIENCE_MS;
+    if (!refusal.reason().isEmpty() && !(covered && refusal.reason().equals("UNSUPPORTED"))) {
+      hold.limit = oldLimit;
+      session.wake();
+      throw new RaftLockException(refusal.reason(), refusal.getMessage());
+    }
   }
 
   // Whoever hears that holdAtMost has passed expects the lock to be free.
   private void awaitExpiry() {
-    synchronized (session) {
-      if (!hold.unlocked || session.clock.millis() < hold.limit) {
-        return;
-      }
+    if (Monitor.call(session, () -> !hold.unlocked || session.clock.millis() < hold.limit)) {
+      return;
     }
     try {
       hold.gone.await(Session.PATIENCE_MS, MILLISECONDS);
@@ -146,14 +151,10 @@ public final class Lock implements AutoCloseable {
   @Override
   public void close() {
     try (Span span = new Span("raftlock.release", session, hold.name, hold.options)) {
-      synchronized (session) {
-        hold.releaseTrace = span.context;
-        if (!session.release(hold)) {
-          span.fail("refused", hold.failure(), true);
-          throw hold.failure();
-        } else if (hold.work != null && hold.work.thread != Thread.currentThread()) {
-          hold.work.tellOfEnd();
-        }
+      Thread caller = Thread.currentThread();
+      if (!Monitor.call(session, () -> release(span, caller))) {
+        span.fail("refused", hold.failure(), true);
+        throw hold.failure();
       }
       span.set("outcome", "unknown");
       if (hold.gone.await(Session.PATIENCE_MS, MILLISECONDS)) {
@@ -168,6 +169,15 @@ public final class Lock implements AutoCloseable {
       session.abandon(hold, e);
       throw e;
     }
+  }
+
+  private boolean release(Span span, Thread caller) {
+    hold.releaseTrace = span.context;
+    boolean released = session.release(hold);
+    if (released && hold.work != null && hold.work.thread != caller) {
+      hold.work.tellOfEnd();
+    }
+    return released;
   }
 
   @Override

@@ -33,17 +33,19 @@ final class ManagedWork {
 
   /** Called in the work's thread before the work. Throws CLOSED if it must not begin. */
   void begin() {
-    synchronized (hold.session) {
-      if (hold.session.closing) {
-        throw new RaftLockException("CLOSED", hold + ": " + Session.CLOSED);
-      }
-      hold.session.works.add(this);
-      hold.work = this;
-      if (!hold.session.isValid(hold)) {
-        tellOfEnd();
-      } else if (hold.isRevoked) {
-        tell();
-      }
+    Monitor.run(hold.session, this::register);
+  }
+
+  private void register() {
+    if (hold.session.closing) {
+      throw new RaftLockException("CLOSED", hold + ": " + Session.CLOSED);
+    }
+    hold.session.works.add(this);
+    hold.work = this;
+    if (!hold.session.isValid(hold)) {
+      tellOfEnd();
+    } else if (hold.isRevoked) {
+      tell();
     }
   }
 
@@ -71,7 +73,8 @@ final class ManagedWork {
       told = true;
       Dispatcher.INTERRUPTS.run(this::interrupt);
       Future<?> overdue = Dispatcher.WARNINGS.runAfter(OVERDUE_SECONDS, this::warnOverdue);
-      unwatched.thenRun(() -> overdue.cancel(false));
+      // Cancelling takes a lock of the dispatcher, which the session's thread needs too.
+      unwatched.thenRun(() -> Monitor.run(overdue, () -> overdue.cancel(false)));
     }
   }
 
@@ -102,10 +105,12 @@ final class ManagedWork {
   }
 
   void finish() {
-    synchronized (hold.session) {
-      hold.session.works.remove(this);
-      hold.work = null;
-    }
+    Monitor.run(
+        hold.session,
+        () -> {
+          hold.session.works.remove(this);
+          hold.work = null;
+        });
     finished.countDown();
   }
 

@@ -33,8 +33,8 @@ final class Request {
   long offer; // the token that the agent has sent
   long token; // 0 until the application has the lock (duty 7)
   int permit;
-  long limit = Long.MAX_VALUE; // the end of holdAtMost
-  long frozen = Long.MAX_VALUE; // no renewal counts beyond this time (duty 5)
+  volatile long limit = Long.MAX_VALUE; // the end of holdAtMost
+  volatile long frozen = Long.MAX_VALUE; // no renewal counts beyond this time (duty 5)
   long minimumEnd; // 0 without a minimum time
   boolean unlocked;
   Map<String, String> releaseTrace = Map.of();

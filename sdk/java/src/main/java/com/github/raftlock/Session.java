@@ -20,6 +20,8 @@ import java.util.concurrent.atomic.AtomicLong;
  * is idle. One daemon thread reads, writes and keeps time while there is a session. Callers do not
  * write themselves, because an interrupt could close the channel (duty 9).
  *
+ * <p>Other threads enter the monitor through {@link Monitor}.
+ *
  * <p>An error such as a full heap can stop any method halfway. So a request stays in one of the two
  * collections until it has ended, and {@link #recover} rebuilds the rest by resuming.
  */
@@ -79,7 +81,7 @@ final class Session {
   private String key;
   private long protocol;
   private long lastId;
-  private long until;
+  private volatile long until;
   private long nextPing;
   private long nextConnect;
   private long lastUse;
@@ -95,7 +97,11 @@ final class Session {
   }
 
   /** Queues a request. One without a name only waits for the session, and ends with OK. */
-  synchronized void ask(Request lock) {
+  void ask(Request lock) {
+    Monitor.run(this, () -> enqueue(lock));
+  }
+
+  private void enqueue(Request lock) {
     if (closing) {
       lock.end("CLOSED", CLOSED);
     } else if (locks.size() + unsent.size() >= MAX_LOCKS) {
@@ -114,7 +120,11 @@ final class Session {
    * Gives a granted lock to the caller, and reports whether its wait is over. Until then the
    * request can be cancelled without its minimum time (duty 7).
    */
-  synchronized boolean claim(Request lock) {
+  boolean claim(Request lock) {
+    return Monitor.call(this, () -> handOver(lock));
+  }
+
+  private boolean handOver(Request lock) {
     long now = clock.millis();
     expire(lock, now);
     if (lock.offer != 0 && lock.endReason == null && !lock.unlocked && failure == null) {
@@ -127,22 +137,33 @@ final class Session {
   }
 
   /** Ends a wait. */
-  synchronized void giveUp(Request lock, String reason, String what) {
-    lock.end(reason, trouble.isEmpty() ? what : what + ": " + trouble);
-    unsent.remove(lock);
-    unlock(lock);
+  void giveUp(Request lock, String reason, String what) {
+    Monitor.run(
+        this,
+        () -> {
+          lock.end(reason, trouble.isEmpty() ? what : what + ": " + trouble);
+          unsent.remove(lock);
+          unlock(lock);
+        });
   }
 
-  /** Ends a hold. Returns false if it was lost first. */
-  synchronized boolean release(Request hold) {
-    if (isValid(hold)) {
+  /** Ends a hold. Returns false if it was lost first. The caller has the monitor. */
+  boolean release(Request hold) {
+    if (checkHold(hold)) {
       hold.end("RELEASED", "it was closed");
     }
     unlock(hold);
     return hold.endReason.equals("RELEASED");
   }
 
-  synchronized boolean isValid(Request hold) {
+  /** A hold that is valid needs no monitor, so a virtual thread keeps its carrier. */
+  boolean isValid(Request hold) {
+    // The reason is read last, because a hold that has expired is ended before the deadline moves.
+    boolean valid = clock.millis() < endOf(hold) && failure == null && hold.endReason == null;
+    return valid || Monitor.call(this, () -> checkHold(hold));
+  }
+
+  private boolean checkHold(Request hold) {
     if (failure != null) {
       hold.end("LOST", "the client failed with " + failure);
     } else {
@@ -151,8 +172,8 @@ final class Session {
     return hold.endReason == null;
   }
 
-  /** Ends all waits for good, and returns the work that still runs. */
-  synchronized List<ManagedWork> beginClose() {
+  /** Ends all waits for good, and returns the work that still runs. The caller has the monitor. */
+  List<ManagedWork> beginClose() {
     closing = true;
     unsent.forEach(lock -> lock.end("CLOSED", CLOSED));
     unsent.clear();
@@ -168,12 +189,16 @@ final class Session {
   /**
    * Ends all holds and waits for good. Returns the thread that still talks to the agent, if any.
    */
-  synchronized Thread close() {
-    beginClose();
-    closed = true;
-    locks.values().forEach(lock -> lock.end("CLOSED", CLOSED)); // before the agent does (duty 9)
-    wake();
-    return thread;
+  Thread close() {
+    return Monitor.call(
+        this,
+        () -> {
+          beginClose();
+          closed = true;
+          locks.values().forEach(lock -> lock.end("CLOSED", CLOSED)); // before the agent (duty 9)
+          wake();
+          return thread;
+        });
   }
 
   /** Gives up a request whose caller met an error. It needs no memory. */
@@ -183,7 +208,8 @@ final class Session {
     wake();
   }
 
-  synchronized void wake() {
+  /** The caller has the monitor. */
+  void wake() {
     notifyAll();
     if (connection != null) {
       connection.wake();
@@ -339,12 +365,16 @@ final class Session {
     return until - Clock.LAG_MS;
   }
 
+  private long endOf(Request hold) {
+    return Math.min(deadline(), Math.min(hold.limit, hold.frozen));
+  }
+
   // Loses a hold whose time has passed (duties 3 and 4). Returns when to look again.
   private long expire(Request hold, long now) {
     if (hold.token == 0 && hold.offer == 0 || hold.unlocked) {
       return Long.MAX_VALUE;
     }
-    long end = Math.min(deadline(), Math.min(hold.limit, hold.frozen));
+    long end = endOf(hold);
     if (now < end) {
       return end;
     } else if (hold.token == 0) {
