@@ -36,8 +36,14 @@ func followGuide(p *project) {
 	c := p.pg.connect(p.t)
 	c.run("CREATE TABLE orders (id int);")
 	p.succeeds(blocks(p.t, reference, "A lock for each row", 1)[0])
+	const partitioned = `ALTER TABLE reports RENAME TO old; CREATE TABLE reports (LIKE old) PARTITION BY LIST (line);
+		ALTER TABLE reports ATTACH PARTITION old DEFAULT;`
 	c.attempt([]attempt{
-		{"the trigger is enabled again", "", "DELETE FROM reports;", unfenced},
+		{"the trigger is enabled again", "", "INSERT INTO reports VALUES ('x');", unfenced},
+		{"TRUNCATE", "", "TRUNCATE reports;", unfenced},
+		{"the fence in the write's statement", "", "WITH f AS (SELECT raftlock_fence('report', 1e9)) INSERT INTO reports SELECT 'x' FROM f;", ok},
+		{"a write through a new parent", partitioned, "INSERT INTO reports VALUES ('old');", unfenced},
+		{"TRUNCATE of a new parent", partitioned, "TRUNCATE reports;", unfenced},
 		{"the fenced row", fenceOrder(42), "INSERT INTO orders VALUES (42);", ok},
 		{"another row", fenceOrder(42), "INSERT INTO orders VALUES (43);", unfenced},
 		{"all rows", fenceOrder(42), "TRUNCATE orders;", unfenced},

@@ -75,6 +75,7 @@ func checkWholeTable(t *testing.T, s store) {
 		{"a rollback to before the fence", "SAVEPOINT s;" + fenceReport + "ROLLBACK TO s;", writeReport, unfenced},
 		{"a stale token is ignored", "DO $$ BEGIN PERFORM raftlock_fence('report', 4); EXCEPTION WHEN SQLSTATE 'RL001' THEN END $$;", writeReport, unfenced},
 		{"marks outlive their transaction", fenceReport + keepMarks + "COMMIT; BEGIN;", writeReport, unfenced},
+		{"the settings are reset", fenceReport + "RESET ALL;", writeReport, ok},
 		{"another search path", fenceReport + "SET LOCAL search_path = '';", "DELETE FROM public.reports;", ok},
 		{"the fence of another schema", "CREATE SCHEMA other; SET LOCAL search_path = other;" + source(t, postgres) + fenceReport, "DELETE FROM public.reports;", unfenced},
 		{"a cascade", "ALTER TABLE reports ADD id int REFERENCES orders (id) ON DELETE CASCADE;" + fenceOrder(1), "DELETE FROM orders WHERE id = 1;", unfenced},
@@ -214,7 +215,13 @@ func checkUpgrade(t *testing.T, s store) {
 	worker.attempt([]attempt{{"fenced", fenceReport, writeReport, ok}, {"unfenced", "", writeReport, unfenced}})
 
 	owner.run(releasedFence(t))
-	worker.attempt([]attempt{{"the old fence leaves no mark", fenceReport, writeReport, unfenced}})
+	worker.attempt([]attempt{
+		{"the old fence", fenceReport, writeReport + writeReport, ok},
+		{"the old fence, with a new token", s.fence("report", 6), writeReport, ok},
+		{"no old fence", "", writeReport, unfenced},
+		{"the old fence of another resource", fenceOrder(1), writeReport, unfenced},
+		{"the old fence is rolled back", "SAVEPOINT s;" + fenceReport + writeReport + "ROLLBACK TO s;", writeReport, unfenced},
+	})
 	owner.run(source(t, postgres))
 	worker.attempt([]attempt{{"fenced again", fenceReport, writeReport, ok}, {"the trigger has stayed", "", writeReport, unfenced}})
 }

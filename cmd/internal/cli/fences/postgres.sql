@@ -1,6 +1,8 @@
 -- RaftLock's fence for PostgreSQL 13 or later. The manual is docs/fencing.md.
 --
---   CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON reports
+--   CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE ON reports
+--     FOR EACH ROW EXECUTE FUNCTION raftlock_required('report');
+--   CREATE TRIGGER fenced_truncate BEFORE TRUNCATE ON reports
 --     EXECUTE FUNCTION raftlock_required('report');
 --
 --   BEGIN;
@@ -110,6 +112,8 @@ BEGIN
     names text[];
     name text;
     resource_lock bigint;
+    setting text;
+    mark text;
     updated record;
   BEGIN
     IF TG_WHEN = 'INSTEAD OF' OR NOT (TG_NARGS = 1 AND TG_ARGV[0] <> '' OR TG_NARGS = 2 AND TG_LEVEL = 'ROW') THEN
@@ -128,9 +132,15 @@ BEGIN
 
     FOREACH name IN ARRAY names LOOP
       resource_lock := hashtextextended(name, 'raftlock_tokens'::regclass::oid::bigint);
-      CONTINUE WHEN strpos(current_setting('raftlock.fenced_' || (resource_lock & 63)::text, true),
-        concat('<', pg_current_xact_id(), ' ', resource_lock, '>')) > 0;
-      IF name IS NOT NULL THEN
+      setting := 'raftlock.fenced_' || (resource_lock & 63)::text;
+      mark := concat('<', pg_current_xact_id(), ' ', resource_lock, '>');
+      CONTINUE WHEN strpos(current_setting(setting, true), mark) > 0;
+      -- The fence of 0.5.0 leaves no mark, but takes the same lock. pg_locks is slow, so the answer becomes the mark.
+      IF EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid() AND objsubid = 1
+          AND (classid::bigint << 32 | objid::bigint) = resource_lock) THEN
+        PERFORM set_config(setting, concat(current_setting(setting, true), mark), true);
+        CONTINUE;
+      ELSIF name IS NOT NULL THEN
         RAISE SQLSTATE 'RL003' USING MESSAGE = concat(TG_OP, ' on "', TG_TABLE_NAME,
           '" has no fence: begin a transaction, call raftlock_fence(', quote_literal(name), ', token), and write in that transaction');
       ELSIF to_jsonb(coalesce(NEW, OLD)) -> TG_ARGV[1] IS NOT NULL THEN
