@@ -21,6 +21,7 @@ import (
 // detect the protocol.
 type conn struct {
 	net.Conn
+	fd     int32 // of Conn; valid while the connection is among the open ones
 	peer   *Peer
 	among  *connections
 	unread []byte

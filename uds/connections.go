@@ -29,6 +29,8 @@ type connections struct {
 	mu    sync.Mutex
 	open  map[*conn]struct{}
 	users map[uint32]int
+	// marked is the last position of markOpen.
+	marked uint64
 	// named is the last result of culprit.
 	named   string
 	namedAt time.Time
@@ -101,18 +103,6 @@ func (l *connections) begin(c *conn) (end func()) {
 		c.requests--
 		c.idleSince = time.Now()
 	}
-}
-
-// http returns the connections that speak HTTP/1.1.
-func (l *connections) http() (found []*conn) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for c := range l.open {
-		if c.isHTTP.Load() {
-			found = append(found, c)
-		}
-	}
-	return found
 }
 
 // remove removes a closed connection. It is idempotent.

@@ -3,7 +3,8 @@ package uds
 // The server reads connections side by side, so a request whose caller has hung up can be handled
 // after that caller's next one. This file tells a handler whether its caller has gone, and gives
 // a lower bound for when: the Config.Position at which the caller was last known not to have gone.
-// For a new connection, that is when the listener's backlog was last seen empty.
+// For a new connection, that is when the listener's backlog was last seen empty. A gRPC call keeps the
+// bound that its connection had when the call was read, because the connection outlasts a cancelled call.
 
 import (
 	"context"
@@ -17,8 +18,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// markInterval is how old the bound of an idle connection or listener gets.
-const markInterval = time.Second
+const (
+	// markInterval is how old the bound of an idle connection or listener gets.
+	markInterval = time.Second
+	// backlogTimeout is how long an answer waits for the listener's backlog to be accepted.
+	backlogTimeout = 10 * time.Millisecond
+)
 
 // Departure returns a function that reports whether the caller of a request has gone. If so, it
 // went after Config.Position had returned after, which is 0 if nothing is known. The function does
@@ -34,7 +39,11 @@ func Departure(ctx context.Context) func() (after uint64, gone bool) {
 	}
 	return func() (uint64, bool) {
 		cancelled := !c.isHTTP.Load() && ctx.Err() != nil
-		return c.open.get(), cancelled || !c.peerIsThere()
+		gone := cancelled || !c.peerIsThere()
+		if call, isGRPC := ctx.Value(callKey{}).(*meteredCall); isGRPC {
+			return call.open, gone
+		}
+		return c.open.get(), gone
 	}
 }
 
@@ -74,28 +83,37 @@ func pollNow(socket any, wanted int16) (events int16, ok bool) {
 	if raw, err := s.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {
 			fds := []unix.PollFd{{Fd: int32(fd), Events: wanted}}
-			_, err := unix.Poll(fds, 0)
-			for errors.Is(err, unix.EINTR) {
-				_, err = unix.Poll(fds, 0)
-			}
-			events, ok = fds[0].Revents, err == nil
+			ok = poll(fds) == nil
+			events = fds[0].Revents
 		})
 	}
 	return events, ok
 }
 
-// arrivals watches the listener's backlog.
+func poll(fds []unix.PollFd) error {
+	for {
+		if _, err := unix.Poll(fds, 0); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}
+
+// arrivals watches the listener's backlog, and the open connections.
 type arrivals struct {
-	position func() uint64
-	listener net.Listener
+	position    func() uint64
+	listener    net.Listener
+	connections *connections
 	// file is a second descriptor of the listener, or nil. Unlike a net.Listener, it can wait for a
 	// client without accepting it.
 	file *os.File
 	none mark // no client was waiting to be accepted
+
+	mu       sync.Mutex    // guards accepted
+	accepted chan struct{} // closed and replaced when a client has been accepted
 }
 
-func newArrivals(l net.Listener, position func() uint64) *arrivals {
-	a := &arrivals{position: position, listener: l}
+func newArrivals(l net.Listener, position func() uint64, open *connections) *arrivals {
+	a := &arrivals{position: position, listener: l, connections: open, accepted: make(chan struct{})}
 	if position == nil {
 		a.position = func() uint64 { return 0 }
 	} else if u, ok := l.(*net.UnixListener); ok {
@@ -118,7 +136,11 @@ func (a *arrivals) nobodyWaits() bool {
 // await waits for a client, and returns a position from before it connected. That cannot be read
 // after Accept, which empties the backlog and so lets the mark advance.
 func (a *arrivals) await() uint64 {
-	a.mark()
+	a.none.advance(a.position(), a.nobodyWaits)
+	a.mu.Lock()
+	close(a.accepted)
+	a.accepted = make(chan struct{})
+	a.mu.Unlock()
 	if a.file != nil {
 		if raw, err := a.file.SyscallConn(); err == nil {
 			_ = raw.Read(func(uintptr) bool { return !a.nobodyWaits() }) // Accept reports any error
@@ -127,21 +149,60 @@ func (a *arrivals) await() uint64 {
 	return a.none.get()
 }
 
-// mark advances the bounds of future connections, and of these HTTP connections. It is called before
-// each answer is written, so that what the caller does next counts as later than its request.
-//
-// A gRPC connection keeps its first bound, because it stays open when a call is cancelled.
-func (a *arrivals) mark(http ...*conn) {
+// mark advances the bounds of all connections, also of future ones. It is called before each answer is
+// written, so that what the caller does next counts as later than its request, on whichever connection.
+func (a *arrivals) mark() {
 	position := a.position()
-	a.none.advance(position, a.nobodyWaits)
-	for _, c := range http {
-		c.open.advance(position, c.peerIsThere)
+	a.markBacklog(position)
+	a.connections.markOpen(position)
+}
+
+// markBacklog waits a moment for the backlog to be empty. Otherwise the caller's next connection would
+// get the bound of those that wait now.
+func (a *arrivals) markBacklog(position uint64) {
+	var late <-chan time.Time
+	for {
+		a.mu.Lock()
+		accepted := a.accepted
+		a.mu.Unlock()
+		if a.none.advance(position, a.nobodyWaits); a.none.get() >= position || a.file == nil {
+			return
+		}
+		if late == nil {
+			late = time.After(backlogTimeout)
+		}
+		select {
+		case <-accepted:
+		case <-late:
+			return
+		}
+	}
+}
+
+// markOpen advances the bound of each connection whose peer is still there. That takes one system call
+// for each new position, however many requests are answered at it.
+func (l *connections) markOpen(position uint64) {
+	l.mu.Lock() // a connection leaves l.open before its descriptor is closed
+	defer l.mu.Unlock()
+	if position <= l.marked {
+		return
+	}
+	l.marked = position
+	conns, fds := make([]*conn, 0, len(l.open)), make([]unix.PollFd, 0, len(l.open))
+	for c := range l.open {
+		conns, fds = append(conns, c), append(fds, unix.PollFd{Fd: c.fd, Events: unix.POLLOUT})
+	}
+	if poll(fds) != nil {
+		return // the bounds are older, but still true
+	}
+	for i, c := range conns {
+		c.open.advance(position, func() bool { return fds[i].Revents&(unix.POLLHUP|unix.POLLNVAL) == 0 })
 	}
 }
 
 // markIdle keeps all bounds recent until ctx ends.
 func (s *Server) markIdle(ctx context.Context) {
 	for s.config.Position != nil && wait(ctx, markInterval) {
-		s.arrivals.mark(s.connections.http()...)
+		s.arrivals.mark()
 	}
 }

@@ -79,7 +79,7 @@ func TestDepartureOfAnHTTPCaller(t *testing.T) {
 
 	_ = c.Close()
 	d.answered(other, 9)
-	d.arrivals.mark(d.connections.http()...)
+	d.arrivals.mark()
 	if after, gone := departure(); !gone || after != 7 {
 		t.Errorf("a caller that has hung up: gone %v, after %d; want true, 7", gone, after)
 	}
@@ -114,8 +114,29 @@ func TestDepartureOfACancelledCall(t *testing.T) {
 	_ = stream.RecvMsg(nil) // as a unary call does before it returns
 	d.position.Store(9)
 	call(t.Context(), t, conn)
-	d.arrivals.mark(d.connections.http()...)
+	d.arrivals.mark()
 	if after, gone := departure(); !gone || after != 5 {
 		t.Errorf("when the next call has begun: gone %v, after %d; want true, 5", gone, after)
+	}
+}
+
+// An answer on one connection of a pool advances the bounds of the others, whatever they will speak.
+func TestDepartureFromAPool(t *testing.T) {
+	d := startDepartures(t, nil)
+	used, unused, forGRPC, other := dialRaw(t, d.Server), dialRaw(t, d.Server), dial(t, d.Server), dialRaw(t, d.Server)
+	d.answered(used, 3)
+	call(t.Context(), t, forGRPC)
+	<-d.requests
+	d.answered(other, 5)
+	for name, c := range map[string]net.Conn{"used": used, "unused": unused} {
+		_, _ = io.WriteString(c, waitRequest)
+		_ = c.Close()
+		if after, gone := (<-d.requests)(); !gone || after != 5 {
+			t.Errorf("%s connection: gone %v, after %d; want true, 5", name, gone, after)
+		}
+	}
+	call(t.Context(), t, forGRPC)
+	if after, _ := (<-d.requests)(); after != 5 {
+		t.Errorf("gRPC call: after %d, want 5", after)
 	}
 }

@@ -41,7 +41,7 @@ func serveHTTP(next http.Handler, a *arrivals) http.Handler {
 		}
 		defer end()
 		next.ServeHTTP(w, r)
-		a.mark(c) // a short answer is still in its buffer
+		a.mark() // a short answer is still in its buffer
 	})
 }
 

@@ -52,6 +52,8 @@ type meter struct {
 // meteredCall is the memory use of one gRPC call, from its first frame until its last one is
 // written.
 type meteredCall struct {
+	// open is the bound of the connection when the call was read. See Departure.
+	open  uint64
 	meter *meter
 	id    uint32
 	// These are set before the call's handler begins.

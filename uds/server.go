@@ -105,7 +105,7 @@ func Listen(c Config) (*Server, error) {
 	}
 	s.connections, s.unfinished = newConnections(s.config.Connections), newCalls(append([]string{healthpb.Health_Check_FullMethodName}, c.NeverRefused...))
 	s.forGRPC, s.forHTTP = newConnListener(s.listener.Addr()), newConnListener(s.listener.Addr())
-	s.arrivals = newArrivals(s.listener, s.config.Position)
+	s.arrivals = newArrivals(s.listener, s.config.Position, s.connections)
 	s.http = newHTTP(s.config, s.arrivals)
 	s.http.ConnState = s.countHTTP
 	s.grpc = s.newGRPC()
@@ -339,7 +339,10 @@ func (s *Server) identify(n net.Conn, after uint64, watching *exits) (*conn, err
 		return nil, err
 	}
 	s.opening.Add(1)
-	c := &conn{Conn: n, peer: peer, among: s.connections, open: mark{at: after}, answered: sync.OnceFunc(s.opening.Done)}
+	c := &conn{Conn: n, fd: -1, peer: peer, among: s.connections, open: mark{at: after}, answered: sync.OnceFunc(s.opening.Done)}
+	if raw, err := u.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { c.fd = int32(fd) })
+	}
 	if err := s.connections.add(c); err != nil {
 		c.answered()
 		peer.release()
