@@ -47,6 +47,17 @@ func TestStoryDrainedLeaderIsReplaced(t *testing.T) {
 	}, replacing, func(cfg *ClusterConfig) { cfg.Candidates = 1 })
 }
 
+// A follower's replica learns of a grant after its caller does. A drain counts the lock all the same.
+func TestStoryDrainRightAfterAGrant(t *testing.T) {
+	story(t, func(c *Cluster) {
+		m := c.anyFollower()
+		c.sharePlain(c.plainAPI(m), "me")
+		if r := c.drain(m); r.Ready || r.Holds != 1 {
+			c.Fatal("drained: %v", r)
+		}
+	})
+}
+
 // Two of three hosts are drained at the same time, and nobody can vote instead. Their administrators
 // are told one after the other that the host can be stopped, so there is always a majority.
 func TestStoryTwoDrains(t *testing.T) {

@@ -118,6 +118,8 @@ func (c *Client) LeaseLeft() (longest time.Duration) {
 type Hold struct {
 	Lock, Owner string
 	Token       uint64
+	// Applied is a log index at which the state has this hold, unless it has ended. 0: not known.
+	Applied uint64
 }
 
 // Holds returns the unexpired plain holds that were last acquired or renewed here, sorted by lock
@@ -128,7 +130,7 @@ func (c *Client) Holds() []Hold {
 	c.holds.count(c.cfg.Clock())
 	var out []Hold
 	for _, x := range c.holds.held {
-		out = append(out, Hold{Lock: x.lock, Owner: x.owner, Token: x.token})
+		out = append(out, Hold{Lock: x.lock, Owner: x.owner, Token: x.token, Applied: x.applied})
 	}
 	slices.SortFunc(out, func(a, b Hold) int { return cmp.Compare(a.Lock, b.Lock) })
 	return out

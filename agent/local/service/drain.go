@@ -93,9 +93,15 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 	for _, h := range d.s.a.Sessions().Holds() {
 		out = append(out, &localHold{&api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Identity, Pid: h.PID, Revoked: h.Revoked}, h.Sharer})
 	}
+	asking, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
 	for _, h := range d.s.a.Plain().Holds() {
 		// Skip holds that were released through another agent.
-		r, err := d.s.a.ReadStale(ctx, &linkpb.Query{Stale: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: h.Lock}}})
+		get := &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: h.Lock}}
+		r, err := d.s.a.ReadStale(ctx, &linkpb.Query{Stale: true, Query: get})
+		if err == nil && (h.Applied == 0 || r.Index < h.Applied) { // the replica may not have the grant yet
+			r, err = d.s.a.Plain().Query(asking, &linkpb.Query{Upkeep: true, Query: get})
+		}
 		if err == nil && (len(r.Locks) == 0 || plainHold(apiLock(r.Locks[0]), h.Owner).GetToken() != h.Token) {
 			continue
 		}
@@ -229,8 +235,8 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	}
 }
 
-// noticeTimeout is how long a new drain waits until the leader knows of it. The leader reviews the
-// members once a second.
+// noticeTimeout is how long a drain waits for the leader's reads, and at first until the leader knows of it.
+// The leader reviews the members once a second.
 const noticeTimeout = 2 * time.Second
 
 // handOverTimeout is how long a drain waits for the leadership transfer. After that the agent may
