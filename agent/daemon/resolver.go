@@ -42,6 +42,17 @@ func newResolver(lookup func(context.Context, string) ([]string, error)) *resolv
 	return r
 }
 
+// lookupWith returns a lookup that ends with its context. LookupHost would wait for a silent name server.
+func lookupWith(system *net.Resolver) func(context.Context, string) ([]string, error) {
+	return func(ctx context.Context, host string) (ips []string, err error) {
+		found, err := system.LookupIPAddr(ctx, host)
+		for _, ip := range found {
+			ips = append(ips, ip.String())
+		}
+		return ips, err
+	}
+}
+
 // close ends the lookups and waits for them. All other calls must have returned.
 func (r *resolver) close() {
 	r.end()

@@ -55,3 +55,19 @@ func TestASidecarLearnsNewAddressesFromSlowDNS(t *testing.T) {
 		expect("127.0.0.3", freshAnswerWait)
 	})
 }
+
+func TestASidecarStopsWhileDNSIsSilent(t *testing.T) {
+	asked, silent := make(chan struct{}, 1), make(chan struct{})
+	defer close(silent)
+	hosts := newResolver(lookupWith(&net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		select {
+		case asked <- struct{}{}:
+		default:
+		}
+		<-silent
+		return nil, net.ErrClosed
+	}}))
+	hosts.begin("raftlock.test.")
+	<-asked
+	hosts.close() // this would hang
+}

@@ -104,7 +104,7 @@ func (d *Daemon) openTenant() error {
 	if d.opt.PrefixGiven {
 		cfg.Prefix = &d.opt.Prefix
 	}
-	d.resolver = newResolver(net.DefaultResolver.LookupHost)
+	d.resolver = newResolver(lookupWith(net.DefaultResolver))
 	secured := func(ctx context.Context, address string) (net.Conn, error) {
 		return pins.Dial(ctx, address, d.resolver.dial)
 	}
