@@ -25,6 +25,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -63,6 +64,12 @@ type Agent struct {
 func New(cfg Config) (*Agent, error) {
 	a := &Agent{
 		cfg: cfg, startedAt: cfg.Clock(), progress: newProgress(), vitals: vitals.New(cfg.Host, cfg.Log),
+	}
+	var others link.Network
+	if cfg.Self != nil {
+		others = cfg.Network
+		cfg.Network = network{others, cfg.Self, func(address string) bool { return a.router.IsOwn(address) }}
+		a.cfg.Network = cfg.Network
 	}
 	a.startup.over = cfg.Bootstrap.Forwarder // a forwarder never votes, so it is ready at once
 	id, err := membership.LoadServerID(cfg.Store, cfg.Rand)
@@ -121,7 +128,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	view := routeView{Server: a.raft, gossip: cfg.Gossip, self: id}
 	a.router = route.New(route.Config{
-		Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation,
+		Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation, Others: others,
 		ClusterID: a.ClusterID, Server: a.server, Network: cfg.Network, Gossip: view, Raft: view, Parts: a.Parts(),
 		Sessions: a.Sessions(), InUse: a.InUse, Log: cfg.Log,
 	})

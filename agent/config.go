@@ -68,7 +68,9 @@ type Config struct {
 	Rand io.Reader
 
 	Network link.Network
-	Gossip  Gossip
+	// Self reaches this agent at any address, without the network. If it is nil, Network is used for that.
+	Self   link.Network
+	Gossip Gossip
 	// Store is the data directory. It has the state files of packages membership and recovery, and
 	// the test file that Progress writes.
 	Store recovery.Disk

@@ -89,7 +89,7 @@ func (a *Agent) Snapshot(ctx context.Context, q *linkpb.SnapshotRequest, send fu
 // Members asks the leader at this address for the Raft configuration and its planned changes. If
 // that fails, Members returns only the configuration in this agent's own replica.
 func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswer {
-	if leader != "" && leader != a.cfg.Address {
+	if leader != "" && !a.router.IsOwn(leader) {
 		if members, err := a.askMembers(ctx, leader); err == nil {
 			return members
 		}
@@ -105,7 +105,7 @@ func (a *Agent) Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer
 	if at == "" {
 		return nil, errors.Join(plain.ErrNotSent, plain.Unreached(a.Reach()))
 	}
-	if at == a.cfg.Address {
+	if a.router.IsOwn(at) {
 		ask = func(ctx context.Context, _ string, q *linkpb.Question) (*linkpb.Answer, error) {
 			return a.Answer(ctx, q)
 		}

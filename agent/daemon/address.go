@@ -37,7 +37,7 @@ func (o Options) bindFollowsHost() bool {
 // early if ctx ends. If there is still no address, Open says so.
 func (o Options) AwaitAddress(ctx context.Context) {
 	pending := func() bool {
-		ip, err := resolveBind(o.Bind)
+		ip, err := o.resolveBind()
 		return errors.Is(err, errNoAddress) || err == nil && hostLacks(ip)
 	}
 	if !o.bindFollowsHost() || !pending() {
@@ -82,11 +82,22 @@ func (d *Daemon) chooseAddress() error {
 	if !d.opt.bindFollowsHost() {
 		return nil
 	}
-	ip, err := resolveBind(d.opt.Bind)
+	ip, err := d.opt.resolveBind()
 	if err != nil {
 		return err
 	}
 	d.follows, d.opt.Bind = d.opt.Bind, ip.String()
+	return nil
+}
+
+// rememberAddress lets the next start choose the same address, if a floating one has come beside it.
+func (d *Daemon) rememberAddress() error {
+	if d.follows == "" || d.opt.lastAddress().String() == d.opt.Bind {
+		return nil
+	}
+	if err := d.data.Save(addressFile, []byte(d.opt.Bind)); err != nil {
+		d.log.Warn("cannot store this agent's address", "error", err) // a full disk must not prevent a start
+	}
 	return nil
 }
 
@@ -167,7 +178,7 @@ func (d *Daemon) lostAddress() string {
 // addresses returns the address on which the agent listens, and the one that it tells other agents.
 // One that cannot be determined is the zero value.
 func (o Options) addresses() (bind, advertised netip.Addr) {
-	bind, _ = resolveBind(o.Bind)
+	bind, _ = o.resolveBind()
 	advertised, _ = netip.ParseAddr(o.Advertise)
 	return bind, cmp.Or(advertised, bind)
 }

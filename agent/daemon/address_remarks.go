@@ -16,7 +16,7 @@ func (o Options) addressRemarks() (remarks []string) {
 	if o.Dev || o.Role == RoleTenant {
 		return nil
 	}
-	switch bind, err := resolveBind(o.Bind); {
+	switch bind, err := o.resolveBind(); {
 	case errors.Is(err, errNoAddress):
 		remarks = append(remarks, fmt.Sprintf("%v: a starting agent waits %.0f s for one, and then exits", err, addressWait.Seconds()))
 	case err == nil && !o.bindFollowsHost() && hostLacks(bind):

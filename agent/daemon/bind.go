@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -15,13 +17,28 @@ var errNoAddress = errors.New("matches no address of this host")
 // interfacesNamedMax is how many interfaces an error lists.
 const interfacesNamedMax = 8
 
-// resolveBind returns the address that a value of --bind stands for now.
-func resolveBind(bind string) (netip.Addr, error) {
-	candidates, err := candidatesFor(bind)
+// addressFile, in the data directory, has the address that an interface or subnet in --bind last stood for.
+const addressFile = "address"
+
+// resolveBind returns the address that Bind stands for now. Among several, that is the one of the last start.
+func (o Options) resolveBind() (netip.Addr, error) {
+	candidates, err := candidatesFor(o.Bind)
 	if err != nil {
 		return netip.Addr{}, err
 	}
-	return onlyAddress(bind, candidates)
+	if len(candidates) > 1 {
+		if last := o.lastAddress(); slices.Contains(candidates, last) {
+			return last, nil
+		}
+	}
+	return onlyAddress(o.Bind, candidates)
+}
+
+// lastAddress returns the zero value if there is none.
+func (o Options) lastAddress() netip.Addr {
+	text, _ := os.ReadFile(filepath.Join(o.DataDir, addressFile))
+	last, _ := netip.ParseAddr(string(text))
+	return last
 }
 
 // candidatesFor returns the addresses that match an IP address, a subnet or the name of an interface.

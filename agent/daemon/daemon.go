@@ -50,6 +50,7 @@ type Daemon struct {
 	mux    *link.Mux
 	// client connects to the peer ports of other agents.
 	client  *link.Client
+	self    *link.Client // connects to this agent
 	pool    *gossip.Pool
 	agent   *agent.Agent // nil in a tenant's sidecar, like the five fields above
 	local   localAgent
@@ -91,7 +92,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 			d.closeOpened()
 		}
 	}()
-	steps := []func() error{d.chooseAddress, d.openTrust, d.openData, d.openPeer, d.openTenantPort, d.openAgent, d.openMember}
+	steps := []func() error{d.chooseAddress, d.openTrust, d.openData, d.rememberAddress, d.openPeer, d.openTenantPort, d.openAgent, d.openMember}
 	if opt.Role == RoleTenant {
 		steps = []func() error{d.openData, d.openTenant}
 	}
@@ -191,13 +192,14 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	d.mux = link.NewMux(d.peer, id, d.trust.Accept)
-	d.client = link.NewClient(d.linkDialer(address))
-	d.undo = append(d.undo, d.client.Close)
+	d.client = link.NewClient(d.dialer(link.ConnectTimeout))
+	d.self = link.NewClient(func(context.Context, string) (net.Conn, error) { return d.mux.DialSelf() })
+	d.undo = append(d.undo, d.client.Close, d.self.Close)
 
 	cfg := agent.Config{
 		Name: d.opt.Name, Address: address, Incarnation: incarnation, Software: d.opt.Version,
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader,
-		Network: d.client, Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
+		Network: d.client, Self: d.self, Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
 		Open: d.openStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
 		Host: d.host(), UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
@@ -422,6 +424,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.api.Wait()
 	if d.client != nil {
 		d.client.Close()
+		d.self.Close()
 	}
 	if d.resolver != nil {
 		d.resolver.close()

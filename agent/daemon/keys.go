@@ -93,17 +93,6 @@ func (d *Daemon) dialer(timeout time.Duration) link.DialFunc {
 	}
 }
 
-// linkDialer is the dialer for links and questions, which an agent also sends to its own address.
-func (d *Daemon) linkDialer(own string) link.DialFunc {
-	dial := d.dialer(link.ConnectTimeout)
-	return func(ctx context.Context, addr string) (net.Conn, error) {
-		if addr == own {
-			return d.mux.DialSelf()
-		}
-		return dial(ctx, addr)
-	}
-}
-
 // security describes the keys and the certificate for the status.
 func (d *Daemon) security() service.Security {
 	foreignTargets, _ := d.pool.ForeignTargets()

@@ -262,7 +262,7 @@ func (o Options) Remarks() (remarks []string) {
 	if host, _, _ := strings.Cut(o.Name, "."); host == "localhost" {
 		remarks = append(remarks, fmt.Sprintf("--name is %q, as on every host that was given no name: each agent needs a unique name", o.Name))
 	}
-	if bind, err := resolveBind(o.Bind); err == nil && bind.IsLoopback() && len(o.Join) == 0 {
+	if bind, err := o.resolveBind(); err == nil && bind.IsLoopback() && len(o.Join) == 0 {
 		remarks = append(remarks, fmt.Sprintf("--expect %d waits for that many agents, but --join names none, and --bind %s keeps other hosts out: "+
 			"give both, or --expect 1 for a cluster of this host alone. To try it out, start it with --dev", o.Expect, o.Bind))
 	}
@@ -286,7 +286,7 @@ func (o Options) validateSockets(bad complain) {
 }
 
 func (o Options) validateNetwork(bad complain) {
-	bind, err := resolveBind(o.Bind)
+	bind, err := o.resolveBind()
 	if errors.Is(err, errNoAddress) {
 		err = nil // the address may come later, and the checks below assume that others can reach it
 	}

@@ -187,7 +187,7 @@ func TestTwoVotersSwapAddresses(t *testing.T) {
 	must(t, held.Unlock(t.Context()))
 }
 
-// The agent mistakes the leader for itself. Its status must still name the cause, and the cure must work.
+// The agent tells the leader from itself by its server id. Its status names the lost address, and the cure works.
 func TestLeaderGetsTheFixedAddressOfAnother(t *testing.T) {
 	l := newLab(t)
 	h, leader := l.host(1), l.host(2)
@@ -198,6 +198,7 @@ func TestLeaderGetsTheFixedAddressOfAnother(t *testing.T) {
 	leader.move(1)
 	leader.logs("is now 10.77.0.1")
 	leader.grants()
+	h.grants()
 	h.blamesOnly("no longer has the address 10.77.0.1")
 	h.agent.Flags = append(h.agent.Flags, "--bind=eth0", "--join", leader.address)
 	h.agent.Restart(t)
@@ -206,6 +207,20 @@ func TestLeaderGetsTheFixedAddressOfAnother(t *testing.T) {
 }
 
 // The host is set up as for keepalived.
+func TestAgentRestartsBesideAFloatingAddress(t *testing.T) {
+	for _, bind := range []string{"eth0", "10.77.0.0/24"} {
+		t.Run(bind, func(t *testing.T) {
+			h := newLab(t).host(5)
+			h.start("--expect=1", "--bind="+bind)
+			h.grants()
+			h.sh("ip address add 10.77.0.2/32 dev eth0; ip address add 10.77.0.200/32 dev eth0")
+			h.agent.Restart(t)
+			h.grants()
+			h.sees(h.address + ":7950")
+		})
+	}
+}
+
 func TestAgentStaysOffAFloatingAddress(t *testing.T) {
 	h := newLab(t).host(1)
 	h.sh("echo 1 > /proc/sys/net/ipv4/ip_nonlocal_bind")

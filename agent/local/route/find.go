@@ -85,6 +85,9 @@ func (s *search) ask(ctx context.Context) *poll {
 	if p.voters != 0 {
 		s.voters = p.voters
 	}
+	if p.leader.address == "" && (others > 0 || p.named == s.cfg.Address) {
+		s.checkOwnAddress(ctx)
+	}
 	return p
 }
 
@@ -135,7 +138,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 			return
 		}
 		asked[to] = true
-		if to == r.cfg.Address {
+		if r.IsOwn(to) {
 			answers <- answer{to, &linkpb.Answer{ServerId: r.cfg.ServerID, Answer: &linkpb.Answer_Term{Term: r.cfg.Raft.Term()}}}
 			return
 		}
@@ -180,6 +183,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 	}
 	// This server may have won while the answers were on their way.
 	if own := r.cfg.Raft.Term(); own.GetLeading() && own.Term > max(above, p.leader.term) {
+		r.addressTaken.Store(false)
 		p.leader = target{r.cfg.Address, own.Term}
 	}
 	return p
@@ -216,7 +220,7 @@ func (r *Router) addresses(others int) []string {
 			out = append(out, address)
 		}
 	}
-	if r.cfg.Raft.Term().GetMember() {
+	if r.cfg.Raft.Term().GetMember() || r.addressTaken.Load() {
 		add(r.cfg.Address)
 	}
 	for _, address := range r.cfg.Raft.OtherMembers() {

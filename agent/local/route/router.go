@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/uplink"
@@ -47,8 +48,10 @@ type Config struct {
 	Server func() *linkpb.HelloServer
 
 	Network link.Network
-	Gossip  Gossip
-	Raft    Raft
+	// Others is Network without its shortcut to this agent. It is nil if there is no shortcut.
+	Others link.Network
+	Gossip Gossip
+	Raft   Raft
 	// Parts are the parts of the agent that use the link.
 	Parts    uplink.Parts
 	Sessions Sessions
@@ -97,6 +100,8 @@ type Router struct {
 	cfg    Config
 	probes chan struct{} // see Probe
 	ended  chan struct{} // closed when Run has returned
+	// addressTaken is true if another agent answers at this one's address. See IsOwn.
+	addressTaken atomic.Bool
 
 	mu     sync.Mutex // guards the rest
 	leader Leader     // zero: there is no link
