@@ -52,9 +52,9 @@ func TestReleaseAndLeave(t *testing.T) {
 	cluster := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1, Dev: true})
 	agent := cluster.Hosts[0]
 	for name, c := range map[string]struct {
-		acquire                            request
-		then                               string // a request between the acquire and the release
-		noToken, sameConnection, halfClose bool
+		acquire                                    request
+		then                                       string // a request between the acquire and the release
+		noToken, sameConnection, halfClose, pooled bool
 	}{
 		"exclusive":       {},
 		"shared":          {acquire: request{Shared: true}},
@@ -63,13 +63,16 @@ func TestReleaseAndLeave(t *testing.T) {
 		"acquired-twice":  {then: "acquire"},
 		"no-token":        {then: "renew", noToken: true},
 		"same-connection": {then: "renew", sameConnection: true},
+		"pooled":          {then: "renew", sameConnection: true, pooled: true},
 		"half-closed":     {then: "renew", noToken: true, halfClose: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.acquire.Key, c.acquire.Owner, c.acquire.TTL = name, owner, ttl.String()
 			w := dial(t, agent)
 			release := request{Key: name, Owner: owner, Version: w.send("acquire", c.acquire).token()}
-			if c.then != "" {
+			if c.pooled {
+				dial(t, agent).send(c.then, c.acquire).token()
+			} else if c.then != "" {
 				w.send(c.then, c.acquire).token()
 			}
 			if c.noToken {
