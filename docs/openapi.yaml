@@ -108,7 +108,7 @@ paths:
           in: query
           description: Only locks that this owner holds.
           schema: {type: string, minLength: 1}
-          example: worker-1
+          example: run-7f3a
         - name: held
           in: query
           description: Omit `kept` locks.
@@ -347,7 +347,7 @@ components:
           $ref: "#/components/schemas/Duration"
           description: The [minimum time](kinds.md#minimum-time) for which the lock stays taken.
       examples:
-        - {key: jobs/nightly, owner: worker-1, ttl: 30s}
+        - {key: jobs/nightly, owner: run-7f3a, ttl: 30s}
     RenewRequest:
       type: object
       required: [key, owner]
@@ -358,7 +358,7 @@ components:
         ttl: *ttl
         version: {$ref: "#/components/schemas/Token"}
       examples:
-        - {key: jobs/nightly, owner: worker-1, ttl: 1m}
+        - {key: jobs/nightly, owner: run-7f3a, ttl: 1m}
     ReleaseRequest:
       type: object
       required: [key, owner]
@@ -371,7 +371,7 @@ components:
           description: Must be valid, but has no effect.
         version: {$ref: "#/components/schemas/Token"}
       examples:
-        - {key: jobs/nightly, owner: worker-1}
+        - {key: jobs/nightly, owner: run-7f3a}
 
     WriteAnswer:
       type: object
