@@ -311,7 +311,8 @@ def test_a_task_group_that_fails_while_it_is_told_to_stop(agent: Agent) -> None:
         run(agent, lambda client: raftlock.AsyncElection(client, "cancels/group").run(work))
 
 
-def test_a_block_that_takes_back_the_cancellation_of_its_loss_can_be_stopped(agent: Agent) -> None:
+@pytest.mark.parametrize("tidies", [False, True])
+def test_a_block_that_takes_back_the_cancellation_of_its_loss_can_be_stopped(agent: Agent, tidies) -> None:
     async def test(client: raftlock.AsyncClient) -> None:
         lost = asyncio.Event()
 
@@ -319,7 +320,11 @@ def test_a_block_that_takes_back_the_cancellation_of_its_loss_can_be_stopped(age
             async with client.lock("cancels/back") as held:
                 with contextlib.suppress(asyncio.CancelledError):
                     await lose(held)
+                if tidies:
+                    await asyncio.sleep(0.001)
                 running.uncancel()
+                if tidies:
+                    await asyncio.sleep(0.05)
                 lost.set()
                 await asyncio.sleep(30)
 

@@ -23,7 +23,7 @@ from raftlock._release_tracker import ReleaseTracker
 from raftlock._rpc import Rpc
 from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_options, make_terms
-from raftlock._threads import clean_up, in_own_thread, pool_for, to_its_end
+from raftlock._threads import clean_up, in_thread, pool_for, to_its_end
 from raftlock._timeouts import ONE_TRY
 from raftlock._trace import ACQUIRE, request_span
 from raftlock._watch import Change
@@ -149,7 +149,7 @@ class AsyncClient:
                     timeout=timeout,
                 )
 
-        return await in_own_thread(call)
+        return await in_thread(call)
 
     async def renew(
         self,

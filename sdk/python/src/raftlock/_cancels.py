@@ -10,6 +10,8 @@ import asyncio
 
 from raftlock._task_group_bug import LeakedCancels
 
+WATCH_EVERY = 0.01  # seconds; asyncio has no hook for Task.uncancel
+
 
 class Cancels:
     """The cancellations of the current task, from now until close."""
@@ -31,20 +33,22 @@ class Cancels:
         """Cancel the task, without making that a stop. Call it once at most."""
         self._task.cancel()
         self._own = True
-        self._task.get_loop().call_soon(self._check_own)  # this runs after the task's next step
+        self._task.get_loop().call_soon(self._watch_own)  # this runs after the task's next step
 
     def close(self) -> None:
         """Take back the own cancellation, and ignore later ones."""
         if self._at_close is None:
-            self._check_own()
-            if self._own:
-                self._own = False
+            if self._own and self._added() > 0:
                 self._task.uncancel()
+            self._own = False
             self._at_close = self._added()
             self._leaked.close()
 
-    def _check_own(self) -> None:
-        self._own = self._own and self._added() > 0  # the task may have taken it back itself
+    def _watch_own(self) -> None:
+        """Notice if the task takes the own cancellation back. The next stop would be mistaken for it."""
+        self._own = self._own and self._added() > 0
+        if self._own:
+            self._task.get_loop().call_later(WATCH_EVERY, self._watch_own)
 
     def _added(self) -> int:
         if self._at_close is not None:

@@ -103,7 +103,7 @@ class Pool:
         """Run one call. Return False if none has come, and this thread ends."""
         with self._mutex:
             self._idle += 1
-            end = time.monotonic() + IDLE_TIMEOUT
+            end = time.monotonic() + (IDLE_TIMEOUT if self._idle <= THREADS_MAX else 0)
             while not self._queue and time.monotonic() < end and threading.main_thread().is_alive():
                 self._queued.wait(EXIT_CHECK_EVERY)
             self._idle -= 1
@@ -147,7 +147,7 @@ async def clean_up(call: Callable[[], object]) -> None:
     await to_its_end(_unlimited().submit(call))
 
 
-async def in_own_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
+async def in_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
     """Wait for a lock in a thread. With a limit, the waiters for one lock would block those for another.
 
     If the task is cancelled, the call's Abort is set, and undo runs in a thread after the call.

@@ -21,7 +21,7 @@ from raftlock._adapting import Caller, current_caller
 from raftlock._aio import AsyncClient
 from raftlock._lock import Lock as Handle
 from raftlock._redis_base import AGENT_TIMEOUT, Attempt, BaseLock, LockError, LockNotOwnedError, Time
-from raftlock._threads import in_own_thread, to_its_end
+from raftlock._threads import in_thread, to_its_end
 
 __all__ = ["Lock", "LockError", "LockNotOwnedError"]
 
@@ -101,7 +101,7 @@ class Lock(BaseLock[AsyncClient]):
         with attempt.unless_held():
             if attempt.ttl:
                 take, undo = partial(attempt.take_plain, self._client), partial(attempt.undo, self._client)
-                return self._took(caller, attempt, await in_own_thread(take, undo))
+                return self._took(caller, attempt, await in_thread(take, undo))
             return self._took(caller, attempt, (await attempt.take_renewed(self.client))._lock)
         return False
 
