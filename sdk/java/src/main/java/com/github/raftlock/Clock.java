@@ -26,10 +26,12 @@ final class Clock {
   private final LongSupplier nanos;
   private final Reference uptime = new Reference(this::readUptime);
   private final Reference timeOfDay;
-  private final AtomicBoolean reading = new AtomicBoolean(); // guards the rest, and both references
+  // Whoever has set updating may use both references, and change the fields below.
+  private final AtomicBoolean updating = new AtomicBoolean();
   private RandomAccessFile file;
   private long nextOpen;
-  private long offset;
+  private volatile long offset;
+  private volatile long updates;
 
   Clock(String uptimePath, LongSupplier nanos, LongSupplier timeOfDayMs) {
     this.uptimePath = uptimePath;
@@ -40,18 +42,28 @@ final class Clock {
     millis();
   }
 
-  // In a lock's queue, the session's thread could wait behind a virtual thread without a carrier.
+  // This spins: in a lock's queue, the session's thread could wait behind a virtual thread that has
+  // no carrier. Another thread's update serves too if it began after this call, so nobody starves.
   long millis() {
-    while (!reading.compareAndSet(false, true)) {
+    long enough = updates + 2;
+    while (updates < enough && !tryUpdate()) {
       Thread.yield();
+    }
+    return (nanos.getAsLong() + offset) / MS;
+  }
+
+  private boolean tryUpdate() {
+    if (!updating.compareAndSet(false, true)) {
+      return false;
     }
     try {
       long gain = uptime.gain();
       long fallback = timeOfDay.gain();
       offset += gain != UNKNOWN ? gain : Math.max(fallback, 0);
-      return (nanos.getAsLong() + offset) / MS;
+      updates++;
+      return true;
     } finally {
-      reading.set(false);
+      updating.set(false);
     }
   }
 

@@ -41,12 +41,14 @@ final class Monitor {
   /** Runs a section that does not block, and may run it in another thread. */
   static <T> T call(Object monitor, Supplier<T> section) {
     if (!inVirtualThread()) {
-      synchronized (monitor) {
-        return section.get();
-      }
+      return enter(monitor, section);
     }
-    FutureTask<T> task = new FutureTask<>(() -> call(monitor, section));
-    PLATFORM.execute(task);
+    FutureTask<T> task = new FutureTask<>(() -> enter(monitor, section));
+    try {
+      PLATFORM.execute(task);
+    } catch (OutOfMemoryError noThread) {
+      task.run(); // it may be queued too, but runs only once
+    }
     boolean interrupted = false;
     try {
       while (true) {
@@ -66,6 +68,12 @@ final class Monitor {
       if (interrupted) {
         Thread.currentThread().interrupt();
       }
+    }
+  }
+
+  private static <T> T enter(Object monitor, Supplier<T> section) {
+    synchronized (monitor) {
+      return section.get();
     }
   }
 

@@ -20,7 +20,7 @@ import java.util.concurrent.atomic.AtomicLong;
  * is idle. One daemon thread reads, writes and keeps time while there is a session. Callers do not
  * write themselves, because an interrupt could close the channel (duty 9).
  *
- * <p>Other threads enter the monitor through {@link Monitor}.
+ * <p>Other threads enter the monitor through {@link Monitor}, except in {@link #abandon}.
  *
  * <p>An error such as a full heap can stop any method halfway. So a request stays in one of the two
  * collections until it has ended, and {@link #recover} rebuilds the rest by resuming.
