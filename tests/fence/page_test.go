@@ -38,12 +38,16 @@ func followGuide(p *project) {
 	p.succeeds(blocks(p.t, reference, "A lock for each row", 1)[0])
 	const partitioned = `ALTER TABLE reports RENAME TO old; CREATE TABLE reports (LIKE old) PARTITION BY LIST (line);
 		ALTER TABLE reports ATTACH PARTITION old DEFAULT;`
+	const moved = `DROP TRIGGER fenced ON old; CREATE TABLE new PARTITION OF reports FOR VALUES IN ('new');
+		CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE ON reports FOR EACH ROW EXECUTE FUNCTION raftlock_required('report');`
 	c.attempt([]attempt{
 		{"the trigger is enabled again", "", "INSERT INTO reports VALUES ('x');", unfenced},
 		{"TRUNCATE", "", "TRUNCATE reports;", unfenced},
 		{"the fence in the write's statement", "", "WITH f AS (SELECT raftlock_fence('report', 1e9)) INSERT INTO reports SELECT 'x' FROM f;", ok},
 		{"a write through a new parent", partitioned, "INSERT INTO reports VALUES ('old');", unfenced},
 		{"TRUNCATE of a new parent", partitioned, "TRUNCATE reports;", unfenced},
+		{"a new partition", partitioned + moved, "INSERT INTO reports VALUES ('new');", unfenced},
+		{"a new partition, fenced", partitioned + moved + "SELECT raftlock_fence('report', 1e9);", "INSERT INTO reports VALUES ('new');", ok},
 		{"the fenced row", fenceOrder(42), "INSERT INTO orders VALUES (42);", ok},
 		{"another row", fenceOrder(42), "INSERT INTO orders VALUES (43);", unfenced},
 		{"all rows", fenceOrder(42), "TRUNCATE orders;", unfenced},
