@@ -31,7 +31,8 @@ const (
 //
 // A caller has gone if it has closed the connection, or cancelled its gRPC call. The first shows at
 // once, and the second before any later call on that connection begins. An HTTP caller that has only
-// shut down its writing side has not gone, although net/http cancels ctx.
+// shut down its writing side has not gone, although net/http cancels ctx. A gRPC call on an open
+// connection counts as cancelled no earlier than the server has read it.
 func Departure(ctx context.Context) func() (after uint64, gone bool) {
 	c, ok := connFrom(ctx)
 	if !ok {

@@ -90,7 +90,7 @@ func (d *Daemon) chooseAddress() error {
 	return nil
 }
 
-// rememberAddress lets the next start choose the same address, if a floating one has come beside it.
+// rememberAddress stores the address, so that the next start can tell it from a floating one.
 func (d *Daemon) rememberAddress() error {
 	if d.follows == "" || d.opt.lastAddress().String() == d.opt.Bind {
 		return nil

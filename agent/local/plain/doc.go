@@ -19,11 +19,10 @@
 // A release whose caller has gone is dropped unless the agent can rule out a later hold. It may fail to
 // do so in these cases:
 //
-//   - The lock was renewed or is shared, or the release has no token. Over HTTP, this matters only
-//     within about a second of the last acquire or renewal. With gRPC, it matters at any time.
+//   - The lock was renewed or is shared, or the release has no token, and new connections came faster
+//     than the agent accepted them while it answered the last acquire or renewal.
 //   - The release has no token, and this agent has not acquired or renewed the lock since it started.
-//   - The agent has just started or found a new leader. With gRPC, any new leader since the connection
-//     was opened counts.
+//   - The agent has just started or found a new leader.
 //
 // Goroutines: one for each cancel in flight; Close waits for them. The Client's mutex guards all
 // state, and is never held while blocking. Package uplink gives the lock order.

@@ -235,8 +235,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	}
 }
 
-// noticeTimeout is how long a drain waits for the leader's reads, and at first until the leader knows of it.
-// The leader reviews the members once a second.
+// noticeTimeout bounds each wait of a drain for the leader, which reviews the members once a second.
 const noticeTimeout = 2 * time.Second
 
 // handOverTimeout is how long a drain waits for the leadership transfer. After that the agent may
