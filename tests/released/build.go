@@ -74,7 +74,8 @@ func (r Release) unlessBuilt(root string, do func(source, bin string) error) (bi
 // libraries are the modules of which a release is built with today's versions. Up to 0.6.0, the
 // releases name hashicorp/raft v1.8.0, which is not approved for our builds. The others have to match it.
 var libraries = []string{
-	"github.com/hashicorp/raft", "github.com/hashicorp/serf", "github.com/hashicorp/memberlist", "github.com/hashicorp/go-metrics",
+	"github.com/hashicorp/raft", "github.com/hashicorp/serf", "github.com/hashicorp/memberlist",
+	"github.com/hashicorp/go-metrics", "github.com/armon/go-metrics",
 }
 
 // Unpack unpacks the release's source into dir, and gives it today's versions of libraries.
