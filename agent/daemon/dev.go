@@ -29,8 +29,8 @@ func (d *Daemon) adaptToDev(cfg *agent.Config) {
 		cfg.Bootstrap.Still = devStill
 	}
 	if d.opt.test {
-		d.cuttable = &faults.Network{Network: cfg.Network}
-		cfg.Network, cfg.Consensus.ApplyTimeout = d.cuttable, testApplyTimeout
+		d.cuttable = &faults.Network{Network: cfg.Self}
+		cfg.Self, cfg.Consensus.ApplyTimeout = d.cuttable, testApplyTimeout
 	}
 }
 
