@@ -94,7 +94,7 @@ class SessionTest {
 
   private void pass(long ms) {
     suspendedMs.addAndGet(ms);
-    client.session.wake();
+    Monitor.run(client.session, client.session::wake);
   }
 
   // The client sees the break, and connects after its pause.
@@ -235,7 +235,7 @@ class SessionTest {
     say("{'op':'held','id':" + expect("lock").number("id") + ",'token':8}");
     final Lock plain = call.get();
     client.session.failure = new OutOfMemoryError("Java heap space");
-    client.session.wake();
+    Monitor.run(client.session, client.session::wake);
     lines.lines().forEach(untilTheHangUp -> {});
     assertTrue(task.lost().isDone() && plain.lost().get().contains("Java heap space"));
     awaitPause();
