@@ -669,7 +669,7 @@ search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fre
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
 # Each commit has seeds of its own, so CI keeps searching, and a second run tries the same faults again.
-COMMIT_SEED = $$((16#$$(git -c safe.directory='*' rev-parse HEAD 2>/dev/null | cut -c1-9 | grep . || echo 1)))
+COMMIT_SEED = $$((0x$$(git -c safe.directory='*' rev-parse HEAD 2>/dev/null | cut -c1-9 | grep . || echo 1)))
 
 .PHONY: search-soon
 search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and 45 s of faults on real processes, with this commit's seeds
