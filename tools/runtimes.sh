@@ -91,6 +91,9 @@ test_java() {
 	from_conda "$1"
 	export JAVA_HOME=$prefix/lib/jvm
 	PATH=$JAVA_HOME/bin:$PATH
+	# A JDK from conda-forge has its own list of CAs, which lacks those that this host has added.
+	local trusted=/etc/ssl/certs/java/cacerts
+	[[ ! -f $trusted ]] || export MAVEN_OPTS="-Djavax.net.ssl.trustStore=$trusted ${MAVEN_OPTS:-}"
 	note_version java --version
 	rm -rf sdk/java/target # users build the client with their own JDK, whose new warnings are errors
 	make java-driver
