@@ -444,3 +444,20 @@ func TestStoryUpgradedClusterKeepsItsVoters(t *testing.T) {
 		}
 	}, func(cfg *ClusterConfig) { cfg.Old, cfg.Forwarders, cfg.ReplaceAfter = true, 0, replaceAfter })
 }
+
+// A voter that was replaced comes back with its disk, which still says that it votes. It gets no more
+// entries, but that is no reason not to be ready.
+func TestStoryReplacedVoterIsReadyWhenItReturns(t *testing.T) {
+	story(t, func(c *Cluster) {
+		m := c.anyFollower()
+		m.Host.Crash()
+		c.Wait(5*time.Minute, "replacement", func() bool {
+			voters, _ := c.roles()
+			return !voters[m.Host.Name]
+		})
+		time.Sleep(30 * time.Second) // the other candidates become standbys
+		m.Host.Restart()
+		time.Sleep(10 * time.Second)
+		c.waitReady(time.Second, m)
+	}, replacing, func(cfg *ClusterConfig) { cfg.Candidates = 4 })
+}

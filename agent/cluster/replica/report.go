@@ -39,6 +39,9 @@ func (s *Server) Heard(b *linkpb.BeatAnswer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.standing = standing{behind: b.Behind, caughtUp: b.GetBehind() == 0}
+	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE {
+		s.standing.behind = new(uint64) // it is no voter, whatever its own log says
+	}
 }
 
 // Behind returns how many log entries this voter had yet to apply at its last heartbeat. It is 0
