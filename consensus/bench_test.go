@@ -19,7 +19,7 @@ const benchProposers = 64
 func benchLeader(b *testing.B) *Leadership {
 	c := newCluster(b, 3, 0, func(cfg *Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = 3*time.Second, 3*time.Second, 3*time.Second
-		cfg.Observe = nil
+		cfg.ApplyTimeout, cfg.Observe = 10*time.Second, nil
 	})
 	c.net.Latency = 0
 	b.Cleanup(c.close)
