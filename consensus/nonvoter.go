@@ -21,8 +21,8 @@ import (
 //
 // Tests: those in nonvoter_test.go, and TestLibraryNeverElectsARemovedVoter in package hraft.
 
-// awaitCommit waits until the entries in q are committed that the receiver must not have earlier. It
-// returns false if the leadership ends first.
+// awaitCommit delays q if it has the receiver's removal, or a standby's first entry of a term, until that
+// entry is committed. It returns false if the leadership ends first.
 func (n *Node) awaitCommit(receiver raft.ServerID, q *raft.AppendEntriesRequest) bool {
 	for _, e := range q.Entries {
 		// An earlier term's removal is committed already, or the receiver would not be a member again.
