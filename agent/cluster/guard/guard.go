@@ -37,6 +37,8 @@ type Config struct {
 	Changes *watch.Replica
 	// Read answers a read of locks or sessions.
 	Read func(*linkpb.Query) *linkpb.QueryAnswer
+	// ReadConfirmed is like Read, for a caller that has confirmed the leadership since the read arrived.
+	ReadConfirmed func(*linkpb.Query) *linkpb.QueryAnswer
 	// Tenants returns the entries of the tenants file. It is nil if this agent has none.
 	Tenants func() []*tenants.Tenant
 	// Audit gets what tenants do. It must not block.

@@ -94,9 +94,7 @@ func (s *Sidecar) list(q *linkpb.Query) {
 		return
 	}
 	start := cfg.Clock()
-	a := cfg.Read(&linkpb.Query{Id: q.Id, Stale: true, Query: q.Query})
-	a.Stale = q.Stale
-	s.answer(a)
+	s.answer(cfg.ReadConfirmed(q))
 	// Not s.ctx: a new link must not shorten the rest.
 	sleep(s.guard.ctx, listRest*(cfg.Clock()-start))
 	s.pace.await(s.guard.ctx, 0) // so commands wait for the bytes of one list at most

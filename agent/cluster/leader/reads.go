@@ -51,6 +51,13 @@ func (l *Leader) read(q *linkpb.Query) *linkpb.QueryAnswer {
 	return a
 }
 
+// readConfirmed is read without the confirmation of the leadership.
+func (l *Leader) readConfirmed(q *linkpb.Query) *linkpb.QueryAnswer {
+	a := query.From(l.replica.StaleView(), q)
+	l.annotate(a)
+	return a
+}
+
 // slotsFor returns the semaphore that limits this kind of read.
 func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 	switch {

@@ -161,6 +161,18 @@ func TestTenantReadsOnlyItsLocks(t *testing.T) {
 	})
 }
 
+func TestTenantSeesWhatOnlyTheLeaderKnows(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		shop := v.connect(tenant("shop"), "a")
+		shop.ok(shop.open(idOf("s")).acquire("shop/x"))
+		for _, q := range []*linkpb.Query{get("shop/x"), list("shop/")} {
+			if a := shop.ask(q); len(a.Locks) != 1 || a.Locks[0].GetLeaseLeftNanos() == 0 {
+				t.Errorf("%v: no lease in %v", q, a)
+			}
+		}
+	})
+}
+
 func TestTenantWatchesOnlyItsLocks(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
 		shop, host := v.connect(tenant("shop"), "a"), v.host("h")

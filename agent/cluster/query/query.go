@@ -14,7 +14,7 @@ import (
 // the leader can do a linearizable read.
 func Answer(ctx context.Context, r *consensus.Node, q *linkpb.Query) *linkpb.QueryAnswer {
 	if q.Stale {
-		return answerFrom(r.StaleView(), q)
+		return From(r.StaleView(), q)
 	}
 	return AnswerAll(ctx, r, []*linkpb.Query{q})[0]
 }
@@ -29,7 +29,7 @@ func AnswerAll(ctx context.Context, r *consensus.Node, all []*linkpb.Query) []*l
 			answers[i] = &linkpb.QueryAnswer{Id: q.Id, Detail: err.Error()}
 			continue
 		}
-		answers[i] = answerFrom(view, q)
+		answers[i] = From(view, q)
 		if q.Counts {
 			answers[i].Counts = counts(r)
 		}
@@ -43,8 +43,8 @@ func counts(r *consensus.Node) *linkpb.LockCounts {
 	return &linkpb.LockCounts{Locks: uint64(c.Locks), Waits: uint64(c.Waits), Plain: uint64(c.Plain), Kept: uint64(c.Kept)}
 }
 
-// answerFrom reads from a view of the state.
-func answerFrom(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
+// From reads from a view of the state.
+func From(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
 	a := &linkpb.QueryAnswer{Id: q.Id, Stale: q.Stale, Ok: true, Index: view.Index()}
 	switch q := q.Query.(type) {
 	case *linkpb.Query_Get:
