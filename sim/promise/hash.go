@@ -21,10 +21,10 @@ var ignored = strings.Fields(`
 	*slog.Logger trace.Tracer context.Context sync.Mutex sync.WaitGroup sync.Cond time.Time error impl.MessageState
 	*semaphore.Weighted throttle.Lines session.Config plain.Config lines.Config raftlock.config
 	*consensus.Node *consensus.entryTimes consensus.confirmer consensus.distance *leader.holderTraces
-	leader.holdTimes leader.arrivals leader.progress leader.room plain.holdTable *watch.Replica
+	leader.holdTimes leader.arrivals leader.progress leader.room plain.holdTable *watch.Replica uplink.Window session.waves
 
 	world.scenario world.trace world.log lockInLog.LockInfo Leadership.commitTime Leader.lastLook downlink.heard downlink.heardAt
-	Host.now Host.heard entry.measured session.holdsAtResume stream.queueBytes Session.attempt leaseState.nextCheck Outcome.Changes`)
+	Host.now Host.heard pending.sentAt Client.answers call.answersBefore entry.measured session.holdsAtResume stream.queueBytes Session.attempt leaseState.nextCheck Outcome.Changes`)
 
 // hasher hashes worlds. The zero value is ready to use.
 type hasher struct {

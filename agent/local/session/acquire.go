@@ -28,6 +28,10 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 		delete(s.abandoned, q.Seq)
 		return // being cancelled: the cancel's answer also answers this acquire
 	}
+	if _, cancelled := s.acks.neverSent[q.Seq]; cancelled {
+		s.sendAnswer(s.cancelled(q.Seq))
+		return
+	}
 	if s.entries[q.Seq] == nil { // a retry is exempt from the drain and the rate limit
 		if no := s.host.whyNot(q.Lock); no != nil {
 			s.refuseAcquire(q, t, no.why, no.detail)
@@ -176,6 +180,12 @@ func (s *session) cancel(target uint64) {
 	if target == 0 {
 		return
 	}
+	if e := s.entries[target]; e != nil {
+		s.gaveUp(e)
+		if s.cancelUnsent(e) {
+			return
+		}
+	}
 	if len(s.repeated) >= s.entriesMax() {
 		s.sendAnswer(&api.Answer{Seq: target, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d unanswered cancels, which is the limit: wait for their answers", s.entriesMax())})
 		return
@@ -244,9 +254,13 @@ func heldText(r *command.Result) string {
 // queue limit.
 func (s *session) limitText() string {
 	claims := 0
-	for _, e := range s.entries {
-		if e.acquire && (e.held() || e.answered) {
-			claims++
+	if len(s.entries) >= command.WaitsAndHoldsMax { // too many to count for each refusal
+		claims = command.WaitsAndHoldsMax
+	} else if len(s.entries) <= command.WaitsAndHoldsMaxFirst+unansweredMax {
+		for _, e := range s.entries {
+			if e.acquire && (e.held() || e.answered) {
+				claims++
+			}
 		}
 	}
 	if claims != command.WaitsAndHoldsMaxFirst && claims < command.WaitsAndHoldsMax {

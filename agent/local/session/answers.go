@@ -15,6 +15,12 @@ func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 		return
 	}
 	delete(h.up.deciding, sending{p.session, p.attachment, p.repeated})
+	if p.inWindow {
+		h.up.acquireAnswered(f, now-p.sentAt)
+	}
+	if p.what == proposeReconcile {
+		h.up.waves.answered(h.beatNo)
+	}
 	// A session that was forgotten may be back under its id. It must not get this answer, because
 	// it would count its deadline from its own, later sending.
 	s := p.session

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/translate"
@@ -53,7 +54,7 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 		return nil, err
 	}
 	s.noteSequence(q.Seq)
-	s.acknowledged(r)
+	s.acks.note(r)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
 	if s.attachment == 0 {
@@ -77,9 +78,10 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 		return nil, err
 	}
 	s.noteSequence(q.Seq)
-	s.acknowledged(r)
+	s.acks.note(r)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
+	s.newFrom = math.MaxUint64 // until the application's list says which numbers it has used
 	s.lease.resume(bounded(q.TtlNanos), time.Duration(min(q.DeadlineNanos, 1<<62)), now)
 	s.attaching = &command.Command{Seq: q.Seq, Kind: &command.Command_Resume{Resume: &command.Resume{
 		SecretHash: s.secretHash[:], Agent: h.agent(), Process: s.opener.command(),
@@ -187,8 +189,10 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: out}})
 	}
+	s.parked = nil
 	for _, seq := range s.sequences() {
-		if e := s.entries[seq]; !e.held() {
+		// The reconcile after a resume finds out about the waits that are in their queues already.
+		if e := s.entries[seq]; !e.held() && (!e.answered || a.GetOpen() != nil) {
 			s.sendRequest(e)
 		}
 	}

@@ -21,10 +21,11 @@
 //
 //   - serve.go reads a stream. attach.go opens and resumes sessions, and join.go adds processes.
 //   - acquire.go follows an acquire from request to grant, and release.go a release. requests.go
-//     sends requests to the leader.
+//     sends requests to the leader, with the acknowledgements of acks.go. Under load, acquires wait in backlog.go.
 //   - deadline.go decides the holder deadline and finds lost holds. heartbeats.go renews leases.
 //   - exit.go handles the death of a process.
-//   - host.go has the session table, link events and the tick. reconcile.go runs after a reconnect.
+//   - host.go has the session table, link events and the tick. reconcile.go runs after a reconnect,
+//     at the pace of waves.go.
 //
 // A wait has no timeout here: the application cancels it. For a request without a session,
 // agent/local/service decides the timeout.

@@ -5,6 +5,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/backlog"
 )
 
 // entry is an unanswered request, a wait or a hold, identified by its sequence number.
@@ -14,6 +15,8 @@ type entry struct {
 	sent     int              // how many times it was sent, on any link
 	sentOn   *linkState       // the link it was sent on; nil: answered, or not sent
 	answered bool             // the application was sent an Answer since it last sent the request
+	// place is its place in the backlog, or nil.
+	place *backlog.Place[unsent]
 
 	acquire  bool
 	lock     string
@@ -60,6 +63,12 @@ const (
 	grantReported              // this agent has told the application
 	grantListed                // the application was told before this agent restarted, and has listed it
 )
+
+// mayWait reports whether e is an acquire whose caller waits for the lock.
+func (e *entry) mayWait() bool {
+	a := command.AcquireOf(e.cmd)
+	return a != nil && !a.Try
+}
 
 // held reports whether the acquire was granted, even if it is lost by now.
 func (e *entry) held() bool { return e.grant >= grantUnreported }

@@ -92,6 +92,9 @@ func (h *Host) beatAnswered(number uint64, now time.Duration) {
 	b := h.beats[i]
 	h.beats = h.beats[i+1:]
 	h.heard = now
+	if h.up.waves.beatAnswered(number) {
+		h.cfg.Wake()
+	}
 	h.setReach(api.Reason_REASON_OK)
 	h.cfg.Metrics.BeatAnswered(now - b.sent)
 	renewed := 0

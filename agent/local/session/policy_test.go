@@ -271,8 +271,8 @@ func TestQuotaIsLookedAtAgain(t *testing.T) {
 				}})
 				if cancelled {
 					a.say(&api.SessionRequest{Request: &api.SessionRequest_Cancel{Cancel: &api.Cancel{Target: 4}}})
-					if p := s.proposal(); p.Command.GetCancel().GetTarget() != 4 {
-						t.Errorf("proposed %v", p)
+					if _, why := gone(a.heard(), 4); why != api.Reason_REASON_CANCELLED {
+						t.Errorf("the cancel is answered with %v", why)
 					}
 				}
 				if all, p := a.heard(), s.proposals(); len(all)+len(p) != 0 {

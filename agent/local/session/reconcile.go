@@ -42,6 +42,9 @@ func (s *session) sync() {
 		}
 		return
 	}
+	if s.waitsForWave() {
+		return
+	}
 	// Send cancels before the reconcile, so that its answer reports no hold that is about to end.
 	cancels, others := s.repeatedKeys(), []repeatedKey(nil)
 	if i := slices.IndexFunc(cancels, func(k repeatedKey) bool { return k.kind != repeatCancel }); i >= 0 {
@@ -59,6 +62,7 @@ func (s *session) sync() {
 	if s.reconcile != nil {
 		x.list = s.lists
 	}
+	s.host.up.waves.sent(len(named), len(commands))
 	for _, c := range commands {
 		s.propose(c, pending{what: proposeReconcile, comparison: x})
 	}
@@ -157,6 +161,7 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 		s.retry = true
 	}
 	s.lease.reconciled(now)
+	s.unpark()
 	if x.list != s.lists || s.reconcile == nil {
 		return // this reconcile did not include the application's latest list
 	}
@@ -273,7 +278,7 @@ func (s *session) takeList(q *api.Reconcile) bool {
 		}
 	}
 	s.next = max(s.next, q.Next)
-	s.reconcile, s.listed = named, true
+	s.reconcile, s.listed, s.newFrom = named, true, s.next
 	s.lists++
 	s.sync()
 	return true

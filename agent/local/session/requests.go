@@ -58,20 +58,34 @@ func (s *session) sendRequest(e *entry) {
 	if e.cmd == nil || e.awaitsRecount || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
 		return
 	}
+	if command.AcquireOf(e.cmd) != nil {
+		s.sendAcquire(e)
+		return
+	}
+	s.sendBacklogIfNearAnswersMax()
+	s.sendNow(e)
+}
+
+func (s *session) sendNow(e *entry) {
 	e.sent++
 	e.sentOn = s.host.up
-	s.propose(e.cmd, pending{what: proposeRequest, seq: e.seq, trace: e.spans.Sent(s.host.up.Link)})
+	p := pending{what: proposeRequest, seq: e.seq, trace: e.spans.Sent(s.host.up.Link)}
+	if command.AcquireOf(e.cmd) != nil {
+		p.inWindow, p.sentAt = true, s.host.now
+		s.host.up.window.Sent()
+	}
+	s.propose(e.cmd, p)
 }
 
 // propose adds the session's id, attachment and acknowledgements to a command, and sends it to the
 // leader. p is stored for handling the answer. The Host must have a link.
 func (s *session) propose(c *command.Command, p pending) {
 	// Copy c, because the link may still be encoding it from an earlier send. Kind is never modified.
-	out := &command.Command{Session: s.id[:], Attachment: s.attachment, Seq: c.Seq, AckMark: s.ackMark, AckAbove: s.ackAbove, Kind: c.Kind}
+	out := &command.Command{Session: s.id[:], Attachment: s.attachment, Seq: c.Seq, Kind: c.Kind}
 	if c.GetOpen() != nil || c.GetResume() != nil {
 		out.Attachment = c.Attachment
 	}
-	s.ackTold, s.ackAboveTold = s.ackMark, len(s.ackAbove)
+	out.AckMark, out.AckAbove = s.acks.forCommand(p.what)
 	p.session, p.attachment = s, s.attachment
 	s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
 }
@@ -114,8 +128,16 @@ func (s *session) forgetRequest(seq uint64) {
 	}
 }
 
+// attemptsAtAnswersLimit is how often an acquire is sent before it is refused for too many unacknowledged answers.
+// Those may be the answers to requests that overtook it, and their acknowledgements may be on their way.
+const attemptsAtAnswersLimit = 4
+
 // requestAnswered handles the result of a request that the application made.
 func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration) {
+	if r.Limit == command.Limit_LIMIT_ANSWERS && e.acquire && e.sent < attemptsAtAnswersLimit {
+		s.park()
+		return
+	}
 	if len(r.Standings) == 1 && e.acquire && r.Code == command.Code_CODE_HELD {
 		s.endAcquire(e, r.Standings[0], heldText(r))
 		return
@@ -153,13 +175,19 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 	s.sendAnswer(out)
 }
 
-// leaderQueueFull handles the outcome QUEUE_FULL, which applied nothing. A request that was sent
-// only once is refused, and the application may retry. Everything else is resent at the next tick.
+// leaderQueueFull handles the outcome QUEUE_FULL, which applied nothing. A request that was sent only once
+// is refused, unless it is an acquire that may wait. Everything else is resent at the next tick.
 func (s *session) leaderQueueFull(p pending) {
 	e := s.entries[p.seq]
+	if p.what == proposeRequest && e != nil && e.mayWait() && e.position == 0 {
+		s.park()
+		s.retrySoon()
+		return
+	}
 	if p.what != proposeRequest || e == nil || e.sent > 1 {
 		// An earlier attempt may have been applied. A reconcile finds out.
 		s.retry = true
+		s.retrySoon()
 		return
 	}
 	s.meter.reportedEnd(e, api.Reason_REASON_QUEUE_FULL)

@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -115,15 +114,6 @@ func (r *refusal) Error() string { return r.detail }
 // noteSequence notes that the application has used a sequence number.
 func (s *session) noteSequence(seq uint64) { s.next = max(s.next, seq+1) }
 
-// acknowledged notes which answers the application has received.
-func (s *session) acknowledged(r *api.SessionRequest) {
-	if r.AckMark >= s.ackMark {
-		// Ignore individual acknowledgements beyond command.SinglesMax.
-		above := r.AckAbove[:min(len(r.AckAbove), command.SinglesMax)]
-		s.ackMark, s.ackAbove = r.AckMark, slices.Clone(above)
-	}
-}
-
 // handleOpener processes one request from the process that opened the session. It returns false if
 // the stream is over.
 func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) bool {
@@ -134,7 +124,7 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 	}
 	now := s.host.readClock()
 	s.lease.expire(now)
-	s.acknowledged(r)
+	s.acks.note(r)
 	switch q := r.Request.(type) {
 	case *api.SessionRequest_Beat:
 		p.beat(q.Beat.ClockNanos, now)

@@ -49,12 +49,12 @@ type session struct {
 	abandoned   map[uint64]struct{}
 	endDeferred bool
 	next        uint64 // the highest sequence number seen, plus 1
-	// ackMark and ackAbove are the answers that the application has acknowledged: all up to
-	// ackMark, plus those in ackAbove. ackTold and ackAboveTold are ackMark and len(ackAbove) as
-	// last sent to the cluster.
-	ackMark, ackTold uint64
-	ackAbove         []uint64
-	ackAboveTold     int
+	// newFrom is the lowest sequence number that the application cannot have sent to another agent.
+	newFrom   uint64
+	acks      acks
+	inBacklog int // how many of its acquires are in the link's backlog
+	// parked is not nil while acquires wait for a reconcile, and has the sequence numbers of those to send then.
+	parked map[uint64]struct{}
 	// reconcile has the sequence numbers in the application's list of holds and waits until the
 	// cluster has answered that list, and is nil otherwise. lists counts the lists received.
 	reconcile map[uint64]struct{}
@@ -92,6 +92,7 @@ func newSession(h *Host, id ID, opener *process) *session {
 		denied:     make(map[uint64]string),
 		abandoned:  make(map[uint64]struct{}),
 		next:       1,
+		acks:       acks{neverSent: make(map[uint64]struct{})},
 		gone:       make(chan struct{}),
 	}
 	s.lease = newHolderLease(s, s.entries)
@@ -111,21 +112,10 @@ func (s *session) remove(seq uint64, outcome string, why api.Reason) {
 func (s *session) drop(e *entry) {
 	delete(s.entries, e.seq)
 	delete(s.unreported, e.seq)
+	delete(s.parked, e.seq)
+	s.leaveBacklog(e)
 	s.lease.forget(e)
 	e.claim.End()
-}
-
-// acknowledge tells the cluster which answers the application has received. Acknowledgements
-// normally piggyback on other commands, so a separate command is sent only when many have
-// accumulated.
-func (s *session) acknowledge() {
-	const much = 128
-	grown := s.ackMark - s.ackTold + uint64(max(0, len(s.ackAbove)-s.ackAboveTold))
-	if grown < much || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
-		return
-	}
-	s.propose(&command.Command{Kind: &command.Command_Acknowledge{Acknowledge: &command.Acknowledge{}}},
-		pending{what: proposeAck})
 }
 
 // forgetSession forgets s and tells its application why. The reason is final: the
@@ -138,6 +128,7 @@ func (s *session) forgetSession(why api.Reason) {
 	s.host.uncount(s.opener.peer.Identity())
 	close(s.gone)
 	for _, e := range s.entries {
+		s.leaveBacklog(e)
 		e.claim.End()
 	}
 	s.measureDropped(why)

@@ -220,11 +220,14 @@ func TestSpansEndWithTheirRequest(t *testing.T) {
 		{"held at once", func(s *side, _ *app) { s.applied(s.proposal(), held(2, "l", 7)) }, "serve(forward)", "held"},
 		{"held by another", func(s *side, _ *app) { s.appliedRefused(s.proposal(), command.Code_CODE_HELD) },
 			"serve(forward)", "refused HELD"},
-		{"the leader's queue is full", func(s *side, _ *app) {
+		{"the leader's queue is full at first", func(s *side, _ *app) {
 			s.down(&link.Down{Frame: &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{
 				Id: s.proposal().Id, Outcome: linkpb.Proposed_OUTCOME_QUEUE_FULL,
 			}}})
-		}, "serve(forward)", "refused QUEUE_FULL"},
+			s.h.Tick()
+			s.applied(s.reconcile(), &command.Result{Standings: []*command.Standing{{Seq: 2, State: command.Standing_STATE_UNSEEN}}})
+			s.applied(s.proposal(), held(2, "l", 7))
+		}, "serve(forward)", "held"},
 		{"cancelled while it is asked", func(s *side, a *app) { a.cancel(2) }, "serve(forward)", "cancelled CANCELLED"},
 		{"cancelled while it waits", func(s *side, a *app) { wait(s, a); a.cancel(2) },
 			"serve(forward wait)", "cancelled CANCELLED"},
