@@ -54,19 +54,47 @@ func (v *View) Get(name string) (LockInfo, bool) {
 	return v.describe(l), true
 }
 
-func (v *View) describe(l lock) LockInfo {
+// GetOne is like Get, but leaves HeldBy empty. Holder is the one with this token, or the plain holder with
+// this owner, or else any.
+func (v *View) GetOne(name string, token uint64, owner string) (LockInfo, bool) {
+	l := v.lock(name)
+	if l.free() {
+		return LockInfo{}, false
+	}
 	hold := v.shownHold(l)
+	if token != 0 && hold.mode() == modePermit { // other holders all have the same token
+		if named := v.holdWithToken(name, token); named != nil {
+			hold = named
+		}
+	}
+	if owner != "" {
+		v.requestsOf(PlainID(owner, name), 0, func(req *request) bool {
+			if req.state == stateHolding && req.lock == name {
+				hold = req
+			}
+			return true
+		})
+	}
+	return v.describeHold(l, hold), true
+}
+
+func (v *View) describe(l lock) LockInfo {
+	i := v.describeHold(l, v.shownHold(l))
+	if l.shares > 1 {
+		for hold := range v.holds(l) {
+			i.HeldBy = append(i.HeldBy, v.holder(hold))
+		}
+	}
+	return i
+}
+
+func (v *View) describeHold(l lock, hold *request) LockInfo {
 	i := LockInfo{
 		Lock: l.name, Holder: v.holder(hold), Holders: max(1, uint64(l.shares)), Seq: hold.seq,
 		Revoked: hold.revoked, Waiters: uint64(l.waiters), Metadata: pairsTo(hold.metadata()),
 	}
 	if sess := v.session(hold.session); sess != nil {
 		i.Plain, i.Identity, i.TTLNanos = sess.plain != nil, sess.identity, sess.ttl
-	}
-	if l.shares > 1 {
-		for hold := range v.holds(l) {
-			i.HeldBy = append(i.HeldBy, v.holder(hold))
-		}
 	}
 	return i
 }

@@ -7,7 +7,7 @@ import "sync"
 // session's waits, with a notice for each.
 const outboxMax = 1 << 18
 
-// Outbox is a queue in front of one end of a link, so that a sender never waits for the
+// Outbox is a queue in front of one end of a link, so that a sender need not wait for the
 // connection. F is the type of its frames: *Up or *Down.
 type Outbox[F any] struct {
 	conn  sender[F]
@@ -16,6 +16,8 @@ type Outbox[F any] struct {
 
 	mu    sync.Mutex // guards the rest
 	queue []F
+	// sent is closed when the connection has taken what is in queue. It is nil if nobody waits for that.
+	sent  chan struct{}
 	ended bool
 }
 
@@ -42,6 +44,22 @@ func (o *Outbox[F]) SendAll(frames []F) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.addLocked(frames...)
+}
+
+// SendAndWait is like SendAll, but waits until the connection has taken the frames, or the link has ended.
+// A sender of large frames uses it so that it is never far ahead of the others.
+func (o *Outbox[F]) SendAndWait(frames []F) {
+	o.mu.Lock()
+	o.addLocked(frames...)
+	if o.sent == nil {
+		o.sent = make(chan struct{})
+	}
+	sent := o.sent
+	o.mu.Unlock()
+	select {
+	case <-sent:
+	case <-o.done:
+	}
 }
 
 func (o *Outbox[F]) addLocked(frames ...F) {
@@ -88,11 +106,14 @@ func (o *Outbox[F]) Run() {
 			return
 		}
 		o.mu.Lock()
-		batch := o.queue
-		o.queue = nil
+		batch, sent := o.queue, o.sent
+		o.queue, o.sent = nil, nil
 		o.mu.Unlock()
 		if len(batch) > 0 && o.conn.Send(batch) != nil {
 			return
+		}
+		if sent != nil {
+			close(sent)
 		}
 	}
 }

@@ -2051,7 +2051,12 @@ type GetLock struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	// Also return the holders and the waiters, at most 1000 of each.
-	People        bool `protobuf:"varint,2,opt,name=people,proto3" json:"people,omitempty"`
+	People bool `protobuf:"varint,2,opt,name=people,proto3" json:"people,omitempty"`
+	// Return only one holder: the one with this token or the plain holder with this owner, or else any.
+	// A replica before 0.7.0 returns all.
+	Brief         bool   `protobuf:"varint,3,opt,name=brief,proto3" json:"brief,omitempty"`
+	Token         uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2098,6 +2103,27 @@ func (x *GetLock) GetPeople() bool {
 		return x.People
 	}
 	return false
+}
+
+func (x *GetLock) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
+func (x *GetLock) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *GetLock) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // WatchLocks asks for the next changes of all locks. It is answered as soon as there are some, or
@@ -6006,10 +6032,13 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06tenant\x18\t \x01(\v2\x1b.raftlock.link.v1.GetTenantH\x00R\x06tenant\x12\x16\n" +
 	"\x06upkeep\x18\x06 \x01(\bR\x06upkeep\x12\x16\n" +
 	"\x06counts\x18\b \x01(\bR\x06countsB\a\n" +
-	"\x05query\"5\n" +
+	"\x05query\"w\n" +
 	"\aGetLock\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x16\n" +
-	"\x06people\x18\x02 \x01(\bR\x06people\">\n" +
+	"\x06people\x18\x02 \x01(\bR\x06people\x12\x14\n" +
+	"\x05brief\x18\x03 \x01(\bR\x05brief\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\">\n" +
 	"\n" +
 	"WatchLocks\x120\n" +
 	"\x05after\x18\x01 \x01(\v2\x1a.raftlock.link.v1.PositionR\x05after\"8\n" +

@@ -30,12 +30,14 @@ type downlink struct {
 
 	filter filter
 
-	lastBeat atomic.Uint64      // number of the newest heartbeat that waits for its answer
-	newBeat  chan struct{}      // capacity 1: signals that lastBeat was set
-	reads    chan struct{}      // semaphore for reads in flight
-	upkeep   chan struct{}      // semaphore for reads on behalf of a release or renewal
-	watches  chan struct{}      // semaphore for long polls
-	gets     chan *linkpb.Query // reads of single locks that answerGets has not taken yet
+	lastBeat atomic.Uint64 // number of the newest heartbeat that waits for its answer
+	newBeat  chan struct{} // capacity 1: signals that lastBeat was set
+	reads    chan struct{} // semaphore for reads in flight
+	upkeep   chan struct{} // semaphore for reads on behalf of a release or renewal
+	watches  chan struct{} // semaphore for long polls
+	// gets and upkeepGets have the reads of single locks that answerGets has not taken yet.
+	gets, upkeepGets chan *linkpb.Query
+	largeTurn        chan struct{} // semaphore for sendAnswers
 
 	// The leader's mutex guards these. See Agents.
 	heard   *linkpb.Beat  // arrival time of heard, or the link's start before any heartbeat
@@ -63,8 +65,9 @@ func (l *Leader) Serve(hello *linkpb.Hello, conn link.DownConn) {
 		conn.Close()
 		return
 	}
-	d.gets = make(chan *linkpb.Query, 2*readsMax)
-	d.reading.Go(d.answerGets)
+	d.gets, d.upkeepGets, d.largeTurn = make(chan *linkpb.Query, readsMax), make(chan *linkpb.Query, readsMax), make(chan struct{}, 1)
+	d.reading.Go(func() { d.answerGets(d.gets) })
+	d.reading.Go(func() { d.answerGets(d.upkeepGets) })
 	d.serve(d.receive)
 }
 

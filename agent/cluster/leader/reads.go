@@ -24,7 +24,11 @@ func (d *downlink) answerQuery(q *linkpb.Query) bool {
 		return true
 	}
 	if q.GetGet() != nil && !q.Stale {
-		d.gets <- q // never blocks: gets has room for all read slots
+		gets := d.gets
+		if q.Upkeep {
+			gets = d.upkeepGets
+		}
+		gets <- q // never blocks: it has room for all its slots
 		return true
 	}
 	l := d.leader
@@ -34,12 +38,12 @@ func (d *downlink) answerQuery(q *linkpb.Query) bool {
 		return false
 	}
 	l.running.Go(func() {
-		defer func() { <-slots }()
 		if w := q.GetWatch(); w != nil {
+			defer func() { <-slots }()
 			d.Send(queryFrame(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Changes: l.changes.Answer(d.ctx, w)}))
 			return
 		}
-		d.Send(queryFrame(l.read(q)))
+		d.sendAnswers([]*linkpb.Query{q}, []*linkpb.QueryAnswer{l.read(q)})
 	})
 	return true
 }
@@ -51,7 +55,7 @@ func (l *Leader) read(q *linkpb.Query) *linkpb.QueryAnswer {
 	return a
 }
 
-// readConfirmed is read without the confirmation of the leadership.
+// readConfirmed is like read, for a caller that has already confirmed the leadership.
 func (l *Leader) readConfirmed(q *linkpb.Query) *linkpb.QueryAnswer {
 	a := query.From(l.replica.StaleView(), q)
 	l.annotate(a)
@@ -72,19 +76,19 @@ func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 // answerGets answers linearizable reads of single locks in batches. A batch shares one leadership
 // confirmation, one view of the state, and one message. If the voters are far apart, a batch does
 // not wait for the one before it.
-func (d *downlink) answerGets() {
+func (d *downlink) answerGets(gets <-chan *linkpb.Query) {
 	var batches sync.WaitGroup // the read slots limit their number
 	defer batches.Wait()
 	for {
 		var batch []*linkpb.Query
 		select {
-		case q := <-d.gets:
+		case q := <-gets:
 			batch = append(batch, q)
 		case <-d.Done():
 			return
 		}
-		for len(d.gets) > 0 {
-			batch = append(batch, <-d.gets)
+		for len(gets) > 0 {
+			batch = append(batch, <-gets)
 		}
 		if d.leader.leadership.Far() {
 			batches.Go(func() { d.answerBatch(batch) })
@@ -95,14 +99,46 @@ func (d *downlink) answerGets() {
 }
 
 func (d *downlink) answerBatch(batch []*linkpb.Query) {
-	answers := query.AnswerAll(d.leader.ctx, d.leader.replica, batch)
-	d.leader.annotate(answers...)
-	frames := make([]*link.Down, len(answers))
-	for i, a := range answers {
-		frames[i] = queryFrame(a)
-		<-d.slotsFor(batch[i])
+	answer := query.Reader(d.leader.ctx, d.leader.replica)
+	for len(batch) > 0 && d.ctx.Err() == nil {
+		var answers []*linkpb.QueryAnswer
+		for size := 0; len(answers) < len(batch) && size < largeFrom; {
+			a := answer(batch[len(answers)])
+			answers, size = append(answers, a), size+entriesOf(a)
+		}
+		d.leader.annotate(answers...)
+		d.sendAnswers(batch[:len(answers)], answers)
+		batch = batch[len(answers):]
 	}
-	d.SendAll(frames)
+}
+
+// largeFrom is the number of locks, holders and waiters from which answers are large.
+const largeFrom = 2 * readsMax
+
+func entriesOf(a *linkpb.QueryAnswer) (n int) {
+	for _, l := range a.Locks {
+		n += 1 + len(l.HeldBy) + len(l.Queue)
+	}
+	return n
+}
+
+// sendAnswers sends the answers to reads, and frees their slots. Large answers go one at a time, so that
+// heartbeats and releases, which share the link's queue, never wait for more than one.
+func (d *downlink) sendAnswers(queries []*linkpb.Query, answers []*linkpb.QueryAnswer) {
+	frames, size := make([]*link.Down, len(answers)), 0
+	for i, a := range answers {
+		frames[i], size = queryFrame(a), size+entriesOf(a)
+	}
+	send := d.SendAll
+	if size >= largeFrom {
+		d.largeTurn <- struct{}{} // its holder returns when the link ends
+		defer func() { <-d.largeTurn }()
+		send = d.SendAndWait
+	}
+	for _, q := range queries {
+		<-d.slotsFor(q)
+	}
+	send(frames)
 }
 
 func queryFrame(a *linkpb.QueryAnswer) *link.Down {

@@ -16,25 +16,23 @@ func Answer(ctx context.Context, r *consensus.Node, q *linkpb.Query) *linkpb.Que
 	if q.Stale {
 		return From(r.StaleView(), q)
 	}
-	return AnswerAll(ctx, r, []*linkpb.Query{q})[0]
+	return Reader(ctx, r)(q)
 }
 
-// AnswerAll answers several linearizable reads with one leadership confirmation, from one view of
-// the state.
-func AnswerAll(ctx context.Context, r *consensus.Node, all []*linkpb.Query) []*linkpb.QueryAnswer {
+// Reader confirms the leadership once, and returns a function that answers the linearizable reads which arrived
+// before that, all from one view of the state.
+func Reader(ctx context.Context, r *consensus.Node) func(*linkpb.Query) *linkpb.QueryAnswer {
 	view, err := r.Read(ctx)
-	answers := make([]*linkpb.QueryAnswer, len(all))
-	for i, q := range all {
+	return func(q *linkpb.Query) *linkpb.QueryAnswer {
 		if err != nil {
-			answers[i] = &linkpb.QueryAnswer{Id: q.Id, Detail: err.Error()}
-			continue
+			return &linkpb.QueryAnswer{Id: q.Id, Detail: err.Error()}
 		}
-		answers[i] = From(view, q)
+		a := From(view, q)
 		if q.Counts {
-			answers[i].Counts = counts(r)
+			a.Counts = counts(r)
 		}
+		return a
 	}
-	return answers
 }
 
 func counts(r *consensus.Node) *linkpb.LockCounts {
@@ -48,7 +46,11 @@ func From(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
 	a := &linkpb.QueryAnswer{Id: q.Id, Stale: q.Stale, Ok: true, Index: view.Index()}
 	switch q := q.Query.(type) {
 	case *linkpb.Query_Get:
-		if i, ok := view.Get(q.Get.Lock); ok {
+		if q.Get.Brief {
+			if i, ok := view.GetOne(q.Get.Lock, q.Get.Token, q.Get.Owner); ok {
+				a.Locks = append(a.Locks, lockInfo(i, view))
+			}
+		} else if i, ok := view.Get(q.Get.Lock); ok {
 			l := lockInfo(i, view)
 			if q.Get.People {
 				addPeople(l, view, peopleMax)

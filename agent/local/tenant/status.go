@@ -56,6 +56,7 @@ func (s *Sidecar) observed() telemetry.State {
 	obstacle := s.obstacle(use)
 	state := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Role: telemetry.Tenant, ClusterID: s.ClusterID(), Holds: s.holdAges,
+		Backlog: s.Backlog(),
 		Serving: health.Of(s.OwnStatus()).Grants(), Problems: map[string]bool{telemetry.ProblemOther: s.Doing() != "" || obstacle != ""},
 	}
 	if use != nil {

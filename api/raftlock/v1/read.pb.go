@@ -222,7 +222,10 @@ type GetRequest struct {
 	// is linearizable.
 	Stale bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
 	// Also list the holders and the waiters, at most 1000 of each.
-	People        bool `protobuf:"varint,3,opt,name=people,proto3" json:"people,omitempty"`
+	People bool `protobuf:"varint,3,opt,name=people,proto3" json:"people,omitempty"`
+	// Leave out held_by and queue, even with people. The cost then does not depend on the number of holders.
+	// Agents before 0.7.0 ignore it.
+	Brief         bool `protobuf:"varint,4,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -274,6 +277,13 @@ func (x *GetRequest) GetStale() bool {
 func (x *GetRequest) GetPeople() bool {
 	if x != nil {
 		return x.People
+	}
+	return false
+}
+
+func (x *GetRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
 	}
 	return false
 }
@@ -2376,12 +2386,13 @@ var File_api_raftlock_v1_read_proto protoreflect.FileDescriptor
 
 const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\n" +
-	"\x1aapi/raftlock/v1/read.proto\x12\vraftlock.v1\x1a\x1dapi/raftlock/v1/session.proto\"N\n" +
+	"\x1aapi/raftlock/v1/read.proto\x12\vraftlock.v1\x1a\x1dapi/raftlock/v1/session.proto\"d\n" +
 	"\n" +
 	"GetRequest\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x16\n" +
-	"\x06people\x18\x03 \x01(\bR\x06people\"d\n" +
+	"\x06people\x18\x03 \x01(\bR\x06people\x12\x14\n" +
+	"\x05brief\x18\x04 \x01(\bR\x05brief\"d\n" +
 	"\vGetResponse\x12)\n" +
 	"\x04lock\x18\x01 \x01(\v2\x15.raftlock.v1.LockInfoR\x04lock\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x14\n" +

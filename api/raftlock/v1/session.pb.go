@@ -396,7 +396,8 @@ func (x *SetMinimum) GetNumber() uint64 {
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Acknowledgements: the client has received the answers to all sequence numbers up to ack_mark,
-	// and to those in ack_above.
+	// and to those in ack_above. That list is ascending. A long one may be left out of most
+	// requests: the agent then keeps the last one. Agents before 0.7.0 forget it.
 	AckMark  uint64   `protobuf:"varint,1,opt,name=ack_mark,json=ackMark,proto3" json:"ack_mark,omitempty"`
 	AckAbove []uint64 `protobuf:"varint,2,rep,packed,name=ack_above,json=ackAbove,proto3" json:"ack_above,omitempty"`
 	// Types that are valid to be assigned to Request:

@@ -53,14 +53,16 @@ class CheckTokenResponse(_message.Message):
     def __init__(self, good: bool = ...) -> None: ...
 
 class GetRequest(_message.Message):
-    __slots__ = ["lock", "people", "stale"]
+    __slots__ = ["brief", "lock", "people", "stale"]
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
     LOCK_FIELD_NUMBER: _ClassVar[int]
     PEOPLE_FIELD_NUMBER: _ClassVar[int]
     STALE_FIELD_NUMBER: _ClassVar[int]
+    brief: bool
     lock: str
     people: bool
     stale: bool
-    def __init__(self, lock: _Optional[str] = ..., stale: bool = ..., people: bool = ...) -> None: ...
+    def __init__(self, lock: _Optional[str] = ..., stale: bool = ..., people: bool = ..., brief: bool = ...) -> None: ...
 
 class GetResponse(_message.Message):
     __slots__ = ["index", "lock", "stale"]
