@@ -98,7 +98,8 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	if no := invalid(take(w.want, w.terms)); no != nil {
 		return Reply{Result: no}, nil // validated here, because the caller's request id is not proposed
 	}
-	if err := c.beginWait(w); err != nil {
+	isNew, err := c.beginWait(w)
+	if err != nil {
 		return Reply{}, err
 	}
 	current := func() context.Context {
@@ -107,9 +108,9 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 		}
 		return whole
 	}
-	for {
+	for ; ; isNew = false {
 		ask := c.nextRequest(inQueue, w)
-		r, err := c.Propose(spans.WaitContext(current()), w.command(ask))
+		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew, asked: w.asked})
 		if err == nil && r.Code == command.Code_CODE_RATE_LIMITED && (w.queues || w.granted) {
 			err = ErrQueueFull // the wait keeps its place
 		}
@@ -175,16 +176,19 @@ func take(ask *command.PlainAcquire, terms *command.Terms) *command.Command {
 	return c
 }
 
-// beginWait registers a wait to receive the leader's notices, and assigns its id in the Raft log.
-func (c *Client) beginWait(w *wait) error {
+// beginWait registers a wait to receive the leader's notices, and assigns its id in the Raft log. isNew is
+// false if the acquire may renew a hold or a wait that this agent knows.
+func (c *Client) beginWait(w *wait) (isNew bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.load() >= callsMax {
-		return ErrTooMany
+		return false, ErrTooMany
 	}
 	c.waits[w] = struct{}{}
+	c.waitsOf[w.key.session] = append(c.waitsOf[w.key.session], w)
 	c.nameWait(w)
-	return nil
+	renews := c.holds.held[w.key.session].deadline > w.asked || w.name != nil && w.name.sent
+	return !renews, nil
 }
 
 // prepareRepeat records that a wait's request was sent, and assigns a new waitName if the old one
@@ -202,7 +206,7 @@ func (c *Client) prepareRepeat(w *wait) {
 func (c *Client) endWait(w *wait, r Reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.waits, w)
+	c.forgetWait(w)
 	if w.name != nil {
 		if r.Code == command.Code_CODE_OK { // the caller is told that it holds the lock
 			w.name.told, w.name.toldAt = true, max(w.name.toldAt, r.whole.GetApplied())

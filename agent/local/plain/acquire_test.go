@@ -288,8 +288,9 @@ func TestPlainWaitWithALongLeaseIsCancelledAfterOthers(t *testing.T) {
 // limited number of entries to the log.
 func TestPlainWaitsOfACrowdCostLittle(t *testing.T) {
 	withCluster(t, func(t *testing.T, s *cluster) {
-		var all []*asker
-		for range callsMax / 2 {
+		all := []*asker{s.plainlyFor(context.Background(), time.Hour, "r")}
+		s.proposal() // this one was sent, so its successor need not wait in the backlog
+		for len(all) < callsMax/2 {
 			all = append(all, s.plainlyFor(context.Background(), time.Hour, "r"))
 		}
 		s.proposals()

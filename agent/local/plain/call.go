@@ -11,6 +11,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/backlog"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -32,6 +33,8 @@ var (
 	// again later.
 	ErrNoLeader = errors.New("no leader")
 	ErrNoQuorum = errors.New("no quorum")
+	// ErrBusy is joined with them instead if the leader has answered other requests meanwhile.
+	ErrBusy = errors.New("timed out while the leader was busy with other requests")
 	// ErrInvalid: the query has strings that are not UTF-8.
 	ErrInvalid = errors.New("the query has a string that is not valid UTF-8; applied: no")
 	// ErrQueueFull: the leader's queue is full. Not applied; ask again later.
@@ -57,6 +60,14 @@ type call struct {
 	err    error
 	done   chan struct{}
 	spans  *uplink.Spans
+
+	// isNew is true for the first proposal of an acquire, which may have to wait in the backlog. asked is when it arrived.
+	isNew      bool
+	asked      time.Duration
+	place      *backlog.Place[*call]   // nil: it is not in the backlog
+	inWindowOf *uplink.Requests[*call] // the link in whose window it counts, or nil
+	// answersBefore is Client.answers when the call began.
+	answersBefore uint64
 }
 
 // Reply is the answer to a command that belongs to no session.
@@ -174,9 +185,9 @@ func (c *Client) start(calls ...*call) error {
 		return ErrTooMany
 	}
 	for _, x := range calls {
-		x.done = make(chan struct{})
+		x.done, x.answersBefore = make(chan struct{}), c.answers
 		c.calls[x] = struct{}{}
-		c.send(x)
+		c.sendFirst(x)
 	}
 	return nil
 }
@@ -196,8 +207,19 @@ func (c *Client) wait(ctx context.Context, x *call) error {
 		if c.withdraw(x) {
 			err = ErrUnknown
 		}
-		return errors.Join(err, Unreached(c.cfg.Reach()), ctx.Err())
+		return errors.Join(err, cmp.Or(Unreached(c.cfg.Reach()), c.busy(ctx, x)), ctx.Err())
 	}
+}
+
+// busy returns ErrBusy if x is an acquire that has timed out although the leader answers, and otherwise nil.
+// Other requests keep NO_LEADER, because released clients retry them for that reason.
+func (c *Client) busy(ctx context.Context, x *call) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.up == nil || c.answers == x.answersBefore || command.PlainAcquireOf(x.cmd) == nil || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return nil
+	}
+	return ErrBusy
 }
 
 // withdraw removes an unanswered call, and reports whether it was ever sent. This is atomic, so
@@ -206,6 +228,7 @@ func (c *Client) withdraw(x *call) (sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.calls, x)
+	c.gaveUp(x)
 	return x.sent > 0
 }
 
@@ -268,10 +291,12 @@ func (c *Client) send(x *call) {
 
 // proposed handles the answer to a proposal.
 func (c *Client) proposed(x *call, f *linkpb.Proposed) {
+	c.leaveWindow(x, f)
 	switch f.Outcome {
 	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
-		if x.sent > 1 || x.cmd.GetPlainCancel() != nil {
-			x.retry = true // an earlier attempt may have been applied, and a cancel has no caller to repeat it
+		// An earlier attempt may have been applied, a cancel has no caller to repeat it, and an acquire that may wait, waits.
+		if x.sent > 1 || x.cmd.GetPlainCancel() != nil || x.isNew && command.PlainAcquireOf(x.cmd).RequestId != "" {
+			x.retry = true
 			return
 		}
 		x.err = ErrQueueFull

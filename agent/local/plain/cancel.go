@@ -65,7 +65,7 @@ type cancel struct {
 func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.waits, w)
+	c.forgetWait(w)
 	n := w.name
 	if n == nil {
 		return err // a request that does not wait

@@ -3,6 +3,7 @@ package plain
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/internal/backlog"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/measure"
@@ -47,6 +49,11 @@ type Client struct {
 	calls map[*call]struct{}       // not answered yet
 	waits map[*wait]struct{}       // acquires whose caller waits for the lock
 	names map[requestKey]*waitName // wait ids that a retried request can reuse
+	// waitsOf has the same as waits, by plain session.
+	waitsOf map[fsm.ID][]*wait
+	backlog backlog.Queue[*call]
+	window  uplink.Window
+	answers uint64 // how many proposals of any part the leaders have answered
 	// lastName is the counter from which waitName ids are made.
 	lastName   uint64
 	cancelling int    // number of calls that cancel an abandoned wait
@@ -66,11 +73,12 @@ func New(cfg Config) *Client {
 		cfg.Metrics = measure.None{}
 	}
 	c := &Client{
-		cfg:   cfg,
-		calls: make(map[*call]struct{}),
-		waits: make(map[*wait]struct{}),
-		names: make(map[requestKey]*waitName),
-		gone:  make(chan struct{}),
+		cfg:     cfg,
+		calls:   make(map[*call]struct{}),
+		waits:   make(map[*wait]struct{}),
+		names:   make(map[requestKey]*waitName),
+		waitsOf: make(map[fsm.ID][]*wait),
+		gone:    make(chan struct{}),
 	}
 	c.holds.lost = c.recordLost
 	return c
@@ -97,8 +105,12 @@ func (c *Client) LinkUp(l *uplink.Link) {
 		w.askSoon() // a new leader notifies only waits that were resent to it
 	}
 	for x := range c.calls {
-		c.send(x)
+		if x.place == nil {
+			c.send(x)
+		}
 	}
+	c.window = uplink.Window{}
+	c.sendBacklog()
 }
 
 // LinkDown implements uplink.Part.
@@ -121,6 +133,7 @@ func (c *Client) Receive(frames []*link.Down) {
 			c.applied = max(c.applied, f.Beat.Applied)
 		case *linkpb.Down_Proposed:
 			c.applied = max(c.applied, f.Proposed.Applied)
+			c.answers++
 			if x, ok := c.up.Answered(f.Proposed.Id); ok {
 				c.proposed(x, f.Proposed)
 			}
@@ -134,14 +147,22 @@ func (c *Client) Receive(frames []*link.Down) {
 			}
 		}
 	}
+	c.sendBacklog()
 }
 
 // changed wakes the waits of a plain session after the leader has reported a change to it.
 func (c *Client) changed(session fsm.ID) {
-	for w := range c.waits {
-		if w.key.session == session {
-			w.askSoon()
-		}
+	for _, w := range c.waitsOf[session] {
+		w.askSoon()
+	}
+}
+
+// forgetWait undoes beginWait. The caller holds mu.
+func (c *Client) forgetWait(w *wait) {
+	delete(c.waits, w)
+	id := w.key.session
+	if c.waitsOf[id] = slices.DeleteFunc(c.waitsOf[id], func(other *wait) bool { return other == w }); len(c.waitsOf[id]) == 0 {
+		delete(c.waitsOf, id)
 	}
 }
 

@@ -5,6 +5,7 @@
 // sequence number for deduplication, so their commands must be idempotent.
 //
 //   - call.go sends, answers and limits requests.
+//   - backlog.go holds new acquires back while the leader is busy.
 //   - acquire.go has acquires, which may wait. Each wait has a short lease, which the agent renews
 //     until the lock is granted or the caller gives up (design section 6 and decision 0015).
 //   - names.go gives each wait its id in the Raft log, and cancel.go cancels waits.

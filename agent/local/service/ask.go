@@ -47,7 +47,7 @@ func (s *API) CheckToken(ctx context.Context, q *api.CheckTokenRequest) (*api.Ch
 	if complaint := command.ValidName(q.Lock); complaint != "" {
 		return nil, refused(api.Reason_REASON_INVALID, complaint)
 	}
-	r, err := s.query(ctx, &linkpb.Query{Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: q.Lock}}})
+	r, err := s.query(ctx, &linkpb.Query{Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: q.Lock, Brief: true, Token: q.Token}}})
 	if err != nil || len(r.Locks) == 0 {
 		return &api.CheckTokenResponse{}, err
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/raftlock/raftlock/api/reasons"
 )
 
-// errorDomain is the domain of the ErrorInfo that every refusal carries. Its reason
+// errorDomain is the domain of the ErrorInfo that refusals carry, except some timeouts (see acquire). Its reason
 // is the name of an api.Reason without the prefix "REASON_". Its metadata has:
 //   - "applied": "no" or "unknown"
 //   - if somebody else holds the lock: "holder_owner", "holder_token" and
@@ -56,6 +56,7 @@ var meanings = []meaning{
 	{session.ErrFirst, codes.InvalidArgument, api.Reason_REASON_INVALID, "see api/raftlock/v1/raftlock.proto"},
 	{errNoPeer, codes.Internal, api.Reason_REASON_DENIED, "connect to the agent's Unix socket"},
 	{plain.ErrAbandoned, codes.Canceled, api.Reason_REASON_CANCELLED, "wait for the answer"},
+	{plain.ErrBusy, codes.DeadlineExceeded, api.Reason_REASON_CANCELLED, "try again, or allow more time"},
 	{plain.ErrNotSent, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again"},
 	{plain.ErrUnknown, codes.DeadlineExceeded, api.Reason_REASON_NO_LEADER, "allow more time"},
 	{context.DeadlineExceeded, codes.DeadlineExceeded, api.Reason_REASON_CANCELLED, "allow more time"},

@@ -11,6 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/agent/local/session"
@@ -79,6 +82,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		return renewed, err
 	}
 	wait := time.Duration(min(q.GetWaitNanos(), uint64(plainWaitMax)))
+	_, hasDeadline := ctx.Deadline()
 	ctx, cancel := boundedBy(ctx, wait+readTimeout)
 	defer cancel()
 	waiting := ctx
@@ -98,7 +102,12 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	l, err := s.take(waiting, ask, terms, wait)
 	if err != nil {
 		claim.End()
-		return nil, s.waitOver(ctx, q, err)
+		err = s.waitOver(ctx, q, err)
+		if st := status.Convert(err); hasDeadline && st.Code() == codes.DeadlineExceeded && isFor(err, api.Reason_REASON_CANCELLED) {
+			// Without a reason, every SDK reports a timeout, as if the caller's own timer had fired.
+			err = status.Error(st.Code(), st.Message())
+		}
+		return nil, err
 	}
 	s.keep(ctx, claim, l)
 	return &api.AcquireResponse{Lock: l}, nil
@@ -186,7 +195,7 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 		return refused(api.Reason_REASON_DENIED, why) // the policy has changed since the wait began
 	}
 	var holder *api.Holder
-	if r, err := s.get(left, &api.GetRequest{Lock: q.Lock}); err == nil {
+	if r, err := s.get(left, &api.GetRequest{Lock: q.Lock, Brief: true}); err == nil {
 		holder = r.Lock.Holder
 	}
 	return refusedWith("try again later, or wait longer", api.Reason_REASON_HELD, "the wait timed out, and somebody else holds the lock", holder)
@@ -278,7 +287,7 @@ func (s *API) heldAs(ctx context.Context, lock, owner string) (*api.Holder, erro
 	}}}); complaint != "" {
 		return nil, refused(api.Reason_REASON_INVALID, complaint)
 	}
-	r, err := s.getBy(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock}}})
+	r, err := s.getBy(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock, Brief: true, Owner: owner}}})
 	if err != nil {
 		return nil, err
 	}

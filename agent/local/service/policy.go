@@ -167,7 +167,7 @@ func (s *API) ownToken(ctx context.Context, lock, owner string) (uint64, error) 
 	if err != nil {
 		return 0, err
 	}
-	r, err := s.query(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock}}})
+	r, err := s.query(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock, Brief: true, Owner: owner}}})
 	if err != nil || len(r.Locks) == 0 {
 		return 0, err
 	}

@@ -1,0 +1,66 @@
+package plain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+func (s *cluster) try(ctx context.Context, lock string) <-chan error {
+	out := make(chan error, 1)
+	go func() {
+		_, err := s.c.Acquire(ctx, &command.PlainAcquire{Lock: lock, Owner: "o", TtlNanos: uint64(time.Minute), Identity: "u"}, nil, 0)
+		out <- err
+	}()
+	synctest.Wait()
+	return out
+}
+
+func (s *cluster) grant(p *linkpb.Propose) {
+	s.applied(p, &command.Result{TtlNanos: uint64(time.Minute), Standings: []*command.Standing{{State: command.Standing_STATE_HELD, Token: 1}}})
+}
+
+// fillWindow starts acquires until n are in the backlog, and returns the proposals of the others.
+func (s *cluster) fillWindow(n int) []*linkpb.Propose {
+	for i := 0; s.c.Backlog() < n; i++ {
+		s.try(s.t.Context(), fmt.Sprint("l", i))
+	}
+	return s.proposals()
+}
+
+func TestAnAcquireByTheHolderPassesTheBacklog(t *testing.T) {
+	withCluster(t, func(t *testing.T, s *cluster) {
+		s.try(t.Context(), "mine")
+		s.grant(s.proposal())
+		s.fillWindow(1)
+		s.try(t.Context(), "mine")
+		if p := s.proposal(); p.Command.GetPlainAcquire().Lock != "mine" {
+			t.Errorf("proposed %v", p)
+		}
+	})
+}
+
+func TestATimeoutInTheBacklogSendsNothingAndBlamesTheLoad(t *testing.T) {
+	withCluster(t, func(t *testing.T, s *cluster) {
+		sent := s.fillWindow(5)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		out := s.try(ctx, "late")
+		s.grant(sent[0])
+		if err := <-out; !errors.Is(err, ErrBusy) || !errors.Is(err, ErrNotSent) {
+			t.Errorf("got %v", err)
+		}
+		for _, p := range sent[1:] {
+			s.grant(p)
+		}
+		if later := s.proposals(); len(later) != 5 || s.c.Backlog() != 0 {
+			t.Errorf("proposed %v", later)
+		}
+	})
+}
