@@ -22,6 +22,9 @@ const (
 	// may also just be slow, and a reconnect discards answers in flight, so each further one waits
 	// a third of a TTL longer.
 	relinksMax = 10
+	// A leader whose answers to heartbeats are late is only busy if it still claims to lead, and has sent something
+	// else within busySilenceMax.
+	busySilenceMax = 500 * time.Millisecond
 )
 
 // serveLink connects to the leader and serves the link until it ends. It returns an error only if
@@ -142,7 +145,7 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 		if ctx.Err() != nil {
 			return
 		}
-		if sessions.LeaderSilent() {
+		if busy := p.leader.term == s.term && out.silence() < busySilenceMax; sessions.LeaderSilent() && !busy {
 			s.reportNoLeader(p)
 		}
 		if p.leader.term > s.term || p.leader.term == s.term && sessions.SilentThirds() >= 2+s.relinks {
