@@ -111,7 +111,7 @@ func TestIdleConnectionsMakeRoom(t *testing.T) {
 	}
 }
 
-func TestMessagesAndStreamsAreBounded(t *testing.T) {
+func TestMessagesAreBoundedAndCallsDoNotWait(t *testing.T) {
 	open := make(chan struct{})
 	s, _ := start(t, Config{
 		Register: probe(func(ctx context.Context) error {
@@ -127,13 +127,8 @@ func TestMessagesAndStreamsAreBounded(t *testing.T) {
 	if status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("a large message: %v", err)
 	}
-	for range callsMax {
+	for range 1000 { // a connection has no limit that comes before the user's
 		call(within(t), t, conn)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := conn.NewStream(ctx, &probeDesc.Streams[0], "/test.Probe/Call"); status.Code(err) != codes.DeadlineExceeded {
-		t.Errorf("one call too many: %v", err)
 	}
 	close(open)
 	call(within(t), t, conn)

@@ -21,6 +21,10 @@ import (
 // do not count toward the user's memory limit.
 const userCallsMax = 20 << 10
 
+// callsMax is HTTP/2's limit on the calls of one connection. It must not come before the other limits: further
+// calls wait in the client without an error, and releases and renewals wait with them.
+const callsMax = 2 * userCallsMax
+
 const (
 	// headerFieldBytes is the memory overhead of one header field, in addition to its text.
 	headerFieldBytes = 64

@@ -211,7 +211,7 @@ func TestGreedyConnectionIsClosed(t *testing.T) {
 		},
 		"compressed requests": func(f *frames) { f.begin(api.RaftLock_Get_FullMethodName, "grpc-encoding", gzip.Name) },
 		"large headers": func(f *frames) {
-			for range callsMax {
+			for range 256 {
 				f.begin(api.RaftLock_Session_FullMethodName, "x", strings.Repeat("x", 7<<10))
 			}
 		},

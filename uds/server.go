@@ -36,7 +36,6 @@ var (
 // Limits on the memory of one gRPC connection. There are many of them, mostly idle, and a
 // Unix socket needs no large window.
 const (
-	callsMax         = 256 // in flight; further calls wait at the client
 	headerBytesMax   = 8 << 10
 	readBufferBytes  = 4 << 10
 	writeBufferBytes = 32 << 10

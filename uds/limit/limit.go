@@ -52,15 +52,18 @@ type counts struct {
 // New makes a Limiter.
 func New(c Config) *Limiter { return &Limiter{c: c, of: make(map[string]*counts)} }
 
+// lasting names the requests that a retry cannot wait out.
+const lasting = ", which includes open watches and waits without a session (one watch with a prefix can replace many)"
+
 // Limits describes the limits of one identity in words, for the error of a refused
 // request.
 func (l *Limiter) Limits() string {
 	if l.c.Rate == Off {
-		return fmt.Sprintf("one user may have %d requests in flight (--limit-concurrent)", l.c.Concurrent)
+		return fmt.Sprintf("one user may have %d requests in flight (--limit-concurrent)%s", l.c.Concurrent, lasting)
 	}
 	text := fmt.Sprintf("one user may make %d requests per second (--limit-rate) in bursts of up to %d (--limit-burst)", l.c.Rate, l.c.Burst)
 	if l.c.Concurrent != Off {
-		text += fmt.Sprintf(", and have %d in flight (--limit-concurrent)", l.c.Concurrent)
+		text += fmt.Sprintf(", and have %d in flight (--limit-concurrent)%s", l.c.Concurrent, lasting)
 	}
 	return text
 }

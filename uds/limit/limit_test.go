@@ -95,9 +95,9 @@ func BenchmarkEnter(b *testing.B) {
 // The error of a refused request names the limits, with their numbers and flags.
 func TestLimitsAreNamed(t *testing.T) {
 	for want, c := range map[string]Config{
-		"one user may make 10 requests per second (--limit-rate) in bursts of up to 5 (--limit-burst), and have 3 in flight (--limit-concurrent)": {Rate: 10, Burst: 5, Concurrent: 3},
-		"one user may make 10 requests per second (--limit-rate) in bursts of up to 5 (--limit-burst)":                                            {Rate: 10, Burst: 5, Concurrent: Off},
-		"one user may have 3 requests in flight (--limit-concurrent)":                                                                             {Rate: Off, Burst: Off, Concurrent: 3},
+		"one user may make 10 requests per second (--limit-rate) in bursts of up to 5 (--limit-burst), and have 3 in flight (--limit-concurrent)" + lasting: {Rate: 10, Burst: 5, Concurrent: 3},
+		"one user may make 10 requests per second (--limit-rate) in bursts of up to 5 (--limit-burst)":                                                      {Rate: 10, Burst: 5, Concurrent: Off},
+		"one user may have 3 requests in flight (--limit-concurrent)" + lasting:                                                                             {Rate: Off, Burst: Off, Concurrent: 3},
 	} {
 		if got := New(c).Limits(); got != want {
 			t.Errorf("%+v: %s", c, got)

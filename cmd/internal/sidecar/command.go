@@ -196,7 +196,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.Var(&pairs{to: &o.MetricsLocks}, "metrics-locks", "locks with metrics of their own, each as label=pattern (wildcards: * and ?); at most 32")
 	s.Var(&o.LimitRate, "limit-rate", "requests per second per user, except releases and heartbeats")
 	s.Var(&o.LimitBurst, "limit-burst", "burst size per user; off only with --limit-rate off")
-	s.Var(&o.LimitConcurrent, "limit-concurrent", "concurrent requests per user, including waiting ones")
+	s.Var(&o.LimitConcurrent, "limit-concurrent", "concurrent requests per user, including waiting ones and watches")
 	s.DurationVar(&o.HeartbeatInterval, "heartbeat-interval", o.HeartbeatInterval, "Raft's heartbeat interval; ten times this is its HeartbeatTimeout, which starts an election")
 	s.DurationVar(&o.ElectionTimeout, "election-timeout", o.ElectionTimeout, "Raft's ElectionTimeout; at least ten times --heartbeat-interval")
 	s.DurationVar(&o.SnapshotInterval, "snapshot-interval", o.SnapshotInterval, "Raft's SnapshotInterval: how often to check whether to write a snapshot")
