@@ -291,13 +291,27 @@ func TestRequestsAreBounded(t *testing.T) {
 		if got := r.heard(); len(got) != 1 || !strings.Contains(got[0], `"id":4098,"reason":"LIMIT"`) {
 			t.Errorf("the client read %s", got)
 		}
-		if n := len(r.asked()); n != window || r.memory.Load() < locksMax*entryBytes {
+		if n := len(r.asked()); n != locksMax || r.memory.Load() < locksMax*entryBytes {
 			t.Errorf("the Host got %d acquires, and %d bytes are counted", n, r.memory.Load())
 		}
-		r.says(fmt.Sprintf(`{"op":"unlock","id":%d}`, 2+window))
-		r.responds(updated(waiting(2)))
-		r.hears(`{"op":"gone","id":514,"reason":"CANCELLED"}`, `{"op":"waiting","id":2,"position":1}`)
-		r.asks(&api.Acquire{Seq: 3 + window, Lock: "x"})
+	})
+}
+
+func TestUnansweredTriesAreBounded(t *testing.T) {
+	onRig(t, func(r *rig) {
+		r.opened()
+		var all []string
+		for id := range triesMax + 3 {
+			all = append(all, fmt.Sprintf(`{"op":"lock","id":%d,"name":"x","try":true}`, 2+id))
+		}
+		r.says(all...)
+		if n := len(r.asked()); n != triesMax {
+			t.Errorf("the Host got %d acquires", n)
+		}
+		r.says(fmt.Sprintf(`{"op":"unlock","id":%d}`, 2+triesMax))
+		r.responds(updated(gone(2, api.Reason_REASON_HELD)))
+		r.hears(`{"op":"gone","id":514,"reason":"CANCELLED"}`, `{"op":"gone","id":2,"reason":"HELD"}`)
+		r.asks(&api.Acquire{Seq: 3 + triesMax, Lock: "x", Try: true})
 	})
 }
 

@@ -18,9 +18,11 @@ import (
 const (
 	// locksMax limits the holds and waits of one connection.
 	locksMax = 4096
-	// window limits how many acquires are sent after the oldest unanswered one. The cluster stores
-	// answers until they are acknowledged, and keeps at most command.AnswersMax.
-	window = command.AnswersMax / 2
+	// triesMax limits the unanswered acquires that do not wait. The cluster stores their refusals until they
+	// are acknowledged, and keeps at most command.AnswersMax.
+	triesMax = command.AnswersMax / 2
+	// aboveMax limits how many acquires are passed to the Host after the oldest unanswered one.
+	aboveMax = 4 * locksMax
 	// entryBytes is the memory overhead of a lock, a request or a metadata pair.
 	entryBytes = 128
 )
@@ -54,12 +56,16 @@ type state struct {
 	// Host.
 	mark  uint64
 	above []uint64
+	// unlisted counts the requests since the last one that listed the answered ids in above.
+	unlisted int
+	tries    int // see triesMax
 }
 
 // lock is a hold or a wait of the client.
 type lock struct {
 	queued   *api.SessionRequest // the acquire, until it is passed to the Host
 	answered bool
+	isTry    bool          // it counts in state.tries until it is answered
 	hold     *api.Standing // nil until the lock is granted
 	token    uint64        // the fencing token, once sent to the client
 	unlocked bool
@@ -301,6 +307,13 @@ func (c *conn) nextWithAcks() *api.SessionRequest {
 		return nil
 	}
 	c.ack, r.AckMark = false, c.mark
+	// A long list goes only with some requests, or its cost would grow with the square of their number.
+	const listShare, unlistedMax = 16, 128
+	c.unlisted++
+	if r.GetBeat() == nil && c.unlisted < min(len(c.above)/listShare, unlistedMax) {
+		return r
+	}
+	c.unlisted = 0
 	for _, id := range c.above {
 		if c.isAnswered(id) {
 			r.AckAbove = append(r.AckAbove, id)
@@ -325,10 +338,14 @@ func (c *conn) next() (r *api.SessionRequest) {
 	case c.closing && !c.ended:
 		c.ended = true
 		r = &api.SessionRequest{Request: &api.SessionRequest_End{End: &api.End{}}}
-	case len(c.acquires) > 0 && c.welcomed && !leaving && len(c.above) < window:
+	case len(c.acquires) > 0 && c.welcomed && !leaving && len(c.above) < aboveMax && c.tries < triesMax:
 		r = c.pop(&c.acquires)
-		id := acquireOf(r).Seq
-		c.above, c.locks[id].queued = append(c.above, id), nil
+		a := acquireOf(r)
+		l := c.locks[a.Seq]
+		c.above, l.queued, l.isTry = append(c.above, a.Seq), nil, a.Try
+		if a.Try {
+			c.tries++
+		}
 	case c.ack:
 		r = &api.SessionRequest{}
 	}

@@ -119,6 +119,9 @@ func (c *conn) update(st *api.Standing, detail string) {
 	if l == nil || l.queued != nil { // if still queued, st is about an earlier connection's use of this id
 		return
 	}
+	if l.isTry && !l.answered {
+		c.tries--
+	}
 	c.ack, l.answered = c.ack || !l.answered, true
 	switch {
 	case st.State == api.Standing_STATE_GONE:
