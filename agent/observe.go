@@ -37,7 +37,7 @@ func (a *Agent) observed() telemetry.State {
 	c := a.census.of(a.Census)
 	status := a.OwnStatus()
 	s := telemetry.State{
-		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions,
+		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Backlog: a.Backlog(),
 		Holds: a.HoldAges,
 		Role:  a.role(), Raft: a.raft.Measured(), ClusterID: a.ClusterID(),
 		Problems: map[string]bool{

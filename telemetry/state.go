@@ -16,6 +16,8 @@ type State struct {
 	// their acquires are queued. Sessions is how many sessions are attached to this
 	// agent.
 	Active, Waiters, Sessions int
+	// Backlog is how many acquires wait in the agent, because the leader is busy.
+	Backlog int
 	// Holds lists the holds that Active counts. It is called only if there are patterns.
 	Holds func() []measure.Hold
 	// Role is Voter, Standby, Forwarder, Tenant or Fresh.
@@ -65,7 +67,7 @@ type stateGauges struct {
 	term, raft, committed, elections   metric.Int64ObservableGauge
 	serving, problem, missing, cluster metric.Int64ObservableGauge
 	slow, stateBytes, stateMax         metric.Int64ObservableGauge
-	notCounted, machine, zone          metric.Int64ObservableGauge
+	notCounted, machine, zone, backlog metric.Int64ObservableGauge
 	diskDelay, cpuDelay                metric.Float64ObservableGauge
 	tenants                            tenantMetrics
 	patterns                           *patternMetrics
@@ -79,7 +81,7 @@ func (b *builder) stateGauges(patterns []Pattern) stateGauges {
 		raftTerm: &o.term, raftState: &o.raft, raftCommit: &o.committed, raftElections: &o.elections,
 		servingNow: &o.serving, problemNow: &o.problem, voterMissing: &o.missing, clusterInfo: &o.cluster,
 		voterSlow: &o.slow, voterUncounted: &o.notCounted, stateBytes: &o.stateBytes, stateMaxBytes: &o.stateMax,
-		machineCritical: &o.machine, zoneCritical: &o.zone,
+		machineCritical: &o.machine, zoneCritical: &o.zone, backlogNow: &o.backlog,
 	} {
 		g, err := b.meter.Int64ObservableGauge(name, metric.WithDescription(tableRow(name).Help))
 		b.addError(err)
@@ -107,7 +109,7 @@ func (i *Instruments) Observe(look func() State) (stop func(), err error) {
 		o.observe(to, look())
 		return nil
 	}, o.tenants.with(o.active, o.waiters, o.sessions, o.role, o.term, o.raft, o.committed, o.elections, o.serving, o.problem, o.missing, o.cluster,
-		o.slow, o.notCounted, o.machine, o.zone, o.stateBytes, o.stateMax, o.diskDelay, o.cpuDelay, o.patterns.oldest)...)
+		o.slow, o.notCounted, o.machine, o.zone, o.backlog, o.stateBytes, o.stateMax, o.diskDelay, o.cpuDelay, o.patterns.oldest)...)
 	if err != nil {
 		return nil, err
 	}
@@ -137,6 +139,7 @@ func (o stateGauges) observe(to metric.Observer, s State) {
 	to.ObserveInt64(o.active, int64(s.Active))
 	to.ObserveInt64(o.waiters, int64(s.Waiters))
 	to.ObserveInt64(o.sessions, int64(s.Sessions))
+	to.ObserveInt64(o.backlog, int64(s.Backlog))
 	o.patterns.observe(to, s.Holds)
 	for role, option := range o.roles {
 		to.ObserveInt64(o.role, oneIf(role == s.Role), option...)

@@ -99,6 +99,7 @@ const (
 	commitSeconds  = "raftlock_commit_duration_seconds"
 	expiredTotal   = "raftlock_expired_holds_total"
 	waitersNow     = "raftlock_waiters"
+	backlogNow     = "raftlock_backlog"
 	sessionsNow    = "raftlock_sessions"
 	roleNow        = "raftlock_role"
 	servingNow     = "raftlock_serving"
@@ -181,6 +182,8 @@ var table = []Metric{
 			"Plain holds are not counted, nor those of processes that are known to have exited. A hold may also count as lost in lock_release_total."},
 	{waitersNow, Gauge, "", nil,
 		"Acquires of this agent's applications that wait in a lock's queue now."},
+	{backlogNow, Gauge, "", nil,
+		"Acquires that this agent has not sent yet, because the leader is busy. If it stays above 0, the cluster is overloaded."},
 	{patternGrants, Counter, "", []Label{{Name: "pattern"}},
 		"For each label of --metrics-locks: the granted acquires of matching locks, counted as in lock_acquire_total."},
 	{patternOldest, Gauge, "s", []Label{{Name: "pattern"}},

@@ -79,9 +79,11 @@ func (h *Half) Reach() api.Reason { return h.sessions.Reach() }
 
 // InUse reports whether this host has a session, or a plain hold or wait.
 func (h *Half) InUse() bool {
-	sessions, _, _ := h.sessions.Count()
+	if h.sessions.HasSessions() {
+		return true
+	}
 	waits, holds := h.plain.Count()
-	return sessions+waits+holds > 0
+	return waits+holds > 0
 }
 
 // Census counts the sessions, waits and holds of this host's applications.
@@ -91,6 +93,9 @@ func (h *Half) Census() session.Census {
 	c.Waits, c.Holds = c.Waits+waits, c.Holds+holds
 	return c
 }
+
+// Backlog returns how many acquires wait in this agent, because the leader is busy.
+func (h *Half) Backlog() int { return h.sessions.Backlog() + h.plain.Backlog() }
 
 // HoldAges returns the holds of this host's applications.
 func (h *Half) HoldAges() []measure.Hold { return append(h.sessions.HoldAges(), h.plain.HoldAges()...) }

@@ -180,6 +180,17 @@ groups:
           action: Check the disks and the load of the voters, first those of the leader.
           runbook: docs/alerts.md#raftlockslowcommits
 
+      - alert: RaftLockOverloaded
+        expr: sum by (job) (raftlock_backlog) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Applications ask for more locks than the cluster can grant
+          description: '{{ $value }} acquires wait in their agents. Held locks are safe, but new ones are slow, and some callers time out.'
+          action: Find the hosts with the highest raftlock_backlog, and check whether the leader is short of CPU time or has a slow disk.
+          runbook: docs/alerts.md#raftlockoverloaded
+
       - alert: RaftLockCertificateExpires
         expr: raftlock_certificate_expiry_timestamp_seconds - time() < 3 * 86400
         labels:

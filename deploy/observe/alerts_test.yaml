@@ -75,6 +75,9 @@ tests:
       - {series: 'raftlock_commit_duration_seconds_bucket{job="slow disks", instance="n1", le="0.01"}', values: 0x120}
       - {series: 'raftlock_commit_duration_seconds_bucket{job="slow disks", instance="n1", le="1"}', values: 0+9x120}
       - {series: 'raftlock_commit_duration_seconds_bucket{job="slow disks", instance="n1", le="+Inf"}', values: 0+9x120}
+      - {series: 'raftlock_backlog{job="a burst", instance="n1"}', values: 0x116 9000x3}
+      - {series: 'raftlock_backlog{job="overload", instance="n1"}', values: 0x120}
+      - {series: 'raftlock_backlog{job="overload", instance="n2"}', values: 0x110 700x10}
       - {series: 'raftlock_certificate_expiry_timestamp_seconds{job="old certificate", instance="n1"}', values: 90000x120}
 
       - {series: 'raftlock_problem{job="bad tenants file", instance="n1", problem="tenants_file"}', values: _x110 1x10}
@@ -109,6 +112,7 @@ tests:
           - {value: 1, labels: '{job="errors", alertname="RaftLockAcquiresFail"}'}
           - {value: 1, labels: '{job="elections", alertname="RaftLockManyElections"}'}
           - {value: 1, labels: '{job="slow disks", alertname="RaftLockSlowCommits"}'}
+          - {value: 1, labels: '{job="overload", alertname="RaftLockOverloaded"}'}
           - {value: 1, labels: '{job="old certificate", alertname="RaftLockCertificateExpires"}'}
           - {value: 1, labels: '{job="bad tenants file", alertname="RaftLockTenantsProblem"}'}
           - {value: 3, labels: '{job="quotas", alertname="RaftLockTenantNearQuota"}'}
