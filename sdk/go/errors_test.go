@@ -67,7 +67,7 @@ func TestAcks(t *testing.T) {
 			for _, seq := range c.add {
 				a.add(seq)
 			}
-			mark, above := a.forMessage()
+			mark, above := a.forMessage(false)
 			if mark != c.mark || !slices.Equal(above, c.above) {
 				t.Errorf("%d and %v, want %d and %v", mark, above, c.mark, c.above)
 			}
@@ -80,7 +80,7 @@ func TestAcksNameAtMostTheirBound(t *testing.T) {
 	for seq := uint64(2); seq < 2*ackAboveMax; seq++ {
 		a.add(seq)
 	}
-	if _, above := a.forMessage(); len(above) != ackAboveMax || above[0] != 2 {
+	if _, above := a.forMessage(false); len(above) != ackAboveMax || above[0] != 2 {
 		t.Errorf("%d named from %d on", len(above), above[0])
 	}
 }

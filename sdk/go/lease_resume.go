@@ -22,6 +22,7 @@ func (s *Session) attachMessage() *message {
 	}
 	s.stream++
 	s.renewed = 0
+	clear(s.inFlight)
 	s.phase, s.queue, s.named = phaseAttaching, nil, nil
 	s.reach = raftlockv1.Reason_REASON_UNSPECIFIED // a new stream reports NO_LEADER or NO_QUORUM again
 	if !s.resume {

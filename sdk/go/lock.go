@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"log/slog"
@@ -38,6 +39,8 @@ type Lock struct {
 
 	// The session's mutex guards these.
 	state         lockState
+	unsent        *unsent       // not nil while the acquire is in the backlog, and has no sequence number
+	inHolds       *list.Element // its place in Session.held, while it is there
 	token         uint64
 	deadline      time.Duration     // read it with holderDeadline, which adds later renewals
 	granted       time.Duration     // when this process got the grant, or last extended it
@@ -74,7 +77,8 @@ func (s *Session) Lock(ctx context.Context, name string, opts ...LockOption) (*L
 }
 
 // TryLock takes the lock if it is free, and otherwise fails with ErrHeld; the error's text names
-// the holder. It is like Lock in every other way.
+// the holder. If the session has 1,024 unanswered requests, it fails with ErrQueueFull, where Lock would
+// wait. It is like Lock in every other way.
 func (s *Session) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return s.acquire(ctx, &raftlockv1.Acquire{Lock: name, Try: true}, opts)
 }
@@ -137,12 +141,24 @@ func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost
 	if a.Terms != nil && s.phase == phaseReady && s.oldAgent {
 		return nil, errOldAgent()
 	}
-	if len(s.unanswered)+len(s.giveBacks) >= unansweredMax {
-		return nil, refused(raftlockv1.Reason_REASON_QUEUE_FULL, fmt.Sprintf("the session has %d unanswered requests, which is the limit", unansweredMax))
+	s.sendBacklog()
+	if a.Try && !s.hasRoom() {
+		return nil, refused(raftlockv1.Reason_REASON_QUEUE_FULL, fmt.Sprintf(
+			"the session has %d unanswered requests, which is the limit: try again later, or call Lock, which waits", unansweredMax))
 	}
 	l := &Lock{session: s, name: a.Lock, atLeast: a.Terms.GetLeastNanos() > 0, atMost: atMost, decided: make(chan struct{}),
 		lost: make(chan struct{}), revoked: make(chan struct{}), asked: make(chan struct{})}
 	l.makeContext(ctx)
+	if s.hasRoom() {
+		s.sendAcquire(l, a, t)
+	} else {
+		l.unsent = &unsent{acquire: a, trace: t, place: s.backlog.Push(l.name, l)}
+	}
+	return l, nil
+}
+
+// sendAcquire gives an acquire its sequence number, and queues its message.
+func (s *Session) sendAcquire(l *Lock, a *raftlockv1.Acquire, t *raftlockv1.Trace) {
 	r := s.newRequest(func(seq uint64) *message {
 		a.Seq = seq
 		if a.Terms != nil {
@@ -152,7 +168,6 @@ func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost
 	})
 	r.lock, r.acquire, l.seq = l, true, r.seq
 	s.locks[l.seq] = l
-	return l, nil
 }
 
 // makeContext gives a handle its context. The context has the values of ctx but not its
@@ -174,6 +189,13 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock, part bool) error {
 	case lockEnded:
 		return l.err
 	}
+	if l.state == lockRequested {
+		s.backlog.GaveUp()
+	}
+	if l.unsent != nil {
+		return s.withdraw(l, ctx.Err())
+	}
+	defer s.sendBacklog()
 	r := s.unanswered[l.seq]
 	err := s.cancelledErrorLocked("", AppliedUnknown, ctx.Err())
 	switch {
@@ -258,6 +280,7 @@ func (s *Session) endLock(l *Lock, err error) {
 	}
 	s.freezeDeadline(l)
 	l.state, l.err = lockEnded, err
+	s.forgetHeld(l)
 	l.endConversion(err)
 	delete(s.locks, l.seq)
 	cause := l.named(err)

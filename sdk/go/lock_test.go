@@ -404,15 +404,16 @@ func TestRequestsAreBounded(t *testing.T) {
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		errs := make(chan error, unansweredMax)
-		for range unansweredMax {
+		const calls = unansweredMax + 10
+		errs := make(chan error, calls)
+		for range calls {
 			go func() { _, err := s.Lock(ctx, "a"); errs <- err }()
 		}
 		synctest.Wait()
-		if _, err := s.Lock(ctx, "a"); !errors.Is(err, ErrQueueFull) {
+		if _, err := s.TryLock(ctx, "a"); !errors.Is(err, ErrQueueFull) {
 			t.Errorf("one too many: %v", err)
 		}
-		for range unansweredMax {
+		for range calls {
 			err := <-errs
 			var e *Error
 			if !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &e) || e.Applied != AppliedNo {
@@ -422,7 +423,7 @@ func TestRequestsAreBounded(t *testing.T) {
 				t.Fatalf("%v does not say why", err)
 			}
 		}
-		if len(s.unanswered)+len(s.giveBacks) != 0 {
+		if len(s.unanswered)+len(s.giveBacks)+s.backlog.Len() != 0 {
 			t.Errorf("%d requests, %d to give back are kept", len(s.unanswered), len(s.giveBacks))
 		}
 	})

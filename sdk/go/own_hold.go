@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"container/list"
 	"context"
 	"time"
 )
@@ -51,12 +52,28 @@ func (s *Session) newlyBlocking(waiter *Lock, long time.Duration) (token uint64)
 	return h.token
 }
 
-// heldLock returns the session's oldest hold of this lock, or nil.
-func (s *Session) heldLock(name string) (oldest *Lock) {
-	for _, l := range s.locks {
-		if l.name == name && l.state == lockHeld && (oldest == nil || l.seq < oldest.seq) {
-			oldest = l
-		}
+func (s *Session) noteHeld(l *Lock) {
+	if s.held[l.name] == nil {
+		s.held[l.name] = list.New()
 	}
-	return oldest
+	l.inHolds = s.held[l.name].PushBack(l)
+}
+
+func (s *Session) forgetHeld(l *Lock) {
+	if l.inHolds == nil {
+		return
+	}
+	same := s.held[l.name]
+	if same.Remove(l.inHolds); same.Len() == 0 {
+		delete(s.held, l.name)
+	}
+	l.inHolds = nil
+}
+
+// heldLock returns the session's oldest hold of this lock, or nil.
+func (s *Session) heldLock(name string) *Lock {
+	if same := s.held[name]; same != nil {
+		return same.Front().Value.(*Lock)
+	}
+	return nil
 }

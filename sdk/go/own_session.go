@@ -76,7 +76,7 @@ func inOwnSession[T any](ctx context.Context, c *Client, names []string, opts []
 		if err == nil {
 			taken, err = call(s)
 		}
-		// All waiting calls come back at once, and may be more than a session can have unanswered.
+		// All waiting calls come back at once, and may leave no room for a try.
 		crowded := repeated && errors.Is(err, ErrQueueFull)
 		if !ended && !crowded && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
 			return taken, err

@@ -41,6 +41,8 @@ type giveBack struct {
 type outgoing struct {
 	message *message
 	request *request // if not nil, the message is skipped once this request has ended
+	// giveBack is set if the message is that of a background release or cancel.
+	giveBack *giveBack
 }
 
 // newRequest takes the next sequence number, and queues the message that build returns
@@ -84,15 +86,24 @@ func (s *Session) answered(r *request, err error) {
 // drop ends a request, answered or not.
 func (s *Session) drop(r *request, err error) {
 	delete(s.unanswered, r.seq)
+	s.endInFlight(r.seq)
 	r.err = err
 	close(r.done)
+}
+
+// endInFlight notes that a request is no longer in flight.
+func (s *Session) endInFlight(seq uint64) {
+	if len(s.inFlight) >= inFlightMax {
+		signal(s.wakeSender)
+	}
+	delete(s.inFlight, seq)
 }
 
 // startGiveBack releases a lock or cancels a wait in the background. The request is resent on each
 // new stream until the cluster confirms it.
 func (s *Session) startGiveBack(g *giveBack) {
 	s.giveBacks[g.seq] = g
-	s.enqueue(outgoing{message: g.message()})
+	s.enqueue(outgoing{message: g.message(), giveBack: g})
 }
 
 // undo returns a giveBack that cancels an acquire, including its minimum time. Use it only if the
@@ -117,6 +128,7 @@ func (g *giveBack) message() *message {
 func (s *Session) givenBack(seq uint64) {
 	if g := s.giveBacks[seq]; g != nil {
 		delete(s.giveBacks, seq)
+		s.endInFlight(seq)
 		s.acks.add(seq)
 		g.end(nil)
 	}
@@ -139,7 +151,7 @@ func (s *Session) sendAll() {
 	}
 	s.phase, s.queue = phaseReady, nil
 	for _, seq := range slices.Sorted(maps.Keys(s.giveBacks)) {
-		s.queue = append(s.queue, outgoing{message: s.giveBacks[seq].message()})
+		s.queue = append(s.queue, outgoing{message: s.giveBacks[seq].message(), giveBack: s.giveBacks[seq]})
 	}
 	if s.closing {
 		s.queue = append(s.queue, outgoing{message: &message{

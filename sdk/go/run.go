@@ -152,7 +152,7 @@ func (s *Session) nextMessage() (msg *message, due time.Duration, more bool) {
 	if due <= 0 {
 		return s.withAcks(&message{Request: &raftlockv1.SessionRequest_Beat{Beat: &raftlockv1.Beat{}}}), 0, true
 	}
-	for len(s.queue) > 0 {
+	for len(s.queue) > 0 && (len(s.inFlight) < inFlightMax || s.closing) {
 		o := s.queue[0]
 		s.queue = s.queue[1:]
 		if o.request != nil {
@@ -160,6 +160,10 @@ func (s *Session) nextMessage() (msg *message, due time.Duration, more bool) {
 				continue // cancelled, or answered by a reconcile
 			}
 			o.request.sent = true
+			s.inFlight[o.request.seq] = struct{}{}
+		}
+		if g := o.giveBack; g != nil && s.giveBacks[g.seq] != nil {
+			s.inFlight[g.seq] = struct{}{}
 		}
 		return s.withAcks(&message{Trace: o.message.Trace, Request: o.message.Request}), due, len(s.queue) > 0
 	}
@@ -169,7 +173,8 @@ func (s *Session) nextMessage() (msg *message, due time.Duration, more bool) {
 // withAcks adds the acknowledgements, which every request carries. The clock reading is
 // added later, by send.
 func (s *Session) withAcks(msg *message) *message {
-	msg.AckMark, msg.AckAbove = s.acks.forMessage()
+	frequent := msg.GetAcquire() != nil || msg.GetTake() != nil || msg.GetCancel() != nil || msg.GetRelease() != nil
+	msg.AckMark, msg.AckAbove = s.acks.forMessage(frequent)
 	return msg
 }
 

@@ -2,6 +2,7 @@ package raftlock
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/backlog"
 	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
 
@@ -23,9 +25,12 @@ const (
 	// deferred calls.
 	graceMax = 5 * time.Second
 	// unansweredMax limits a session's unanswered requests, also while it is disconnected. At the
-	// limit, new acquires are refused. Releases are never refused: the number of held locks bounds
-	// them.
+	// limit, new acquires wait in the backlog, or are refused if they may not wait. Releases are never
+	// refused: the number of held locks bounds them.
 	unansweredMax = 1024
+	// inFlightMax limits the unanswered requests that were sent. Otherwise the releases or cancels of a large
+	// session would all be ahead of its neighbours' requests.
+	inFlightMax = 2 * unansweredMax
 )
 
 // Client is a client of this host's agent. It takes locks in a session of its own, which it opens
@@ -114,9 +119,12 @@ type Session struct {
 	lastSeq     uint64 // the last sequence number that was used
 	conversions uint64 // the number of the last conversion
 	acks        acks
-	unanswered  map[uint64]*request  // by sequence
-	locks       map[uint64]*Lock     // requested, waiting, held, releasing; by the acquire's sequence
-	giveBacks   map[uint64]*giveBack // by the acquire's sequence
+	unanswered  map[uint64]*request   // by sequence
+	locks       map[uint64]*Lock      // requested, waiting, held, releasing; by the acquire's sequence
+	giveBacks   map[uint64]*giveBack  // by the acquire's sequence
+	inFlight    map[uint64]struct{}   // the keys of unanswered and giveBacks that were sent on this stream
+	held        map[string]*list.List // the locks in state lockHeld, by name, oldest first
+	backlog     backlog.Queue[*Lock]  // each has a caller that waits for it
 	// named tracks a reconcile (the state sync after a reconnect). Its keys are the sequence numbers
 	// sent in Reconcile, and a value turns true when the agent's answer includes that number.
 	named map[uint64]bool
@@ -164,6 +172,7 @@ func newSession(cfg config) (*Session, error) {
 		opened: make(chan struct{}), done: make(chan struct{}),
 		wakeSender: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1), wakeLogger: make(chan struct{}, 1),
 		unanswered: map[uint64]*request{}, locks: map[uint64]*Lock{}, giveBacks: map[uint64]*giveBack{},
+		inFlight: map[uint64]struct{}{}, held: map[string]*list.List{},
 		leaseState: leaseState{ttls: ttls{current: cfg.ttl}},
 	}
 	for _, secret := range [][]byte{s.id, s.secret} {

@@ -126,8 +126,8 @@ func (s *Session) jitter(upper time.Duration) time.Duration {
 	return s.cfg.jitter(upper)
 }
 
-// tryRest calls TryLock for the remaining locks. It returns the first name that somebody else
-// holds, or "".
+// tryRest calls TryLock for the remaining locks. It returns the first name that must be
+// waited for, or "".
 func (c *collector) tryRest(ctx context.Context) (busy string, err error) {
 	rest := slices.DeleteFunc(slices.Clone(c.order), func(name string) bool { return c.held[name] != nil })
 	for len(rest) > 0 && busy == "" && err == nil {
@@ -186,7 +186,7 @@ func (s *Session) hasRoomForTries() bool {
 
 // tryTogether pipelines TryLock requests, so that they can share a commit: at least one, and as
 // many as triesMax allows. It returns the acquired locks. For the first failure it also returns the
-// lock's name if somebody else holds it, or else the error.
+// lock's name if it must be waited for, or else the error.
 func (c *collector) tryTogether(ctx context.Context, names []string) (locks Locks, held string, err error) {
 	var calls []pendingAcquire
 	for _, name := range names[:min(len(names), triesMax)] {
@@ -200,7 +200,7 @@ func (c *collector) tryTogether(ctx context.Context, names []string) (locks Lock
 		case failure == nil:
 			locks = append(locks, l)
 		case held != "" || err != nil: // an earlier name has failed already
-		case errors.Is(failure, ErrHeld):
+		case errors.Is(failure, ErrHeld), errors.Is(failure, ErrQueueFull):
 			held = call.name
 		default:
 			err = failure

@@ -107,6 +107,7 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 	}
 	s.freezeDeadline(h)
 	h.state = lockReleasing
+	s.forgetHeld(h)
 	h.release = s.newRequest(func(seq uint64) *message {
 		return &message{Trace: t, Request: &raftlockv1.SessionRequest_Release{
 			Release: &raftlockv1.Release{Seq: seq, Hold: h.seq, Token: h.token}}}
