@@ -9,7 +9,8 @@ from fake import GONE, OK, FakeClient, ask, holders_share, pb, story, want_lost
 
 import raftlock
 from raftlock._core.acks import ABOVE_MAX, Acks
-from raftlock._core.requests import UNANSWERED_MAX
+from raftlock._core.records import Hold
+from raftlock._core.requests import IN_FLIGHT_MAX, UNANSWERED_MAX
 
 SECOND = 1_000_000_000
 
@@ -277,15 +278,46 @@ def test_requests_are_bounded():
         c.agent.away = True
         c.agent.break_stream()
         c.world.run(1)
-        asked = [ask(c.session, "a") for _ in range(UNANSWERED_MAX)]
+        asked = [ask(c.session, "a") for _ in range(UNANSWERED_MAX + 10)]
         with pytest.raises(raftlock.QueueFullError):
-            c.lock("a")
+            c.core.locking.acquire(Hold("a"), try_=True)
         for lock in asked:
             with pytest.raises(raftlock.WaitTimeout, match="nobody listens") as err:
                 c.core.locking.obtained(lock._hold)
             assert err.value.applied == "no"
         assert not c.core.requests.unanswered
         assert not c.core.requests.give_backs
+        assert not c.core.requests.backlog
+
+
+def test_locks_beyond_the_limit_wait_in_their_order():
+    with story() as c:
+        c.agent.away = True
+        c.agent.break_stream()
+        c.world.run(1)
+        first = [ask(c.session, f"first/{i}") for i in range(UNANSWERED_MAX)]
+        old, same, new, same_later, leaving = (ask(c.session, name) for name in ("o", "s", "n", "s", "l"))
+        with pytest.raises(raftlock.WaitTimeout):
+            c.core.locking.obtained(leaving._hold)
+        c.agent.away = False
+        c.world.run(2)
+        assert all(lock.valid() for lock in (*first, old, same, new))
+        # A caller has given up, so the newest goes first, but not before an older one of its lock.
+        assert same._hold.seq < same_later._hold.seq < new._hold.seq < old._hold.seq
+
+
+def test_releases_in_flight_are_bounded():
+    with story() as c:
+        locks = [ask(c.session, str(i)) for i in range(IN_FLIGHT_MAX + 10)]
+        c.world.run(1)
+        c.agent.deaf = True
+        releases = [c.core.locking.release(lock._hold) for lock in locks]
+        c.world.run(1)
+        assert sum(release.stream != 0 for release in releases) == IN_FLIGHT_MAX
+        c.agent.deaf = False
+        c.agent.break_stream()
+        c.world.run(1)
+        assert all(release.done.is_set() and release.err is None for release in releases)
 
 
 def test_requests_wait_for_the_stream():

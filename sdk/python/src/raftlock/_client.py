@@ -233,6 +233,7 @@ class Client(Calls):
 
         The call never waits for the lock, but it does wait for an agent and a leader: until the timeout,
         and by default without limit. So pass a timeout in a request handler.
+        If the session has 1,024 unanswered requests, it raises QueueFullError, where lock would wait.
         The other parameters are those of lock.
         """
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
@@ -393,7 +394,7 @@ class Client(Calls):
         err._set_detail(f"lock {lock.name!r} is held {self._held_by(lock)}")
 
     def _held_by(self, lock: Lock) -> str:
-        request = read_pb2.GetRequest(lock=lock.name)
+        request = read_pb2.GetRequest(lock=lock.name, brief=True)
         try:
             text = call_once(socket_path(self._socket), "Get", request, ONE_TRY, current_metadata())
             found = lock_info(read_pb2.GetResponse.FromString(text).lock)

@@ -27,21 +27,22 @@ def await_decision(
             break
         if (yield waiter.decided, after - waited):
             return True
-        before, seen, waited = seen, _holds_of(session, waiter.name), after
+        before, seen, waited = seen, _in_the_way(session, waiter), after
         for hold in seen:
             if waiter.state is State.WAITING and not hold.blocking:
                 _warn(hold, _owner(waiter), long=hold in before)
     return (yield waiter.decided, None if limit is None else limit - waited)
 
 
-def _holds_of(session: Session, name: str) -> list[Hold]:
-    """Return the holds of this lock in all sessions of the process with the same agent."""
+def _in_the_way(session: Session, waiter: Hold) -> list[Hold]:
+    """Return the caller's own hold of the lock, or else the oldest, in each session with the same agent."""
     found: list[Hold] = []
     for other in session.siblings():
         with other.mutex:
-            found += (
-                h for h in other.core.requests.holds.values() if h.name == name and h.state is State.HELD
-            )
+            granted = other.core.holds.granted
+            hold = granted.of(_owner(waiter), waiter.name) or granted.oldest(waiter.name)
+        if hold is not None:
+            found.append(hold)
     return found
 
 

@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING
 
 from raftlock._checks import check_name
-from raftlock._errors import HeldError, InvalidError, LostError, RaftLockError
+from raftlock._errors import HeldError, InvalidError, LostError, QueueFullError, RaftLockError
 from raftlock._event import Event
 from raftlock._lock import GRACE, BaseHandle, Lock, Steps, enter, refuse_async_with, refuse_decorating
 from raftlock._timeouts import is_timeout, time_limit
@@ -74,14 +74,14 @@ class MultiAcquire:
             name = yield from self._try_others()
 
     def _try_others(self) -> Generator[tuple[Event, float | None], bool, str | None]:
-        """Try the locks that are missing. Return the first one that somebody else holds, or None."""
+        """Try the locks that are missing. Return the first one that must be waited for, or None."""
         missing = [name for name in self._order if name not in self._held]
         for at, name in enumerate(missing):
-            if name not in self._pending:
-                self._try_together(missing[at : at + TRIES_MAX])
             try:
+                if name not in self._pending:
+                    self._try_together(missing[at : at + TRIES_MAX])
                 yield from self._receive(name)
-            except HeldError:
+            except (HeldError, QueueFullError):
                 return name
         return None
 

@@ -5,7 +5,10 @@ from __future__ import annotations
 import bisect
 
 # The maximum number of out-of-order acknowledgements in one request. Later requests carry the rest.
-ABOVE_MAX = 1024
+ABOVE_MAX = 4096
+# Only one in len(above) // LIST_SHARE of the frequent requests carries them, at least one in UNLISTED_MAX.
+LIST_SHARE = 16
+UNLISTED_MAX = 64
 
 
 class Acks:
@@ -17,6 +20,7 @@ class Acks:
     def __init__(self) -> None:
         self.mark = 0
         self.above: list[int] = []
+        self._unlisted = 0  # how many requests were made since the last one that carried above
 
     def add(self, seq: int) -> None:
         """Acknowledge seq. This is idempotent."""
@@ -32,6 +36,10 @@ class Acks:
             n += 1
         del self.above[:n]
 
-    def for_message(self) -> tuple[int, list[int]]:
+    def for_message(self, *, frequent: bool = False) -> tuple[int, list[int]]:
         """Return the cumulative acknowledgement, and up to ABOVE_MAX out-of-order ones."""
+        self._unlisted += 1
+        if frequent and self._unlisted < min(len(self.above) // LIST_SHARE, UNLISTED_MAX):
+            return self.mark, []
+        self._unlisted = 0
         return self.mark, self.above[:ABOVE_MAX]

@@ -141,19 +141,22 @@ class Core:
         if due <= 0:
             self.last_heartbeat = now
             return self._with_acks(pb.SessionRequest(beat=pb.Beat(clock_nanos=now))), 0
-        message = self.stream.first.pop(0) if self.stream.first else None
-        if message is None and self.stream.phase is Phase.READY:
-            message = self.requests.next_message()
-        return (None, due) if message is None else (self._with_acks(message), 0)
+        if self.stream.first:
+            return self._with_acks(self.stream.first.pop(0)), 0
+        if self.stream.phase is not Phase.READY:
+            return None, due
+        self.locking.send_backlog()
+        message = self.requests.next_message()
+        return (None, due) if message is None else (self._with_acks(message, frequent=True), 0)
 
     def _heartbeat_interval(self) -> int:
         """Return the nanoseconds between two heartbeats."""
         return self.ttls.low() // HEARTBEATS_PER_TTL
 
-    def _with_acks(self, template: pb.SessionRequest) -> pb.SessionRequest:
+    def _with_acks(self, template: pb.SessionRequest, *, frequent: bool = False) -> pb.SessionRequest:
         message = pb.SessionRequest()
         message.CopyFrom(template)
-        message.ack_mark, above = self.requests.acks.for_message()
+        message.ack_mark, above = self.requests.acks.for_message(frequent=frequent)
         if above:
             message.ack_above.extend(above)
         return message

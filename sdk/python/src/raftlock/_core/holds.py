@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from raftlock._clock import SECOND
+from raftlock._core.granted import Granted
 from raftlock._core.records import Hold, Renewals, State
 from raftlock._core.requests import Requests
 from raftlock._core.stream import Stream
@@ -24,6 +25,7 @@ class Holds:
         self.soonest = NEVER  # no held lock has an earlier deadline than this
         self.next_check = 0  # when the watcher thread next checks the deadlines
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
+        self.granted = Granted()
         self._stall = self._stall_end = 0  # the length and the end of this process's last stall
         self._renewals = Renewals(0)
         self._requests = requests
@@ -129,6 +131,10 @@ class Holds:
         if hold.state is State.OVER:
             return
         hold.stop_renewals()
+        if hold.seq:
+            self.granted.discard(hold)
+        else:
+            self._requests.backlog.discard(hold)
         if hold.seq in self._requests.conversions:
             self._requests.end_conversion(hold.seq, err or ReleasedError())
         # The next three lines call no function, so Ctrl-C cannot interrupt them halfway.
@@ -173,6 +179,8 @@ class Holds:
         Requests that were already sent get applied="unknown": they may have had their effect
         before the session ended.
         """
+        for hold in self._requests.backlog:
+            self.end(hold, err)
         for hold in list(self._requests.holds.values()):
             if hold.state is State.HELD:
                 lost = LostError(f"its session ended ({err})")
@@ -253,6 +261,7 @@ class Holds:
     def _granted(self, hold: Hold, token: int, deadline: int, now: int) -> None:
         self._acquire_answered(hold)
         hold.state, hold.token, hold.own_deadline = State.HELD, token, deadline
+        self.granted.add(hold)
         if hold.at_most:
             hold.stop_at = now + hold.at_most
         # If the grant arrives after its own deadline, lose_expired gives the lock back, and the caller

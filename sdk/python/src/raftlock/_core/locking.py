@@ -9,11 +9,12 @@ from __future__ import annotations
 from raftlock._clock import Clock
 from raftlock._core.holds import Holds
 from raftlock._core.records import Hold, Request, State
-from raftlock._core.requests import Requests
+from raftlock._core.requests import UNANSWERED_MAX, Requests
 from raftlock._core.stream import CLUSTER_UNAVAILABLE, Phase, Stream
 from raftlock._errors import (
     OLD_AGENT,
     InvalidError,
+    QueueFullError,
     RaftLockError,
     ReleasedError,
     SessionEndedError,
@@ -66,7 +67,12 @@ class Locking:
         self._requests.check_open()
         if terms is not None:
             self._stream.check_supported()
-        self._requests.check_room()
+        has_room = self._requests.has_room() and not self._requests.backlog
+        if try_ and not has_room:
+            raise QueueFullError(
+                f"this session has {UNANSWERED_MAX} unanswered requests, which is the limit:"
+                " try again later, or call lock, which waits"
+            )
 
         def make_message(seq: int) -> pb.SessionRequest:
             acquire = pb.Acquire(seq=seq, lock=hold.name, priority=priority, metadata=metadata or None)
@@ -80,7 +86,18 @@ class Locking:
         hold.at_most = at_most
         if self._stream.phase is Phase.READY and self._stream.reach in CLUSTER_UNAVAILABLE:
             hold.tried.set()
-        self._requests.add(make_message, hold)
+        if has_room:
+            self._requests.add(make_message, hold)
+        else:
+            self._requests.defer(hold, make_message)
+
+    def send_backlog(self) -> None:
+        """Request the acquires in the backlog while there is room. The stream must be ready."""
+        while self._requests.backlog and self._requests.has_room():
+            hold, make_message = self._requests.backlog.pop()
+            self._requests.add(make_message, hold)
+            if self._stream.old_agent:
+                self.fail_unsupported()
 
     def obtained(self, hold: Hold, hand_over: bool = True) -> None:
         """Return if the lock is held. Otherwise undo the acquire and raise why it is not held.
@@ -98,6 +115,13 @@ class Locking:
         request = self._requests.unanswered.get(hold.seq)
         doing = f"lock {hold.name!r}"
         err: RaftLockError
+        if hold.state is State.ASKED:
+            self._requests.backlog.gave_up()
+        if hold in self._requests.backlog:
+            err = self._stream.timeout_error(doing, "no")
+            err.undone = True
+            self._holds.end(hold, err)
+            raise err
         if request is None:
             # The acquire is queued, so report a held lock even if there is no leader or quorum right now.
             doing = self._stream.obstacle(f"{doing} is held by somebody else")
@@ -110,6 +134,8 @@ class Locking:
 
     def end_waits(self) -> None:
         """Fail and undo every acquire that is not granted yet, because the client is closing."""
+        for hold in self._requests.backlog:
+            self._holds.end(hold, SessionEndedError("closed"))
         for hold in list(self._requests.holds.values()):
             if hold.state in (State.ASKED, State.WAITING):
                 request, err = self._requests.unanswered.get(hold.seq), SessionEndedError("closed")
@@ -137,6 +163,8 @@ class Locking:
             and hold.seq not in self._requests.give_backs
         ):
             # The acquire was never requested, or obtained was interrupted.
+            if hold in self._requests.backlog:
+                self._requests.backlog.gave_up()
             self._holds.end(hold, None)
             if hold.seq:
                 self._requests.acks.add(hold.seq)
@@ -166,11 +194,7 @@ class Locking:
     def held_by(self, owner: object, name: str) -> Hold | None:
         """Return the lock with this name that this thread or task has taken and still holds."""
         self._holds.lose_expired(self._clock())
-        for hold in self._requests.holds.values():
-            is_owner = hold.owner is not None and hold.owner() is owner
-            if is_owner and hold.name == name and hold.state is State.HELD:
-                return hold
-        return None
+        return self._holds.granted.of(owner, name)
 
     def enter_again(self, hold: Hold, entry: object, mode: int) -> None:
         """Re-enter a held lock with a new handle (entry). Only the last handle's release frees it.

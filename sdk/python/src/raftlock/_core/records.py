@@ -64,6 +64,7 @@ class Hold:
         self.blocks: dict[object, object] = {}  # entry -> the with block that is using that handle
         # A weak reference to the thread or task that took the lock, and may enter it again.
         self.owner: Callable[[], object] | None = None
+        self.owner_id = 0  # see Granted
 
         # Called when the lock is released or lost. It must not block, and may be called twice.
         self.on_end: Callable[[], None] | None = None

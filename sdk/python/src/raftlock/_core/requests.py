@@ -6,14 +6,18 @@ from collections import deque
 from collections.abc import Callable
 
 from raftlock._core.acks import Acks
+from raftlock._core.backlog import Backlog
 from raftlock._core.records import Conversion, GiveBack, Hold, Request, State
 from raftlock._core.stream import Stream
-from raftlock._errors import QueueFullError, copy_of
+from raftlock._errors import copy_of
 from raftlock._proto import session_pb2 as pb
 
-# New acquires are refused once this many requests and background releases are pending. Releases are always
-# accepted, since the number of held locks bounds them.
+# Once this many requests and background releases are pending, new acquires wait in the backlog, or are
+# refused if they may not wait. Releases are always accepted, since the number of held locks bounds them.
 UNANSWERED_MAX = 1024
+# The most that are sent and unanswered. Otherwise the releases or cancels of a large session would all be
+# ahead of its neighbours' requests.
+IN_FLIGHT_MAX = 2 * UNANSWERED_MAX
 
 # The maximum number of entries in one Reconcile message. The agent accepts messages of 4 MiB, and an
 # entry can have 540 bytes.
@@ -32,9 +36,13 @@ class Requests:
         self.give_backs: dict[int, GiveBack] = {}  # by the acquire's sequence number
         self.conversions: dict[int, Conversion] = {}  # unanswered changes, by the acquire's sequence number
         self._changes = 0  # how many conversions were started
-        # The GiveBacks still to be sent on stream _to_give_back_stream. Some entries may be obsolete.
+        self.backlog = Backlog()  # these acquires have no sequence number yet
+        # The keys of give_backs and unanswered that are still to be sent on stream _sending_on, and those
+        # that were sent on it. Some of the former may be obsolete.
         self._to_give_back: deque[int] = deque()
-        self._to_give_back_stream = 0
+        self._to_request: deque[int] = deque()
+        self._in_flight: set[int] = set()
+        self._sending_on = 0
         self.refusal: BaseException | None = None  # why the session accepts no more requests
         self._stream = stream
         self._wake_sender = wake_sender
@@ -44,10 +52,20 @@ class Requests:
         if self.refusal is not None:
             raise copy_of(self.refusal)
 
-    def check_room(self) -> None:
-        """Raise QueueFullError if there are too many requests for one more acquire."""
-        if len(self.unanswered) + len(self.give_backs) >= UNANSWERED_MAX:
-            raise QueueFullError(f"this session has {UNANSWERED_MAX} unanswered requests, which is the limit")
+    def has_room(self) -> bool:
+        """Return whether one more acquire may be requested."""
+        return len(self.unanswered) + len(self.give_backs) < UNANSWERED_MAX
+
+    def defer(self, hold: Hold, make_message: Callable[[int], pb.SessionRequest]) -> None:
+        """Put an acquire into the backlog."""
+        self.backlog.push(hold, make_message)
+        self._wake_sender()
+
+    def _end_in_flight(self, seq: int) -> None:
+        """Note that a request is no longer in flight, which may make room for another."""
+        self._in_flight.discard(seq)
+        if self.backlog or self._to_request or self._to_give_back:
+            self._wake_sender()
 
     def next_seq(self) -> int:
         """Return the next sequence number, for an Open or a Resume."""
@@ -58,6 +76,7 @@ class Requests:
         """Make a request with the next sequence number. It is sent when the stream is ready."""
         seq = self.last_seq + 1
         request = Request(seq, make_message(seq), hold)
+        self._to_request.append(seq)
         # The assignments below call no function, so Ctrl-C cannot interrupt them: a sequence number is never
         # used up without its request being recorded.
         self.last_seq = seq
@@ -78,6 +97,7 @@ class Requests:
 
     def drop(self, request: Request, err: BaseException | None) -> None:
         """End a request, answered or not."""
+        self._end_in_flight(request.seq)
         self.unanswered.pop(request.seq, None)
         request.err = err
         if request.hold is not None:
@@ -106,6 +126,8 @@ class Requests:
         for request in self.unanswered.values():
             if request.is_acquire and request.hold is not None:
                 request.hold.tried.set()
+        for hold in self.backlog:
+            hold.tried.set()
 
     def give_back(self, seq: int, *, token: int = 0, unanswered: bool = False) -> None:
         """Queue a background release or cancel for acquire `seq`. See GiveBack.
@@ -129,6 +151,7 @@ class Requests:
         """Complete a background release or cancel that the agent has confirmed."""
         give_back = self.give_backs.pop(seq, None)
         if give_back is not None:
+            self._end_in_flight(seq)
             self.acks.add(seq)
             give_back.done.set()
 
@@ -138,18 +161,22 @@ class Requests:
         Background releases and cancels go first, so that a new acquire cannot overtake the release of the
         same lock. Requests follow in sequence order, and conversions come last.
         """
-        if self._to_give_back_stream != self._stream.number:
-            self._to_give_back = deque(self.give_backs)
-            self._to_give_back_stream = self._stream.number
+        if self._sending_on != self._stream.number:
+            self._to_give_back, self._to_request = deque(self.give_backs), deque(self.unanswered)
+            self._in_flight, self._sending_on = set(), self._stream.number
+        if len(self._in_flight) >= IN_FLIGHT_MAX:
+            return None
         while self._to_give_back:
-            give_back = self.give_backs.get(self._to_give_back[0])
+            give_back = self.give_backs.get(self._to_give_back.popleft())
             if give_back is not None and give_back.stream != self._stream.number:
                 give_back.stream = self._stream.number
+                self._in_flight.add(give_back.seq)
                 return give_back.message()
-            self._to_give_back.popleft()
-        for request in self.unanswered.values():
-            if request.stream != self._stream.number:
+        while self._to_request:
+            request = self.unanswered.get(self._to_request.popleft())
+            if request is not None and request.stream != self._stream.number:
                 request.stream = self._stream.number
+                self._in_flight.add(request.seq)
                 return request.message
         for conversion in self.conversions.values():
             if conversion.stream != self._stream.number:
