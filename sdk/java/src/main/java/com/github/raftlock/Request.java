@@ -3,6 +3,7 @@ package com.github.raftlock;
 import java.lang.System.Logger.Level;
 import java.lang.ref.WeakReference;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -13,7 +14,7 @@ import java.util.concurrent.Semaphore;
 /** One call for a lock, and then its hold. The application has it as a {@link Lock}. */
 final class Request {
   /** The holds of all clients, to notice a thread that waits for itself. */
-  private static final Set<Request> HOLDS = ConcurrentHashMap.newKeySet();
+  private static final Map<List<Object>, Set<Request>> HOLDS = new ConcurrentHashMap<>();
 
   private static final String STAYS = ", so it stays taken until the client or the process ends";
 
@@ -27,6 +28,7 @@ final class Request {
   final Event revoked = new Event();
   final Event asked = new Event();
   private final Thread taker = Thread.currentThread();
+  private final List<Object> taking; // its key in HOLDS
 
   // The session's monitor guards these.
   long id;
@@ -56,6 +58,7 @@ final class Request {
     this.session = session;
     this.name = name;
     this.options = options;
+    taking = List.of(taker, session.socket, name);
     fields.putAll(options.fields);
     fields.putAll(Map.of("op", "lock", "name", name, "try", once));
   }
@@ -81,14 +84,19 @@ final class Request {
     token = offer;
     limit = options.holdAtMostMs == 0 ? limit : now + options.holdAtMostMs;
     minimumEnd = options.holdAtLeastMs == 0 ? 0 : now + options.holdAtLeastMs;
-    HOLDS.add(this);
+    HOLDS.compute(
+        taking,
+        (key, old) -> {
+          Set<Request> holds = old == null ? ConcurrentHashMap.newKeySet() : old;
+          holds.add(this);
+          return holds;
+        });
   }
 
   /** Reports whether the thread that made this request has taken the same lock before. */
   boolean waitsForItself() {
-    return HOLDS.stream()
-        .filter(hold -> hold != this && hold.taker == taker && hold.name.equals(name))
-        .anyMatch(hold -> !hold.isRevoked && hold.session.socket.equals(session.socket));
+    return HOLDS.getOrDefault(taking, Set.of()).stream()
+        .anyMatch(hold -> hold != this && !hold.isRevoked);
   }
 
   /** Warns once of a hold that would be renewed for ever, because nobody can release it. */
@@ -150,7 +158,8 @@ final class Request {
     }
     news.release();
     if (token != 0) {
-      HOLDS.remove(this);
+      HOLDS.computeIfPresent(
+          taking, (key, holds) -> holds.remove(this) && holds.isEmpty() ? null : holds);
       if (endReason.equals("LOST")) {
         if (work != null) {
           work.tellOfEnd();

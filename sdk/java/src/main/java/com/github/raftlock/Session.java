@@ -83,6 +83,7 @@ final class Session {
   private long lastId;
   private volatile long until;
   private long nextPing;
+  private long nextScan; // no hold needs attention before this time
   private long nextConnect;
   private long lastUse;
   private long hangUpAt; // 0 until close is sent
@@ -112,7 +113,7 @@ final class Session {
         thread = daemon("session", this::run);
         thread.start();
       }
-      wake();
+      wakeThread();
     }
   }
 
@@ -129,8 +130,9 @@ final class Session {
     expire(lock, now);
     if (lock.offer != 0 && lock.endReason == null && !lock.unlocked && failure == null) {
       lock.begin(now);
+      nextScan = Math.min(nextScan, lock.limit);
       if (lock.limit - now < MAX_SLEEP_MS) {
-        wake();
+        wakeThread();
       }
     }
     return lock.token != 0 || lock.endReason != null;
@@ -208,8 +210,13 @@ final class Session {
     wake();
   }
 
-  /** The caller has the monitor. */
+  /** Makes the session's thread look at all holds. The caller has the monitor. */
   void wake() {
+    nextScan = 0;
+    wakeThread();
+  }
+
+  private void wakeThread() {
     notifyAll();
     if (connection != null) {
       connection.wake();
@@ -266,6 +273,7 @@ final class Session {
     hangUp("the client failed with " + cause);
     Dispatcher.WARNINGS.run(
         () -> LOG.log(Level.WARNING, "the client failed, and connects again", cause));
+    nextScan = 0;
     failure = null;
   }
 
@@ -293,11 +301,9 @@ final class Session {
       end("CLOSED", CLOSED);
       return 0;
     }
-    long next = Math.min(now + MAX_SLEEP_MS, connection == null ? nextConnect : ping(now));
-    for (Request lock : locks.values()) {
-      next = Math.min(next, expire(lock, now));
-      sendChange(lock, now);
-      lock.warnIfOrphaned();
+    long next = connection == null ? nextConnect : ping(now);
+    if (now >= nextScan) {
+      nextScan = scan(now);
     }
     while (ready && !unsent.isEmpty()) {
       sendRequest(unsent.iterator().next());
@@ -305,7 +311,18 @@ final class Session {
     if (connection != null) {
       connection.flush();
     }
-    return Math.max(next - now, 1);
+    return Math.max(Math.min(next, nextScan) - now, 1);
+  }
+
+  // Does what is due for the holds. Returns when to look again.
+  private long scan(long now) {
+    long next = now + MAX_SLEEP_MS;
+    for (Request lock : locks.values()) {
+      next = Math.min(next, expire(lock, now));
+      sendChange(lock, now);
+      lock.warnIfOrphaned();
+    }
+    return next;
   }
 
   // Duties 1 and 6.
@@ -468,6 +485,7 @@ final class Session {
         opened = true;
         ready = hangUpAt == 0;
         trouble = "";
+        nextScan = 0; // for the changes that wait
       }
       case "valid" -> {
         long now = clock.millis();
@@ -498,9 +516,12 @@ final class Session {
       case "waiting" -> lock.queued();
       case "held" -> {
         lock.offered(message.number("token"), (int) message.number("permit"));
-        expire(lock, clock.millis());
+        nextScan = Math.min(nextScan, expire(lock, clock.millis()));
       }
-      case "changed" -> lock.changed(reason, what);
+      case "changed" -> {
+        lock.changed(reason, what);
+        sendChange(lock, clock.millis());
+      }
       case "asked" -> lock.announceAsked(message.text("by", "somebody"), message.text("why", ""));
       case "revoked" -> {
         lock.frozen = Math.min(lock.frozen, deadline()); // duty 5
