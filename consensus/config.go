@@ -78,8 +78,8 @@ type Config struct {
 	// Changes receives every lock change, on every replica. Its methods must be quick. It may be
 	// nil.
 	Changes Changes
-	// BeforeApply is for simulation. Every replica calls it before each entry, and it may block.
-	BeforeApply func()
+	// BeforeApply is for simulation. Every replica calls it with the size of each entry, and it may block.
+	BeforeApply func(bytes int)
 	// Observe is for tests and simulation. Every replica calls it after each entry that
 	// it applied, while it holds the state machine's mutex.
 	Observe func(s *fsm.State, l *raft.Log, o fsm.Outcome)

@@ -12,7 +12,7 @@ import (
 // machine adapts the state machine to raft's interface.
 type machine struct {
 	observe     func(s *fsm.State, l *raft.Log, o fsm.Outcome)
-	beforeApply func()
+	beforeApply func(bytes int)
 	changes     Changes
 	timed       *timedEntries
 
@@ -45,7 +45,7 @@ func newMachine(cfg Config, timed *timedEntries) *machine {
 func (m *machine) Apply(l *raft.Log) any {
 	defer m.timed.applies(l)()
 	if m.beforeApply != nil {
-		m.beforeApply()
+		m.beforeApply(len(l.Data))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

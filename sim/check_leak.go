@@ -98,7 +98,7 @@ func (c *leakCheck) look(at time.Duration, o census) string {
 		if long := alone(c.listed, s.ID, o.gone[s.ID] == 0, at); long > strayMax && c.calm.settled(at) > long {
 			return fmt.Sprintf("session %x lists %d processes that are gone", s.ID[:4], o.gone[s.ID])
 		}
-		if s.Answers > answersKept {
+		if s.Answers > answersKept && !overloads(c.beliefs.owners[s.ID]) {
 			return fmt.Sprintf("session %x keeps %d answers, although the client has received them", s.ID[:4], s.Answers)
 		}
 		if alone(c.sessions, s.ID, believed, at) > most {

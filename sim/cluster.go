@@ -98,6 +98,7 @@ type Member struct {
 	blank atomic.Bool
 	// applyDelay: see SetApplyDelay.
 	applyDelay atomic.Int64
+	capacity   atomic.Int64 // see SetCapacity
 	// registry has the tenants file of the current agent.
 	registry atomic.Pointer[tenants.Registry]
 

@@ -167,6 +167,7 @@ var faults = []fault{
 		x.length *= 4
 		x.starve(x.leader())
 	}},
+	{"overload", 1, false, (*strike).overload},
 	{"failing disk", 1, false, func(x *strike) {
 		d := x.member().Host.Disk
 		d.FailWrites(0.05)

@@ -42,9 +42,9 @@ func (m *Member) SetApplyDelay(delay time.Duration) {
 }
 
 // delayApply returns consensus.Config.BeforeApply for the incarnation that ends with ctx.
-func (m *Member) delayApply(ctx context.Context) func() {
-	return func() {
-		if delay := time.Duration(m.applyDelay.Load()); delay > 0 {
+func (m *Member) delayApply(ctx context.Context) func(bytes int) {
+	return func(bytes int) {
+		if delay := m.applyTime(bytes); delay > 0 {
 			select {
 			case <-time.After(delay):
 			case <-ctx.Done():
