@@ -33,8 +33,12 @@ func (p Program) open(ctx context.Context, q Request) (*applications, error) {
 	defer cancel()
 	a := &applications{share: max(1, q.Share)}
 	a.list = make([]Application, (max(1, q.Workers)+a.share-1)/a.share)
+	open := p.Open
+	if q.Plain {
+		open = p.OpenPlain
+	}
 	err := a.each(func(n int) (err error) {
-		a.list[n], err = p.Open(ctx, q.Servers, n)
+		a.list[n], err = open(ctx, q.Servers, n)
 		return err
 	})
 	if err != nil {
@@ -77,7 +81,12 @@ func (p Program) run(ctx context.Context, q Request) (Sample, error) {
 		_, err := a.list[0].Lock(ctx, "speed/held")
 		return Sample{}, err // the application stays open
 	}
-	s, err := a.run(ctx, q)
+	var s Sample
+	if q.Run == Arrivals {
+		s, err = p.arrive(ctx, a, q)
+	} else {
+		s, err = a.run(ctx, q)
+	}
 	return s, errors.Join(err, a.close())
 }
 

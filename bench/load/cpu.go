@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cpuTime returns the CPU time, user and system, that the processes have used.
-func cpuTime(pids ...int) (sum time.Duration, err error) {
+// CPUTime returns the CPU time, user and system, that the processes have used.
+func CPUTime(pids ...int) (sum time.Duration, err error) {
 	for _, pid := range pids {
 		var used unix.Timespec
 		clock := int32(^pid<<3 | 2) // what clock_getcpuclockid(3) returns

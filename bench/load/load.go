@@ -35,6 +35,7 @@ type Sample struct {
 	Got time.Time `json:"got,omitzero"`
 	// Grants has, for each persistent worker, the times at which it got its lock.
 	Grants [][]time.Time `json:"grants,omitempty"`
+	Overload
 }
 
 // ResumedAfter returns when the first worker got its lock again after a fault. A grant that was on its way
@@ -159,8 +160,8 @@ func (l load) work(ctx context.Context, w int, t *results) error {
 
 // usage returns a sample with the CPU time that the processes have used so far.
 func (l load) usage() (s Sample, err error) {
-	if s.CPU, err = cpuTime(l.Cluster...); err == nil {
-		s.Clients, err = cpuTime(os.Getpid())
+	if s.CPU, err = CPUTime(l.Cluster...); err == nil {
+		s.Clients, err = CPUTime(os.Getpid())
 	}
 	return s, err
 }

@@ -19,7 +19,7 @@ func TestCPUTimeAgreesWithGetrusage(t *testing.T) {
 	for used() < 3*tick {
 	}
 	before := used()
-	got, err := cpuTime(os.Getpid())
+	got, err := CPUTime(os.Getpid())
 	if after := used(); err != nil || got < before-tick || got > after+tick {
 		t.Errorf("got %v, %v; want %v to %v", got, err, before, after)
 	}

@@ -30,6 +30,9 @@ const (
 	// Probes: each worker asks for another lock every 50 ms, without waiting for the earlier answers. So a
 	// request that is lost with the leader, and the client's timeout for it, do not lengthen a pause.
 	Probes Workload = "probes"
+	// Arrivals: callers arrive at a fixed rate, take a new lock each, and give up after a second. They are spread
+	// over the workers' applications. Only the locks that were granted in time count.
+	Arrivals Workload = "arrivals"
 	// Hold takes the lock that Wait waits for, and keeps it until the process is killed.
 	Hold Workload = "hold"
 	// Wait waits for the lock that is held by Hold, and releases it.
@@ -45,6 +48,11 @@ type Request struct {
 	// Share is how many workers are goroutines of one application.
 	Share    int           `json:"share,omitempty"`
 	Duration time.Duration `json:"duration,omitempty"`
+	// Plain applications use no session.
+	Plain bool `json:"plain,omitempty"`
+	// Rate is the number of Arrivals in a second. Meanwhile, one application takes a few locks at the servers in Quiet.
+	Rate  float64  `json:"rate,omitempty"`
+	Quiet []string `json:"quiet,omitempty"`
 	// Persistent workers repeat what failed until it succeeds.
 	Persistent bool `json:"persistent,omitempty"`
 	// Cluster has the ids of the server processes whose CPU time is counted.
@@ -82,6 +90,8 @@ type Program struct {
 	// Open opens the application with the number n. It connects to the servers as its users do:
 	// to the one of its own host, which is servers[n%len(servers)], or to all of them.
 	Open func(ctx context.Context, servers []string, n int) (Application, error)
+	// OpenPlain is Open for Request.Plain. Only RaftLock has it.
+	OpenPlain func(ctx context.Context, servers []string, n int) (Application, error)
 }
 
 // Serve answers requests until its input ends.

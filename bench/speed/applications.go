@@ -14,7 +14,7 @@ import (
 const closeTimeout = 30 * time.Second
 
 // raftlockProgram is the driver for agents. The servers are their sockets.
-var raftlockProgram = load.Program{Leader: leaderOf, Open: openApplication}
+var raftlockProgram = load.Program{Leader: leaderOf, Open: openApplication, OpenPlain: openPlain}
 
 // leaderOf asks every agent. It returns the leader once all agents know it, and all but the forwarder vote.
 func leaderOf(ctx context.Context, sockets []string) (leader string, term uint64, err error) {
@@ -94,3 +94,21 @@ func (a *application) Close() error {
 	defer cancel()
 	return errors.Join(a.session.Close(ctx), a.client.Close())
 }
+
+// plainApplication is a program that takes its locks without a session.
+type plainApplication struct{ application }
+
+func openPlain(_ context.Context, sockets []string, n int) (load.Application, error) {
+	c, err := raftlock.NewClient(raftlock.WithSocket(sockets[n%len(sockets)]))
+	return &plainApplication{application{client: c}}, err
+}
+
+func (a *plainApplication) Lock(ctx context.Context, name string) (func(context.Context) error, error) {
+	l, err := a.client.Acquire(ctx, raftlock.PlainAcquire{Lock: name, Owner: "speed", TTL: time.Minute, Wait: time.Minute})
+	return func(ctx context.Context) error {
+		_, err := a.client.Release(ctx, raftlock.PlainRelease{Lock: name, Owner: "speed", Token: l.Token})
+		return err
+	}, err
+}
+
+func (a *plainApplication) Close() error { return a.client.Close() }

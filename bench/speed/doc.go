@@ -35,6 +35,9 @@
 // namespace, and two voters in another; only packets between the two are delayed. The leadership is moved to the far
 // region by command. When it is back, each voter is restarted in turn. This is done once, whatever -rounds says.
 //
+// With -overload, the leader gets 5% of a core, and 256 clients at the forwarder find its capacity. Then callers arrive
+// at fixed multiples of that rate, and give up after a second. The goodput is the rate of the locks that were granted in time.
+//
 // With -keys, agents with a key file are compared with agents in plaintext. All clients use the forwarder, so that every
 // request crosses the network.
 //

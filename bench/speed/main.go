@@ -37,6 +37,7 @@ type options struct {
 	encrypt    bool
 	keys       bool
 	mainRegion bool
+	overload   string
 	sidecar    string
 	cli        string
 	before     string
@@ -105,6 +106,7 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	f.BoolVar(&opt.encrypt, "encrypt", false, "give the agents a key file, so that each connection needs a TLS handshake")
 	f.BoolVar(&opt.keys, "keys", false, "compare agents that have a key file with agents in plaintext, at forwarders, and with nothing else")
 	f.BoolVar(&opt.mainRegion, "main-region", false, "then measure 3 + 2 voters in two regions that are -rtt apart, with --prefer-leader (over a minute)")
+	f.StringVar(&opt.overload, "overload", "", "measure only goodput against offered load, and plot it in this SVG file")
 	f.StringVar(&opt.cli, "cli", "", "raftlock executable (default: built from this tree)")
 	f.StringVar(&opt.sidecar, "sidecar", "", "agent executable (default: built from this tree)")
 	f.StringVar(&opt.before, "before", "", "another agent executable to compare with, such as an earlier version")
@@ -170,6 +172,8 @@ func (o *options) validate(rest []string) error {
 		return fmt.Errorf("-rtt must be between 0 and %v, got %v", rttMax, o.rtt)
 	case o.mainRegion && o.rtt == 0:
 		return errors.New("-main-region needs -rtt, the round-trip time between the regions, like 30ms")
+	case o.overload != "" && o.compares(besideRedlock):
+		return errors.New("-overload limits the leader's CPU time, and Redlock has no leader: leave it out of -beside")
 	case o.voters != 3 && o.voters != 5:
 		return fmt.Errorf("-voters must be 3 or 5, got %d", o.voters)
 	case o.share < 1:
@@ -223,6 +227,9 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 	}
 	// New agents still agree on the cluster's version, which decides how they write their log.
 	wait(ctx, 2*opt.duration)
+	if opt.overload != "" {
+		return measureOverload(ctx, clusters, opt, out)
+	}
 	results, err := measureAll(ctx, plan(opt, programs.cli), opt.rounds, clusters, out)
 	_, _ = fmt.Fprintln(out)
 	results.print(out, clusters) // what there is, if a measurement failed

@@ -77,6 +77,17 @@ type figure struct {
 
 func (f figure) text(value float64) string { return strconv.FormatFloat(value, 'f', f.digits, 64) }
 
+// summary returns the median, with the smallest and the largest value.
+func (f figure) summary(values []float64) string {
+	switch len(values) {
+	case 0:
+		return "-"
+	case 1:
+		return f.text(values[0])
+	}
+	return f.text(median(values)) + " (" + f.text(slices.Min(values)) + "-" + f.text(slices.Max(values)) + ")"
+}
+
 var (
 	holderFigures = []figure{
 		{name: "ms until the next one has the lock", digits: 1, of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
@@ -150,11 +161,7 @@ func (r *result) cells(f figure) (out []string) {
 			values = append(values, f.of(s))
 			ratios = append(ratios, f.of(r.samples[0][round])/f.of(s))
 		}
-		cell := f.text(median(values))
-		if len(values) > 1 {
-			cell += " (" + f.text(slices.Min(values)) + "-" + f.text(slices.Max(values)) + ")"
-		}
-		out = append(out, cell)
+		out = append(out, f.summary(values))
 		if i > 0 {
 			out = append(out, ratioText(median(ratios)))
 		}

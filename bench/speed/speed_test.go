@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -62,6 +63,29 @@ func TestEveryLineIsPrinted(t *testing.T) {
 			t.Parallel()
 			everyLineIsPrinted(t, append(strings.Fields(args), "-sidecar", sidecar, "-duration", "40ms", "-rounds", "1"))
 		})
+	}
+}
+
+func TestOverloadIsPlotted(t *testing.T) {
+	var curves []*curve
+	for _, name := range []string{"a & b", "c"} {
+		c := &curve{name: name, capacities: []float64{100}}
+		for range factors {
+			c.points = append(c.points, []point{{goodput: 0.5}})
+		}
+		c.points[1] = nil // the leader changed
+		curves = append(curves, c)
+	}
+	var drawn struct {
+		Lines []struct {
+			Points string `xml:"points,attr"`
+		} `xml:"polyline"`
+	}
+	if err := xml.Unmarshal(plot(curves), &drawn); err != nil || len(drawn.Lines) != 2 || !strings.HasSuffix(drawn.Lines[0].Points, " 490,145") {
+		t.Errorf("half of the capacity is drawn as %+v: %v", drawn, err)
+	}
+	if row := overloadRows(curves)[1]; row[4] != "0.50" {
+		t.Errorf("the first row is %v", row)
 	}
 }
 
