@@ -375,6 +375,11 @@ LEAKS ?= 15m
 leaks: python-venv node-driver java-driver programs ## clients: check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
 
+.PHONY: limits
+limits: python-venv node-driver java-driver programs ## clients: take agents and all clients to the documented limits (12 GiB of memory)
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 ./tests/limits -full
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestCostGrowsWithTheJob' ./tests/leaks -full
+
 .PHONY: runtimes-test
 runtimes-test: ## clients: test the clients on their oldest and newest runtimes, and under Bun and Deno; RUNTIMES='node bun' chooses
 	GO='$(GO)' tools/runtimes.sh $(RUNTIMES)

@@ -4,6 +4,8 @@
 // longer run finds smaller leaks: "make test-all" finds 2 KB for each lock, and a run of "make leaks"
 // with 50,000 locks for each client finds 21 bytes.
 //
+// size_test.go uses the same workers to check that CPU time grows no faster than the number of locks.
+//
 // The adapter for client-go is not covered, because a process leads through it only once.
 //
 // # Workers
@@ -31,4 +33,7 @@
 //	elect      Start an election that runs term after term. If it ever ends, exit.
 //	closed     Create a client, take the lock, and close the client.
 //	read       Ask who holds the lock.
+//	release    Release the handle of "hold" or "share".
+//	queue      Like granted, but the lock is PREFIX without its last character, which must be a slash.
+//	share      Like hold, but share that lock.
 package leaks

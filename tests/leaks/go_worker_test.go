@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path"
 	"runtime"
 	"strconv"
 	"strings"
@@ -27,6 +28,7 @@ var goWays = map[string]func(*goCaller, context.Context, string) error{
 	"overdue": (*goCaller).overdue, "failing": (*goCaller).failing, "elect": (*goCaller).elect,
 	"closed": (*goCaller).closed, "read": (*goCaller).read, "several": (*goCaller).several, "plain": (*goCaller).plain,
 	"watch": (*goCaller).watch, "locker": (*goCaller).locker, "named": (*goCaller).named,
+	"release": (*goCaller).release, "queue": (*goCaller).queue, "share": (*goCaller).share,
 }
 
 func serveGo() {
@@ -132,6 +134,23 @@ func (c *goCaller) cancelled(ctx context.Context, name string) error {
 
 func (c *goCaller) hold(ctx context.Context, name string) error {
 	lock, err := c.client.Lock(ctx, name)
+	if err == nil {
+		c.held.Store(name, lock)
+	}
+	return err
+}
+
+func (c *goCaller) release(ctx context.Context, name string) error {
+	held, _ := c.held.LoadAndDelete(name)
+	return held.(*raftlock.Lock).Unlock(ctx)
+}
+
+func (c *goCaller) queue(ctx context.Context, name string) error {
+	return c.granted(ctx, path.Dir(name))
+}
+
+func (c *goCaller) share(ctx context.Context, name string) error {
+	lock, err := c.client.RLock(ctx, path.Dir(name))
 	if err == nil {
 		c.held.Store(name, lock)
 	}

@@ -72,6 +72,7 @@ type worker struct {
 	process  *devagent.Process
 	commands io.Writer
 	answers  *bufio.Reader
+	patience time.Duration // for one command
 	// locks counts the names that it has been given.
 	locks int
 }
@@ -97,16 +98,16 @@ func startWorker(t *testing.T, name string, command []string) *worker {
 			t.Logf("The log of %s ends with:\n%s", name, text[max(0, len(text)-logBytes):])
 		}
 	})
-	return &worker{name: name, process: process, commands: commands, answers: bufio.NewReader(answers)}
+	return &worker{name: name, process: process, commands: commands, answers: bufio.NewReader(answers), patience: patience}
 }
 
 // ask sends a command, and returns its result. It kills a worker that does not answer in time.
 func (w *worker) ask(command ...any) (string, error) {
-	defer time.AfterFunc(patience, w.process.Kill).Stop()
+	defer time.AfterFunc(w.patience, w.process.Kill).Stop()
 	_, _ = fmt.Fprintln(w.commands, command...) // if the worker has exited, reading fails too
 	line, err := w.answers.ReadString('\n')
 	if err != nil {
-		return "", fmt.Errorf("%s: %v: the worker has exited, or did not answer for %v", w.name, command, patience)
+		return "", fmt.Errorf("%s: %v: the worker has exited, or did not answer for %v", w.name, command, w.patience)
 	}
 	result, ok := strings.CutPrefix(strings.TrimSpace(line), "ok")
 	if !ok {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { createHook } from 'node:async_hooks';
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { getHeapSpaceStatistics } from 'node:v8';
@@ -41,6 +42,12 @@ const ways: Record<string, (name: string) => Promise<unknown>> = {
     return assert.rejects(client.lock(name, { ...patient, signal: stop.signal }), { name: 'AbortError' });
   },
   hold: async (name) => held.set(name, await client.lock(name, patient)),
+  async release(name) {
+    await held.get(name)?.unlock();
+    assert(held.delete(name));
+  },
+  queue: async (name) => (await client.lock(dirname(name), patient)).unlock(),
+  share: async (name) => held.set(name, await client.lock(dirname(name), { ...patient, shared: true })),
   revoked: (name) => unlockAfter(name, 'revoked'),
   lost: (name) => assert.rejects(unlockAfter(name, 'signal'), { reason: 'LOST' }),
   overdue(name) {

@@ -39,6 +39,15 @@ class Caller:
     async def hold(self, name: str) -> None:
         self.held[name] = await self.client.lock(name)
 
+    async def release(self, name: str) -> None:
+        await self.held.pop(name).release(timeout=HOUR)
+
+    async def queue(self, name: str) -> None:
+        await self.granted(os.path.dirname(name))
+
+    async def share(self, name: str) -> None:
+        self.held[name] = await self.client.lock(os.path.dirname(name), shared=True)
+
     async def revoked(self, name: str) -> None:
         lock = self.held.pop(name)
         await lock.revoked.wait()

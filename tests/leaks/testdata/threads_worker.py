@@ -10,8 +10,10 @@ from oslo_utils import netutils
 from raftlock import redis_lock, tooz_driver
 from serving import HOUR, MOMENT, BrokenStep, expect, serve
 
+THREADS = 32
+
 # As in a server, the threads outlive the calls, and so does whatever is kept for each thread.
-pool = concurrent.futures.ThreadPoolExecutor(max_workers=32)
+pool = concurrent.futures.ThreadPoolExecutor(max_workers=THREADS)
 
 
 class Caller:
@@ -42,6 +44,15 @@ class Caller:
 
     def hold(self, name: str) -> None:
         self.held[name] = self.client.lock(name)
+
+    def release(self, name: str) -> None:
+        self.held.pop(name).release(timeout=HOUR)
+
+    def queue(self, name: str) -> None:
+        self.granted(os.path.dirname(name))
+
+    def share(self, name: str) -> None:
+        self.held[name] = self.client.lock(os.path.dirname(name), shared=True)
 
     def revoked(self, name: str) -> None:
         with self.held.pop(name) as lock:
@@ -112,7 +123,8 @@ def run(way: Callable[[str], None], lanes: list[list[str]]) -> None:
         for name in names:
             way(name)
 
-    for lane in concurrent.futures.wait([pool.submit(call_each, names) for names in lanes]).done:
+    threads = pool if len(lanes) <= THREADS else concurrent.futures.ThreadPoolExecutor(len(lanes))
+    for lane in concurrent.futures.wait([threads.submit(call_each, names) for names in lanes]).done:
         lane.result()
 
 

@@ -28,11 +28,12 @@ import net.javacrumbs.shedlock.core.LockConfiguration;
 /** The worker for tests/leaks, whose doc.go has the protocol. */
 final class LeakWorker {
   private static final Duration MOMENT = Duration.ofMillis(50);
+  private static final int THREADS = 32;
   private static final Duration HOUR = Duration.ofHours(1);
   private static final LockOptions PATIENT = new LockOptions().timeout(HOUR).holdAtMost(HOUR);
 
   // As in a server, the threads outlive the calls, and so does whatever is kept for each thread.
-  private static final ExecutorService POOL = Executors.newFixedThreadPool(32);
+  private static final ExecutorService POOL = Executors.newFixedThreadPool(THREADS);
   private static final ScheduledExecutorService TIMER = Executors.newScheduledThreadPool(1);
 
   private final String socket;
@@ -95,13 +96,18 @@ final class LeakWorker {
             return null;
           });
     }
+    ExecutorService pool = lanes > THREADS ? Executors.newFixedThreadPool(lanes) : POOL;
     try {
-      for (Future<Void> lane : POOL.invokeAll(tasks)) {
+      for (Future<Void> lane : pool.invokeAll(tasks)) {
         lane.get();
       }
       return "ok";
     } catch (ExecutionException e) {
       return "failed " + e.getCause();
+    } finally {
+      if (pool != POOL) {
+        pool.shutdown();
+      }
     }
   }
 
@@ -112,6 +118,9 @@ final class LeakWorker {
       case "timeout" -> expect("TIMEOUT", () -> client.lock(name, waitFor(MOMENT)));
       case "cancelled" -> expect("InterruptedException", () -> waitUntilInterrupted(name));
       case "hold" -> held.put(name, client.lock(name, PATIENT));
+      case "release" -> held.remove(name).close();
+      case "queue" -> client.lock(parent(name), PATIENT).close();
+      case "share" -> held.put(name, client.lock(parent(name), new LockOptions().shared()));
       case "revoked" -> closeAfter(name, Lock::revoked);
       case "lost" -> expect("LOST", () -> closeAfter(name, Lock::lost));
       case "overdue" -> expect("InterruptedException", () -> leadUntilOverdue(name));
@@ -124,6 +133,10 @@ final class LeakWorker {
       case "spring" -> registry.executeLocked(name, () -> reenter(registry.obtain(name)));
       default -> throw new IllegalArgumentException("there is no way " + way);
     }
+  }
+
+  private static String parent(String name) {
+    return name.substring(0, name.lastIndexOf('/'));
   }
 
   private static LockOptions waitFor(Duration timeout) {
