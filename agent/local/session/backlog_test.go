@@ -217,3 +217,17 @@ func TestAFullQueueRefusesATry(t *testing.T) {
 		}
 	})
 }
+
+func TestTheRateLimitRefusesAnAcquireThatFoundTheQueueFullBefore(t *testing.T) {
+	holdersSide(t, func(t *testing.T, s *side) {
+		a := s.opened(usualTTL)
+		a.acquire(2, "x")
+		s.down(&link.Down{Frame: &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{Id: s.proposal().Id, Outcome: linkpb.Proposed_OUTCOME_QUEUE_FULL}}})
+		s.h.Tick()
+		s.applied(s.reconcile(), &command.Result{Standings: []*command.Standing{{Seq: 2, State: command.Standing_STATE_UNSEEN}}})
+		s.applied(s.proposal(), &command.Result{Code: command.Code_CODE_RATE_LIMITED})
+		if heard := a.heard(); len(heard) != 1 || heard[0].GetAnswer().GetReason() != api.Reason_REASON_RATE_LIMITED {
+			t.Errorf("heard %v", heard)
+		}
+	})
+}

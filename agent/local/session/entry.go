@@ -12,7 +12,7 @@ import (
 type entry struct {
 	seq      uint64
 	cmd      *command.Command // nil: known only from the application's list
-	sent     int              // how many times it was sent, on any link
+	sent     int              // how many times it was sent, on any link; not counted: an acquire that found the queue full
 	sentOn   *linkState       // the link it was sent on; nil: answered, or not sent
 	answered bool             // the application was sent an Answer since it last sent the request
 	// place is its place in the backlog, or nil.

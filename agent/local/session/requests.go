@@ -180,6 +180,7 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 func (s *session) leaderQueueFull(p pending) {
 	e := s.entries[p.seq]
 	if p.what == proposeRequest && e != nil && e.mayWait() && e.position == 0 {
+		e.sent--
 		s.park()
 		s.retrySoon()
 		return
