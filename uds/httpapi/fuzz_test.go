@@ -116,7 +116,7 @@ func asGet(t *testing.T, f *fake) *api.GetRequest {
 // If a query is accepted, the API gets exactly what the query says, within the bounds.
 func FuzzQuery(f *testing.F) {
 	for _, seed := range []string{
-		"prefix=a&limit=10&stale=true", "pattern=*%2F%3F&owner=o&contested=false&after=x", "metadata.a=1&metadata.b=", "limit=0", "a=%zz", "prefix=", "x=1&x=2",
+		"prefix=a&limit=10&stale=true", "pattern=*%2F%3F&owner=o&contested=false&after=x", "metadata.a=1&metadata.b=", "limit=0", "a=%zz", "prefix=", "x=1&x=2", "stale=t",
 	} {
 		f.Add(seed)
 	}
@@ -153,6 +153,11 @@ func FuzzQuery(f *testing.F) {
 				t.Errorf("%q asks for %d", query, q.Limit)
 			}
 			said.Del("limit")
+		}
+		for _, name := range []string{"contested", "stale"} { // "t" and "1" are true, too
+			if value, err := strconv.ParseBool(said.Get(name)); err == nil {
+				said.Set(name, strconv.FormatBool(value))
+			}
 		}
 		if said.Encode() != meant.Encode() {
 			t.Errorf("%q is understood as %q", query, meant.Encode())
