@@ -1,7 +1,8 @@
 package docs
 
 import (
-	"strconv"
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -10,38 +11,38 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// The README's jobs run in the background, so each command is typed once, and its output awaited.
+var jobsToken = regexp.MustCompile(`(?m)^\w+ has token \d+\n`)
+
+// GitHub's button copies all of a block, and the reader pastes it at once.
 func TestFirstScreen(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
-	sh := newTerminal(t)
-	sh.types("export HOME=" + devagent.Start(t, bin).Home)
-	var tokens []int
-	var lastTook time.Duration
-	for _, b := range runBy(t, "README.md", t.Name()) {
-		for _, e := range exchanges(b.text) {
-			typed := time.Now()
-			got := sh.types(strings.ReplaceAll(e.command, "./bin/", bin+"/"))
-			if e.output == "" && strings.HasSuffix(e.command, "&\n") { // a person is slower than this job
-				got += sh.types(`until raftlock get --json hello | grep -q '"waiters": *1'; do sleep 0.1; done`)
+	example := strings.ReplaceAll(runBy(t, "README.md", t.Name())[0].text, "./bin/", bin+"/")
+	for _, shell := range []string{"bash", "sh"} {
+		t.Run(shell, func(t *testing.T) {
+			t.Parallel()
+			sh := newTerminal(t)
+			sh.types("export HOME=" + devagent.Start(t, bin).Home)
+			pasted := time.Now()
+			got := sh.types(shell + " <<'PASTED'\n" + example + "PASTED")
+			var first, second uint64
+			lines := strings.Join(jobsToken.FindAllString(got, -1), "")
+			if _, err := fmt.Sscanf(lines, "first has token %d\nsecond has token %d\n", &first, &second); err != nil || second <= first {
+				t.Errorf("want the first job's token, and then a higher one for the second. The example prints\n%s", got)
 			}
-			for !prints(e.output, got) {
-				if got != "" || time.Since(typed) > bound {
-					t.Fatalf("%s: %s prints\n%s\nand not\n%s", b, e.command, got, e.output)
-				}
-				got = sh.types("sleep 0.1")
+			const halfALease = 15 * time.Second // of raftlock run
+			if took := time.Since(pasted); took > halfALease {
+				t.Errorf("the second job had the lock after %v", took)
 			}
-			lastTook = time.Since(typed)
-			if token, err := strconv.Atoi(number.FindString(got)); err == nil {
-				tokens = append(tokens, token)
-			}
+		})
+	}
+}
+
+// At the prompt of zsh, # begins no comment.
+func TestReadmeHasNoCommentsInCommands(t *testing.T) {
+	for _, b := range blocks("README.md", read(t, "README.md")) {
+		if b.language == "sh" && strings.Contains(b.text, "#") {
+			t.Errorf("%s has a comment", b)
 		}
-	}
-	if len(tokens) != 2 || tokens[1] <= tokens[0] {
-		t.Errorf("the tokens are %v, want a higher one after the kill", tokens)
-	}
-	const halfALease = 15 * time.Second // of raftlock run
-	if lastTook > halfALease {
-		t.Errorf("the second job had the lock %v after the kill", lastTook)
 	}
 }
