@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,7 +29,16 @@ const documented = "127.0.0.1:7951"
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, root, &bin)) }
+func TestMain(m *testing.M) {
+	if workflow := os.Getenv(workflowVariable); workflow != "" {
+		if err := githubWorker(workflow); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+	devagent.FindServers()
+	os.Exit(devagent.Main(m, root, &bin))
+}
 
 // This test types everything that a page tells people to type, in the same order.
 func TestPagesWork(t *testing.T) {

@@ -10,7 +10,8 @@
 #   KUBE_CONTEXT=kind-kind LOAD_IMAGE='kind load image-archive' make kubernetes-test
 #
 # That replaces the images raftlock:latest and raftlock:VERSION there, and needs helm and
-# kubectl. It skips the tests named TestNodes..., which drain, label and switch off nodes.
+# kubectl. It skips the tests named TestNodes..., which drain, label and switch off nodes,
+# and the one that runs node agents.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -51,6 +52,7 @@ image() { $here/image.sh "$@" >"$work/image.tar" && "${load[@]}" "$work/image.ta
 "$go" build -o "$work/worker" ./$here/worker
 "$go" test -c -vet=off -tags kubernetes -o "$work/tests" ./$here
 image shell raftlock-worker:latest "$work/worker"
+image shell raftlock-shop:1.0 bin/raftlock $here/testdata/shop/*
 image agent raftlock:latest bin
 image agent "raftlock:$(awk '/^## / { print $2; exit }' CHANGELOG.md)" bin
 if [[ $form == all ]]; then
