@@ -1,7 +1,12 @@
 """Sphinx's settings for the manual's site."""
 
+import sys
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).parent))
+
 project = "RaftLock"
-extensions = ["myst_parser", "sphinx_copybutton"]
+extensions = ["myst_parser", "sphinx_copybutton", "markup"]
 
 # The pages link to headings as GitHub names them.
 myst_heading_anchors = 6
@@ -11,15 +16,13 @@ smartquotes = False
 # Examples with "..." are not valid in their language.
 suppress_warnings = ["misc.highlighting_failure"]
 
-html_theme = "furo"
-html_title = project
-html_static_path = ["static"]
-html_css_files = ["manual.css"]
-html_favicon = "static/icon.svg"
+html_theme = "theme"
+html_theme_path = ["."]
+# The colours, fonts and icons are those of the demo.
+html_static_path = ["../internal/page/look.css", "../internal/page/icon.svg"]
+html_permalinks_icon = "#"
 html_copy_source = False
-html_show_copyright = False
 html_use_index = False
-templates_path = ["templates"]
 
 # Of a terminal session, copy the commands without prompts and output.
 copybutton_prompt_text = "$ "

@@ -1,4 +1,4 @@
-"""Prints the text of the pages that Sphinx has built, for search.ts.
+"""Prints the sections of the pages that Sphinx has built, for search.ts.
 
     passages.py DIRECTORY
 
@@ -7,30 +7,48 @@ The output is a script, because a page that is opened from a disk may not fetch 
 
 import json
 import sys
+from dataclasses import asdict, dataclass, field
 from html.parser import HTMLParser
 from pathlib import Path
+from urllib.parse import urljoin
 
+INDEX = "docs/README.html"
 HEADINGS = {"h1", "h2", "h3", "h4", "h5", "h6"}
 PASSAGES = {"p", "pre", "tr"}
 
 
-class Page(HTMLParser):
-    """Collects a page's paragraphs, table rows and code blocks, each with its section."""
+@dataclass
+class Section:
+    url: str
+    heading: str
+    page: str
+    """The page's title, unless that is the heading."""
+    about: str = ""
+    """For a page's first section, the page's row in the list of all pages."""
+    passages: list[str] = field(default_factory=list)
 
-    def __init__(self, url: str) -> None:
+
+class Page(HTMLParser):
+    """Collects a page's sections with their paragraphs, table rows and code blocks."""
+
+    def __init__(self, site: Path, url: str) -> None:
         super().__init__()
-        self.passages: list[dict[str, str]] = []
+        self.sections: list[Section] = []
+        self.rows: dict[str, str] = {}  # by the page to which they link first
         self._url = url
-        self._anchor = self._page_title = self._title = ""
-        self._open_tag = self._text = ""
+        self._anchor = self._open_tag = self._text = self._link = ""
+        self.feed((site / url).read_text("utf-8"))
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        if tag == "section":
-            self._anchor = f"#{dict(attrs)['id']}"
+        values = dict(attrs)
+        if tag == "section" and "id" in values:
+            self._anchor = f"#{values['id']}"
         elif self._anchor and not self._open_tag and tag in HEADINGS | PASSAGES:
-            self._open_tag, self._text = tag, ""
+            self._open_tag, self._text, self._link = tag, "", ""
         elif tag in {"td", "th"} and self._text.strip():
             self._text += " | "
+        elif tag == "a" and not self._link:
+            self._link = urljoin(self._url, values.get("href"))
 
     def handle_data(self, data: str) -> None:
         self._text += data
@@ -41,22 +59,25 @@ class Page(HTMLParser):
         if tag != self._open_tag:
             return
         self._open_tag = ""
-        text = " ".join(self._text.removesuffix("¶").split())
-        if tag == "h1":
-            self._page_title = self._title = text
-        elif tag in HEADINGS:
-            self._title = f"{self._page_title}: {text}"
+        text = " ".join(self._text.split())
+        if tag in HEADINGS:
+            page = self.sections[0].heading if self.sections else ""
+            self.sections.append(Section(self._url + self._anchor, text.removesuffix("#"), page))
         else:
-            self.passages.append({"url": self._url + self._anchor, "title": self._title, "text": text})
+            self.sections[-1].passages.append(text)
+        if tag == "tr":
+            self.rows[self._link] = text
 
 
 def main(site: Path) -> None:
-    passages: list[dict[str, str]] = []
-    for file in sorted(site.rglob("*.html")):
-        page = Page(file.relative_to(site).as_posix())
-        page.feed(file.read_text("utf-8"))
-        passages += page.passages
-    print("const passages =", json.dumps([{"id": i, **passage} for i, passage in enumerate(passages)]))
+    rows = Page(site, INDEX).rows
+    sections: list[Section] = []
+    for url in sorted({file.relative_to(site).as_posix() for file in site.rglob("*.html")} - {INDEX}):
+        found = Page(site, url).sections
+        if url in rows:
+            found[0].about = rows[url]
+        sections += found
+    print("const sections =", json.dumps([{"id": i, **asdict(one)} for i, one in enumerate(sections)]))
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,8 +19,13 @@ import (
 )
 
 const (
+	staged      = "../.bin/site"
 	built       = "../bin/site"
 	screenshots = "../bin/site-screenshots"
+
+	// The widths of screens.
+	desktop = 1360
+	phone   = 390
 )
 
 func must(t *testing.T, err error) {
@@ -42,6 +48,16 @@ func open(t *testing.T, page string) *browser.Page {
 	return browser.Open(t, "file://"+absolute(t, built)+"/"+page)
 }
 
+// serve returns the site's address. GitHub Pages serves a site below the repository's name, and so does this.
+func serve(t *testing.T) string {
+	mux := http.NewServeMux()
+	mux.Handle("/raftlock/", http.StripPrefix("/raftlock", http.FileServer(http.Dir(built))))
+	mux.HandleFunc("/favicon.ico", func(http.ResponseWriter, *http.Request) {})
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	return server.URL + "/raftlock/"
+}
+
 func arrives(p *browser.Page, page string) {
 	p.Until(fmt.Sprintf(`location.pathname.endsWith(%q) && document.readyState === "complete"`, page))
 }
@@ -50,7 +66,7 @@ func TestReaderFindsAnErrorAndAGuide(t *testing.T) {
 	// The message has values that the manual has not.
 	const message, page = `stale token 4711 for "invoices": the highest is 4712`, "docs/fencing.html"
 	must(t, os.MkdirAll(screenshots, 0o755))
-	for device, width := range map[string]int{"desktop": 1440, "phone": 390} {
+	for device, width := range map[string]int{"desktop": desktop, "phone": phone} {
 		t.Run(device, func(t *testing.T) {
 			p := open(t, "index.html")
 			look := func(name string) {
@@ -58,16 +74,9 @@ func TestReaderFindsAnErrorAndAGuide(t *testing.T) {
 				must(t, os.WriteFile(filepath.Join(screenshots, device+"-"+name+".png"), p.Picture(width, 900, false), 0o644))
 				p.Until(fmt.Sprintf("document.documentElement.scrollWidth <= %d", width))
 			}
-			openMenu := func() {
-				if device == "phone" {
-					p.ClickOn(".nav-overlay-icon")
-					look("menu")
-				}
-			}
 			look("home")
 
-			openMenu()
-			p.ClickOn(".sidebar-search")
+			p.ClickOn("#query")
 			p.Type(message)
 			p.Press("Enter")
 			arrives(p, "search.html")
@@ -78,8 +87,12 @@ func TestReaderFindsAnErrorAndAGuide(t *testing.T) {
 			p.Sees("section:target", "stale token")
 			look("result")
 
-			openMenu()
-			p.ClickOn(`.sidebar-tree a[href$="sdk/go/README.html"]`)
+			if device == "phone" {
+				p.ClickOn("#menu")
+				look("menu")
+			}
+			p.ClickOn(`#pages details:has(a[href$="sdk/go/README.html"]) summary`)
+			p.ClickOn(`#pages a[href$="sdk/go/README.html"]`)
 			arrives(p, "sdk/go/README.html")
 			p.Sees("article", "Fence a write")
 			look("guide")
@@ -87,28 +100,171 @@ func TestReaderFindsAnErrorAndAGuide(t *testing.T) {
 	}
 }
 
-func TestCopyButtonCopiesOnlyTheCommands(t *testing.T) {
-	p := open(t, "index.html")
-	p.Read(`document.addEventListener("copy", (e) => { window.copied = e.target.value })`, new(any))
-	p.ClickOn(".highlight-console .copybtn")
-	p.Until("window.copied")
-	var copied string
-	p.Read("window.copied", &copied)
-	if !strings.HasPrefix(copied, "export ") || !strings.HasSuffix(copied, "\nkill -9 $first") || strings.Contains(copied, "token 1") {
-		t.Errorf("the button copied %q", copied)
+func TestFirstScreenSaysWhatRaftLockIsFor(t *testing.T) {
+	for width, height := range map[int]int{desktop: 700, phone: 660} {
+		p := open(t, "index.html")
+		p.Picture(width, height, false)
+		p.Sees(".welcome", "distributed lock")
+		p.Until(`document.querySelector(".start").getBoundingClientRect().bottom < innerHeight`)
+		var links []string
+		p.Read(`[...document.querySelectorAll(".welcome a")].map((a) => a.getAttribute("href"))`, &links)
+		for _, link := range links {
+			_, err := os.Stat(filepath.Join(built, link))
+			must(t, err)
+		}
+		p.ClickOn(".start")
+		arrives(p, "docs/quickstart.html")
 	}
 }
 
-// GitHub Pages serves a site below the repository's name, and so does this test.
+func TestNavigationFolds(t *testing.T) {
+	p := open(t, "docs/cron.html")
+	shows := func(want ...string) {
+		t.Helper()
+		var got []string
+		p.Read(`[...document.querySelectorAll("#pages details")]
+			.filter((group) => group.querySelector("a").checkVisibility())
+			.map((group) => group.querySelector("summary").innerText)`, &got)
+		if !slices.Equal(got, want) {
+			t.Errorf("the open groups are %q, want %q", got, want)
+		}
+	}
+	shows("Guides for developers")
+	p.Sees("#pages [aria-current]", "Run a cron job")
+
+	p.ClickOn("#query")
+	p.Press("Tab")
+	p.Press("Enter")
+	shows("Tutorials", "Guides for developers")
+	p.Press("Tab")
+	p.Press("Enter")
+	arrives(p, "docs/quickstart.html")
+	shows("Tutorials")
+}
+
+func TestSearchFindsTheRightPageFirst(t *testing.T) {
+	p := open(t, "search.html")
+	for query, want := range map[string]string{
+		"CI pipeline":        "pipeline.html",
+		"GitHub Actions":     "pipeline.html",
+		"GitLab":             "pipeline.html",
+		"database migration": "migration.html",
+		"migrate database":   "migration.html",
+		"concurrency limit":  "kinds.html#set-a-concurrency-limit",
+		"semaphore":          "kinds.html",
+		"rwlock":             "kinds.html#shared-locks",
+		"list locks":         "kinds.html#listing-locks",
+		"leader election":    "leader.html",
+		"fencing token":      "fencing.html",
+		"session ttl":        "ttl.html",
+		"keepalive":          "faq.html#must-the-ttl",
+		"try lock":           "faq.html#is-there-a-try-lock",
+		"lock timeout":       "faq.html#is-there-a-try-lock",
+		"stuck lock":         "faq.html#how-do-i-release",
+		"split brain":        "faq.html#can-a-network-partition",
+		"clock skew":         "faq.html#does-clock-skew",
+		"fairness":           "faq.html#are-locks-fair",
+		"force unlock":       "reference-cli.html#raftlock-admin-force-release",
+		"flock":              "shell",
+		"etcdctl lock":       "shell.html",
+		"consul lock":        "shell.html",
+		"SETNX":              "alternatives.html",
+		"ACL":                "policy.html",
+		"add member":         "hosts.html",
+		"quorum lost":        "recover.html",
+		"rolling upgrade":    "upgrade.html",
+		"helm chart":         "kubernetes.html",
+		"benchmark":          "speed.html",
+		"getting started":    "quickstart.html",
+	} {
+		var first string
+		p.Read(fmt.Sprintf("search(%q)[0]?.url", query), &first)
+		if !strings.HasPrefix(first, "docs/"+want) {
+			t.Errorf("%q finds %q first, want %s", query, first, want)
+		}
+	}
+}
+
+// inspect is a script that opens a page in a frame of each width. It returns what sticks out, and the
+// text that a reader gets by selecting each code block.
+const inspect = `(async (page, widths) => {
+	const frame = document.createElement("iframe");
+	await new Promise((onload) => document.body.replaceChildren(Object.assign(frame, { src: page, onload })));
+	const root = frame.contentDocument.documentElement, selection = frame.contentWindow.getSelection();
+	const blocks = [...root.querySelectorAll("pre")], cut = [];
+	const tables = page.startsWith("docs/") ? root.querySelectorAll(".table") : []; // those for contributors may scroll
+	for (frame.width of widths) {
+		for (const e of [root, ...blocks, ...tables]) {
+			if (e.scrollWidth > e.clientWidth || e.getBoundingClientRect().right > root.clientWidth) {
+				cut.push("at " + frame.width + " px: " + e.tagName + " " + e.innerText.slice(0, 40));
+			}
+		}
+	}
+	return { cut, selected: blocks.map((e) => (selection.selectAllChildren(e), selection.toString())) };
+})(%q, [%d, %d])`
+
+var fenced = regexp.MustCompile("(?ms)^( *)```\\w*\n(.*?)\n *```$")
+
+// codeBlocks returns the code blocks of a page's source.
+func codeBlocks(t *testing.T, page string) (blocks []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(staged, page))
+	must(t, err)
+	source, _, _ := strings.Cut(string(text), "```{toctree}")
+	for _, m := range fenced.FindAllStringSubmatch(source, -1) {
+		blocks = append(blocks, strings.ReplaceAll("\n"+m[2], "\n"+m[1], "\n")[1:])
+	}
+	return blocks
+}
+
+func TestCodeIsShownAndSelectedWhole(t *testing.T) {
+	p := browser.Open(t, serve(t)+"index.html")
+	checked := 0
+	must(t, fs.WalkDir(os.DirFS(staged), ".", func(page string, _ fs.DirEntry, err error) error {
+		name, isPage := strings.CutSuffix(page, ".md")
+		if !isPage {
+			return err
+		}
+		var got struct{ Cut, Selected []string }
+		p.Read(fmt.Sprintf(inspect, name+".html", desktop, phone), &got)
+		for _, what := range got.Cut {
+			t.Errorf("%s is cut off %q", page, what)
+		}
+		for _, block := range codeBlocks(t, page) {
+			checked++
+			if !slices.ContainsFunc(got.Selected, func(text string) bool { return strings.TrimSuffix(text, "\n") == block }) {
+				t.Errorf("%s: no selection is %q", page, block)
+			}
+		}
+		return nil
+	}))
+	if checked < 200 {
+		t.Errorf("only %d blocks found", checked)
+	}
+}
+
+func TestCopyButtonCopiesTheCommands(t *testing.T) {
+	for page, c := range map[string]struct{ block, want string }{
+		"index.html":      {".highlight-sh:has(.k)", codeBlocks(t, "index.md")[1]},
+		"docs/kinds.html": {".highlight-console", `raftlock run --permits 3 printers -- sh -c 'echo "printing on printer $RAFTLOCK_PERMIT"'`},
+	} {
+		p := open(t, page)
+		p.Read(`document.addEventListener("copy", (e) => { window.copied = e.target.value })`, new(any))
+		p.ClickOn(c.block + " .copybtn")
+		p.Until("window.copied")
+		var copied string
+		p.Read("window.copied", &copied)
+		if copied != c.want {
+			t.Errorf("%s: the button copied %q, want %q", page, copied, c.want)
+		}
+	}
+}
+
 func TestEachClientHasItsReference(t *testing.T) {
-	mux := http.NewServeMux()
-	mux.Handle("/raftlock/", http.StripPrefix("/raftlock", http.FileServer(http.Dir(built))))
-	mux.HandleFunc("/favicon.ico", func(http.ResponseWriter, *http.Request) {})
-	server := httptest.NewServer(mux)
-	defer server.Close()
+	site := serve(t)
 	for client, text := range map[string]string{"go": "Client.Lock", "python": "AsyncClient", "node": "testing", "java": "com.github.raftlock"} {
 		t.Run(client, func(t *testing.T) {
-			p := browser.Open(t, server.URL+"/raftlock/docs/reference-clients.html")
+			p := browser.Open(t, site+"docs/reference-clients.html")
 			p.ClickOn(fmt.Sprintf(`article a[href*="reference/%s/"]`, client))
 			p.Until(fmt.Sprintf(`location.pathname.includes("/reference/%s/") && document.readyState === "complete"`, client))
 			p.Sees("body", text)
