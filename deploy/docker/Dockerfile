@@ -5,7 +5,12 @@
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
-RUN mkdir -p /out/bin /out/doc /out/empty
+RUN mkdir -p /out/bin /out/doc
+# Directories that the agent may write to. New volumes inherit their owner and mode.
+# COPY --chmod cannot set the mode: the classic builder refuses it, and BuildKit gives it to the parents too.
+RUN umask 022 && mkdir -p /out/root/var/lib /out/root/run \
+    && mkdir -m 0700 /out/root/var/lib/raftlock && mkdir -m 0750 /out/root/run/raftlock \
+    && chown -R 65532:65532 /out/root/var /out/root/run
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s -w" -o /out/bin/raftlock-sidecar ./cmd/sidecar
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s -w" -o /out/bin/raftlock ./cmd/raftlock
 RUN cp LICENSE /out/doc/ && deploy/release/notices.sh linux >/out/doc/THIRD_PARTY_NOTICES
@@ -13,9 +18,7 @@ RUN cp LICENSE /out/doc/ && deploy/release/notices.sh linux >/out/doc/THIRD_PART
 FROM scratch
 COPY --from=build /out/bin/ /usr/bin/
 COPY --from=build /out/doc/ /usr/share/doc/raftlock/
-# Directories that the agent may write to. New volumes inherit their owner and mode.
-COPY --from=build --chown=65532:65532 --chmod=0700 /out/empty /var/lib/raftlock
-COPY --from=build --chown=65532:65532 --chmod=0750 /out/empty /run/raftlock
+COPY --from=build /out/root/ /
 # Applications mount /run/raftlock. The admin socket is elsewhere: never mount that.
 # The data directory is below the volume, because the agent's user must own it, and mounted
 # volumes often belong to root.

@@ -169,6 +169,28 @@ func TestProgramsAreStatic(t *testing.T) {
 	}
 }
 
+// Kubernetes may run the image as another user, who must get to the volumes that it mounts.
+func TestOnlyTheVolumesAreClosedToOthers(t *testing.T) {
+	if !asRoot(t) {
+		return
+	}
+	find := exec.Command("find", "run", "var", "-printf", "%p %m %U:%G\n")
+	find.Dir = build(t).root
+	got, err := find.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, got)
+	}
+	const want = `run 755 65532:65532
+run/raftlock 750 65532:65532
+var 755 65532:65532
+var/lib 755 65532:65532
+var/lib/raftlock 700 65532:65532
+`
+	if string(got) != want {
+		t.Errorf("the image has\n%swant\n%s", got, want)
+	}
+}
+
 // A restore or recovery starts the agent again. If its container ended for that, so would the
 // command that "kubectl exec" has started in it.
 func TestContainerOutlivesRestore(t *testing.T) {

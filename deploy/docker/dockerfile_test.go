@@ -3,14 +3,13 @@ package docker
 import (
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -113,7 +112,7 @@ func copyIn(words []string) error {
 		return fmt.Errorf("not understood in the first stage")
 	}
 	cmd := exec.Command("sh", "-c",
-		`cd ../.. && tar -c --anchored --exclude-from=deploy/docker/Dockerfile.dockerignore -- * .[!.]* | tar -x -C "$0"`, source)
+		`cd ../.. && tar -c --anchored --exclude-from=.dockerignore -- * .[!.]* | tar -x -C "$0"`, source)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
@@ -143,47 +142,65 @@ func (i *image) take(word, rest string) error {
 	return nil
 }
 
-// copy is COPY --from=build of a directory: its content goes into the target.
+// copy is COPY --from=build of a directory: its content goes into the target, and keeps its
+// owners and modes unless an option sets them. As in BuildKit since Docker 28.1, the options also
+// apply to every directory that has to be created on the way to the target.
 func (i *image) copy(rest string) error {
-	owner, mode := 0, fs.FileMode(0o755)
 	var places []string
+	var options [][]string // as commands
 	for _, word := range strings.Fields(rest) {
-		var err error
 		switch name, value, _ := strings.Cut(word, "="); name {
 		case "--from":
 			if value != "build" {
-				err = fmt.Errorf("no stage %q", value)
+				return fmt.Errorf("no stage %q", value)
 			}
-		case "--chown":
-			uid, gid, _ := strings.Cut(value, ":")
-			if owner, err = strconv.Atoi(uid); uid != gid {
-				err = fmt.Errorf("owner and group differ in %q", value)
-			}
-		case "--chmod":
-			var bits uint64
-			bits, err = strconv.ParseUint(value, 8, 9)
-			mode = fs.FileMode(bits)
+		case "--chown", "--chmod":
+			options = append(options, []string{name[2:], value})
 		default:
 			places = append(places, word)
-		}
-		if err != nil {
-			return err
 		}
 	}
 	if len(places) != 2 {
 		return fmt.Errorf("from where to where is %q", places)
 	}
-	to := filepath.Join(i.root, places[1])
-	if err := os.CopyFS(to, os.DirFS(places[0])); err != nil {
+	entries, err := os.ReadDir(places[0])
+	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(to, 0o755); err != nil { // an empty folder
-		return err
+	var commands [][]string
+	applyOptions := func(args ...string) {
+		for _, option := range options {
+			commands = append(commands, slices.Concat(option, args))
+		}
 	}
-	if err := os.Chmod(to, mode); err != nil {
-		return err
+	to := i.root
+	for name := range strings.SplitSeq(places[1], "/") {
+		to = filepath.Join(to, name)
+		if _, err := os.Stat(to); name != "" && err != nil {
+			commands = append(commands, []string{"mkdir", "--mode=0755", to})
+			applyOptions(to)
+		}
 	}
-	return os.Chown(to, owner, owner)
+	for _, entry := range entries {
+		commands = append(commands, []string{"cp", "--archive", filepath.Join(places[0], entry.Name()), to})
+		applyOptions("--recursive", filepath.Join(to, entry.Name()))
+	}
+	for _, command := range commands {
+		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+	}
+	return nil
+}
+
+// Debian 12's Docker uses the classic builder.
+func TestNothingNeedsBuildKit(t *testing.T) {
+	needsBuildKit := regexp.MustCompile(`^(ADD|COPY|RUN) (--\S+ )*(--(chmod|exclude|link|mount|network|parents)|<<)`)
+	for _, line := range instructions(t) {
+		if needsBuildKit.MatchString(line) {
+			t.Errorf("only BuildKit understands %s", line)
+		}
+	}
 }
 
 // "make release" makes the image without Docker, from image.json. It has to run as the image
