@@ -1,9 +1,11 @@
-# Five voters and a forwarder on one machine, to see how they behave:
+# Five voters and a forwarder on one machine, to see how they behave. In the root of the repository:
 #
-#   docker compose -f deploy/docker/compose.yaml up --build
-#   docker compose -f deploy/docker/compose.yaml exec forwarder raftlock status
-#   docker compose -f deploy/docker/compose.yaml kill voter3
-#   docker compose -f deploy/docker/compose.yaml start voter3
+#   docker compose up -d
+#   docker compose exec forwarder raftlock status
+#   docker compose kill voter3
+#   docker compose start voter3
+#
+# With "-f deploy/docker/compose.yaml", these commands act on the same containers and volumes.
 #
 # Not for production as it is: five voters of one machine fail together, and the agents
 # have no key. Any program on the network "peers" can take every lock, so keep it internal.
@@ -12,6 +14,7 @@ name: raftlock
 
 x-agent: &agent
   image: raftlock
+  pull_policy: never # voter1 builds it, and no registry has it
   restart: on-failure
   # A stop hands leadership over, and the locks of living processes stay held.
   stop_grace_period: 30s
@@ -65,6 +68,7 @@ services:
   # the socket's directory read-only.
   app:
     image: raftlock
+    pull_policy: never
     depends_on: {forwarder: {condition: service_healthy}}
     user: "1000:65532"
     network_mode: none

@@ -1,17 +1,23 @@
 package schematest
 
 import (
+	"path/filepath"
+	"reflect"
 	"testing"
 
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-func compose(t *testing.T) *types.Project {
+func compose(t *testing.T, dir string) *types.Project {
 	t.Helper()
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
 	p, err := loader.LoadWithContext(t.Context(), types.ConfigDetails{
-		WorkingDir:  "../docker",
-		ConfigFiles: []types.ConfigFile{{Filename: "../docker/compose.yaml"}},
+		WorkingDir:  dir,
+		ConfigFiles: []types.ConfigFile{{Filename: filepath.Join(dir, "compose.yaml")}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -20,9 +26,12 @@ func compose(t *testing.T) *types.Project {
 }
 
 func TestComposeFile(t *testing.T) {
-	p := compose(t)
+	p := compose(t, "../docker")
 	voters, forwarders := 0, 0
 	for name, s := range p.Services {
+		if s.PullPolicy != types.PullPolicyNever {
+			t.Errorf("%s would look for the image in a registry", name)
+		}
 		role, isAgent := s.Environment["RAFTLOCK_NAME"]
 		if !isAgent {
 			continue
@@ -47,5 +56,21 @@ func TestComposeFile(t *testing.T) {
 	}
 	if !p.Networks["peers"].Internal {
 		t.Error("the network of plain text can be reached from outside")
+	}
+}
+
+// Both files must find the volumes that a release has filled.
+func TestComposeFilesShareTheReleasedVolumes(t *testing.T) {
+	released, root := compose(t, "../docker"), compose(t, "../..")
+	if !reflect.DeepEqual(root.Services, released.Services) {
+		t.Errorf("the services differ:\n%+v\n%+v", root.Services, released.Services)
+	}
+	for _, p := range []*types.Project{released, root} {
+		for _, name := range []string{"voter1", "voter2", "voter3", "voter4", "voter5", "forwarder"} {
+			mounts := p.Services[name].Volumes
+			if p.Name != "raftlock" || len(mounts) == 0 || p.Volumes[mounts[0].Source].Name != "raftlock_"+name {
+				t.Errorf("in %s, %s of the project %s mounts %v", p.WorkingDir, name, p.Name, mounts)
+			}
+		}
 	}
 }
