@@ -141,6 +141,10 @@ deploy-check: ## platforms: test the systemd units, the image and the manifests 
 kubernetes-test: programs ## platforms: follow the Kubernetes guides, and disrupt pods and nodes, in a throw-away Kubernetes (as root; RUN=regexp)
 	GO='$(GO)' tests/kubernetes/run.sh all -test.run='$(RUN)'
 
+.PHONY: docker-test
+docker-test: programs ## platforms: build the image, run Compose and follow the guide to containers, in a throw-away Docker (as root; RUN=regexp)
+	GO='$(GO)' tests/docker/run.sh -test.run='$(RUN)'
+
 .PHONY: adapters-test
 adapters-test: ## clients: test the lock for client-go, and tokens in SQLite and PostgreSQL (which must be installed)
 	for module in $(ADAPTERS); do \
@@ -205,14 +209,14 @@ lint-format:
 
 .PHONY: lint-vet
 lint-vet:
-	$(GO) vet -tags adapters,kubernetes,release,schemathesis,site,stepwise ./...
+	$(GO) vet -tags adapters,docker,kubernetes,release,schemathesis,site,stepwise ./...
 	$(GO) -C deploy/schematest vet ./...
 	$(GO) -C bench/others vet ./...
 	GO='$(GO)' tools/vet_macos.sh
 
 .PHONY: lint-static
 lint-static:
-	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags adapters,kubernetes,release,schemathesis,site,stepwise ./... # in 0.8 GB, and a fifth faster
+	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags adapters,docker,kubernetes,release,schemathesis,site,stepwise ./... # in 0.8 GB, and a fifth faster
 
 # The Python SDK has three virtual environments: one with today's dependencies, to
 # work with; one with the oldest that the package supports; and one to generate

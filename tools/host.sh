@@ -13,6 +13,7 @@
 #   tools/host.sh root        root on Debian, to install packages
 #   tools/host.sh micromamba  micromamba, for runtimes from conda-forge
 #   tools/host.sh qemu        QEMU, and what its guest's disk is made with
+#   tools/host.sh docker      what tests/docker/run.sh needs for an engine of its own
 #   tools/host.sh kubernetes  what tests/kubernetes/run.sh needs for a cluster
 #   tools/host.sh vulndb      a name server that knows Go's vulnerability database
 #   tools/host.sh macos       macOS
@@ -76,6 +77,9 @@ for check in "$@"; do
 		;;
 	qemu)
 		hash qemu-system-x86_64 busybox cpio 2>/dev/null || fail "This needs QEMU. On Debian: apt-get install qemu-system-x86 busybox-static cpio"
+		;;
+	docker)
+		tools/host.sh root micromamba && tests/docker/host.sh check || exit 1
 		;;
 	kubernetes)
 		[[ -n ${KUBE_CONTEXT:-} ]] || { tools/host.sh micromamba && tests/kubernetes/cluster.sh check; } || exit 1

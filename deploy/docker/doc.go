@@ -3,5 +3,5 @@
 // says, and run in a chroot as the image's user.
 //
 // A real image builder may read the Dockerfile differently. An instruction that the tests do not
-// know fails them.
+// know fails them. Package tests/docker uses a real Docker.
 package docker

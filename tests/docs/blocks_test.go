@@ -179,12 +179,12 @@ func TestCheckedBlocksNameWhatIsThere(t *testing.T) {
 	}
 }
 
-// No test runs commands of Docker or systemd as the pages show them. So no block with such
-// commands may say "run by".
+// Only tests/docker, which follows containers.md, runs commands of Docker or systemd as a page
+// shows them. So no other block with such commands may say "run by".
 func TestNoBlockClaimsToRunWhatNoTestCan(t *testing.T) {
 	for _, page := range pages(t) {
 		for _, b := range blocks(page, read(t, page)) {
-			if _, run := b.mark("run by:"); run && beyond.MatchString(b.text) {
+			if _, run := b.mark("run by:"); run && page != "docs/containers.md" && beyond.MatchString(b.text) {
 				t.Errorf("%s is run by no test: it is checked by one", b)
 			}
 		}

@@ -20,7 +20,7 @@
 //
 //	<!-- run by: TestName -->      another test runs the block. It must exist
 //	<!-- checked by: TestName -->  no test runs the block as it is, because it needs
-//	                               Docker, a host of its own, or minutes. The verbs,
+//	                               sudo, a host of its own, or minutes. The verbs,
 //	                               folders and make targets in it must exist. TestName
 //	                               must exist too, and tests what the block is about
 //	<!-- in the background -->     a "raftlock run" that goes on until its page ends

@@ -85,7 +85,7 @@ var flagName = regexp.MustCompile("(?:^|[\\s`(/])--([a-z][a-z-]+)")
 // others are flags of programs that do not belong to RaftLock.
 var others = []string{
 	"unix-socket", "fail-with-body", "silent", "no-progress-meter", "data", "header", "max-time", // curl
-	"detach", "env", "input", "init", "volume", "group-add", "format", "network", // docker
+	"detach", "env", "input", "init", "volume", "volumes", "group-add", "format", "network", // docker
 	"preload", "install-links", "allow-downgrades", // gunicorn, npm, apt
 	"ignore-daemonsets", "delete-emptydir-data", "patch-file", // kubectl drain and patch
 	"max-surge", "max-unavailable", "no-index", "find-links", "save-dev", // gcloud, pip, npm
