@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/yamldoc"
 )
 
@@ -157,8 +158,16 @@ func (f *file) checkOverlap(at *yaml.Node, t, other *Tenant) {
 func (f *file) quotas(n *yaml.Node, q *Quotas) {
 	count := func(to *int) func(*yaml.Node) {
 		return func(n *yaml.Node) {
-			var value float64 // Helm writes a million as 1e+06
-			if n.Decode(&value) != nil || value < 1 || value > math.MaxInt32 || value != math.Trunc(value) {
+			var value float64            // Helm writes a million as 1e+06
+			if n.Decode(&value) != nil { // to YAML, a number in quotes is text
+				number, err := typed.Int(n.Value)
+				if err != nil {
+					f.fail(n, "the quota %v", err)
+					return
+				}
+				value = float64(number)
+			}
+			if value < 1 || value > math.MaxInt32 || value != math.Trunc(value) {
 				f.fail(n, "the quota %q must be a whole number from 1 to %d", n.Value, math.MaxInt32)
 			}
 			*to = int(value)

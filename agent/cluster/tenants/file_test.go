@@ -37,6 +37,21 @@ tenants:
 	}
 }
 
+// Templates put numbers in quotes.
+func TestQuotedQuotas(t *testing.T) {
+	for text, want := range map[string]int{`"50"`: 50, `'50'`: 50, `" 50 "`: 50, `"1e+06"`: 1e6, `"20_000"`: 20000, `50.0`: 50} {
+		f, err := parse("f", "tenants: {a: {quotas: {sidecars: "+text+", requests-per-second: "+text+"}}}")
+		if err != nil || f.tenants[0].Quotas != (Quotas{want, DefaultQuotas.Memory, want}) {
+			t.Errorf("%s: got %+v, %v", text, f.tenants[0].Quotas, err)
+		}
+	}
+	for text, want := range map[string]string{`"010"`: "may be octal", `"1.000"`: "has separators", `"0"`: "from 1 to", `""`: "not a whole number", `[1]`: "not a whole number"} {
+		if _, err := parse("f", "tenants: {a: {quotas: {sidecars: "+text+"}}}"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
 func TestParseRefuses(t *testing.T) {
 	in := func(entries string) string { return "tenants:\n  " + entries }
 	for text, want := range map[string]string{

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -251,11 +252,14 @@ func (r *reader) quota(n *yaml.Node) quota {
 
 // limit parses a quota's limit, a positive integer.
 func (r *reader) limit(n *yaml.Node) int {
-	value, err := strconv.Atoi(n.Value)
+	value, err := strconv.ParseInt(n.Value, 10, 64) // unlike typed.Int, it reads 010 as 10
+	if err != nil {
+		value, err = typed.Int(n.Value)
+	}
 	if n.Kind != yaml.ScalarNode || err != nil || value < 1 {
 		r.fail(n, "%q is not a limit: write a whole number, 1 or more. To deny all access, use a rule with may: []", n.Value)
 	}
-	return value
+	return int(min(value, math.MaxInt))
 }
 
 // locks parses a list of lock name patterns.

@@ -99,6 +99,18 @@ func TestForms(t *testing.T) {
 	}
 }
 
+// Templates put numbers in quotes, and Helm writes a million as 1e+06.
+func TestFormsOfALimit(t *testing.T) {
+	for text, want := range map[string]int{`"50"`: 50, `010`: 10, `1e+06`: 1e6, `"1e+06"`: 1e6, `20_000`: 20000} {
+		p, err := Parse("f", "rules:\n- who: anyone\n  may: take\nquotas:\n- who: anyone\n  held: "+text)
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+		} else if got := p.quotas[0].held; got != want {
+			t.Errorf("%s is read as %d", text, got)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add("rules:\n- locks: [bank/*, \"*\"]\n  who: [user:1, unit:a@*.service]\n  may: [take]\n")
 	f.Add("rules: &a [*a]\n")

@@ -111,7 +111,7 @@ func valueOf(f *pflag.Flag) *yaml.Node {
 	switch {
 	case f.Value.Type() == "bool":
 		value.Tag = "!!bool"
-	case f.Value.Type() != "string" && digits.MatchString(value.Value):
+	case f.Value.Type() != "string" && value.Value != "" && strings.Trim(value.Value, "0123456789") == "":
 		value.Tag = "!!int"
 	}
 	return value

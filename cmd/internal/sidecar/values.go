@@ -4,11 +4,8 @@ package sidecar
 
 import (
 	"encoding/csv"
-	"errors"
 	"fmt"
-	"math"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -125,34 +122,12 @@ func readBool(text string) (string, error) {
 	return "", fmt.Errorf("%.40q is neither true nor false: write one of these", text)
 }
 
-var (
-	digits = regexp.MustCompile(`^[0-9]+$`)
-	// exponent matches numbers such as 1e+06, which is how Helm templates write 1000000.
-	exponent = regexp.MustCompile(`^[0-9.]+[eE][+]?[0-9]+$`)
-	grouped  = regexp.MustCompile(`^[0-9]{1,3}([,.' \x{a0}\x{202f}][0-9]{3})+$`)
-)
-
 func readInt(text string) (string, error) {
-	number, err := strconv.ParseInt(text, 0, 64)
-	if digits.MatchString(text) {
-		decimal, bad := strconv.ParseInt(text, 10, 64)
-		if err == nil && number != decimal {
-			return "", fmt.Errorf("%.40q begins with 0, so it may be octal: remove the leading zeros, as in %d", text, decimal)
-		}
-		number, err = decimal, bad
+	number, err := typed.Int(text)
+	if err != nil {
+		return "", err
 	}
-	if f, bad := strconv.ParseFloat(text, 64); exponent.MatchString(text) && bad == nil && f == math.Trunc(f) && f < 1<<53 {
-		number, err = int64(f), nil
-	}
-	switch {
-	case err == nil:
-		return strconv.FormatInt(number, 10), nil
-	case errors.Is(err, strconv.ErrRange):
-		return "", fmt.Errorf("%.40q is too large", text)
-	case grouped.MatchString(text):
-		return "", fmt.Errorf("%.40q has separators: write the digits alone, as in 20000", text)
-	}
-	return "", fmt.Errorf("%.40q is not a whole number: write digits alone, as in 5", text)
+	return strconv.FormatInt(number, 10), nil
 }
 
 func readIntOrOff(text string) (string, error) {
