@@ -19,7 +19,7 @@ exec 9>>"$SHARED/busy" &>/dev/null
 flock --nonblock 9 || say overlaps
 say "$(basename "$0" .sh)"
 while [[ -e $SHARED/$JOB.slow ]]; do sleep 0.05 9>&-; done
-exit 0
+[[ -e /proc/$PPID ]] || say "was not waited for"
 `
 
 // A pipeline is a repository, and a runner that deploys its commits.
