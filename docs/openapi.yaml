@@ -496,6 +496,8 @@ components:
           $ref: "#/components/schemas/Seconds"
           description: How long it has waited at least. The time before the last election is not counted. Absent in stale reads.
         user: {$ref: "#/components/schemas/User"}
+        pid: {type: integer, description: "As for a holder. Without a session, it is `pid` in the request's metadata. Absent if unknown."}
+        command: {type: string, description: "The first 64 bytes of `command` in the request's metadata."}
 
     Event:
       type: object

@@ -106,6 +106,18 @@ type Wait struct {
 	Priority int32
 	// Arrival numbers the waits of all locks in the order in which they began.
 	Arrival uint64
+
+	metadata []pair
+}
+
+// Metadata returns the value of a key in the request's metadata, or "".
+func (w Wait) Metadata(key string) string {
+	for _, p := range w.metadata {
+		if p.key == key {
+			return p.value
+		}
+	}
+	return ""
 }
 
 // Queue returns the first waits for a lock, at most limit of them, in the order in which they
@@ -115,7 +127,7 @@ func (v *View) Queue(name string, limit int) (waits []Wait) {
 		if req.lock != name || len(waits) == limit {
 			return false
 		}
-		waits = append(waits, Wait{By: v.holder(req), Priority: req.priority, Arrival: req.order})
+		waits = append(waits, Wait{By: v.holder(req), Priority: req.priority, Arrival: req.order, metadata: req.metadata()})
 		return true
 	})
 	return waits

@@ -3587,8 +3587,11 @@ type LockWaiter struct {
 	// The user who waits, as in LockInfo.
 	Identity string `protobuf:"bytes,4,opt,name=identity,proto3" json:"identity,omitempty"`
 	// See fsm.Wait. From it the leader computes how long the wait has lasted at least.
-	Arrival       uint64 `protobuf:"varint,5,opt,name=arrival,proto3" json:"arrival,omitempty"`
-	WaitedNanos   uint64 `protobuf:"varint,6,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`
+	Arrival     uint64 `protobuf:"varint,5,opt,name=arrival,proto3" json:"arrival,omitempty"`
+	WaitedNanos uint64 `protobuf:"varint,6,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`
+	// As in the API's Waiter.
+	Pid           int32  `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`
+	Command       string `protobuf:"bytes,8,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3663,6 +3666,20 @@ func (x *LockWaiter) GetWaitedNanos() uint64 {
 		return x.WaitedNanos
 	}
 	return 0
+}
+
+func (x *LockWaiter) GetPid() int32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *LockWaiter) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
 }
 
 type Question struct {
@@ -6184,7 +6201,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\bidentity\x18\a \x01(\tR\bidentity\x12-\n" +
 	"\x13held_at_least_nanos\x18\b \x01(\x04R\x10heldAtLeastNanos\x12\x10\n" +
 	"\x03pid\x18\t \x01(\x05R\x03pidB\x13\n" +
-	"\x11_lease_left_nanos\"\xe6\x01\n" +
+	"\x11_lease_left_nanos\"\x92\x02\n" +
 	"\n" +
 	"LockWaiter\x123\n" +
 	"\x06waiter\x18\x01 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06waiter\x12\x1a\n" +
@@ -6192,7 +6209,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x13expected_wait_nanos\x18\x03 \x01(\x04R\x11expectedWaitNanos\x12\x1a\n" +
 	"\bidentity\x18\x04 \x01(\tR\bidentity\x12\x18\n" +
 	"\aarrival\x18\x05 \x01(\x04R\aarrival\x12!\n" +
-	"\fwaited_nanos\x18\x06 \x01(\x04R\vwaitedNanos\"\xe3\x02\n" +
+	"\fwaited_nanos\x18\x06 \x01(\x04R\vwaitedNanos\x12\x10\n" +
+	"\x03pid\x18\a \x01(\x05R\x03pid\x12\x18\n" +
+	"\acommand\x18\b \x01(\tR\acommand\"\xe3\x02\n" +
 	"\bQuestion\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12,\n" +
 	"\x04term\x18\x02 \x01(\v2\x16.raftlock.link.v1.TermH\x00R\x04term\x128\n" +

@@ -109,6 +109,10 @@ type Waiter struct {
 	// Waited is how long the request has waited at least: the time before the last election is not
 	// counted. It is 0 if the read was stale. In JSON it is a string, like TTL.
 	Waited time.Duration `json:"-"`
+	// PID is as in Holder. Without a session, it is the value of "pid" in the request's metadata.
+	PID int `json:"pid,omitempty"`
+	// Command is the first 64 bytes of the value of "command" in the request's metadata.
+	Command string `json:"command,omitempty"`
 }
 
 // holder and waiter have the fields of Holder and Waiter without their methods.
@@ -585,7 +589,7 @@ func newLockInfo(l *raftlockv1.LockInfo, stale bool) LockInfo {
 	for _, w := range l.GetQueue() {
 		info.Queue = append(info.Queue, Waiter{Owner: w.GetOwner(), Agent: w.GetAgent(), User: w.GetUser(), Session: hex.EncodeToString(w.GetSession()),
 			Priority: w.GetPriority(), Shared: w.GetMode() == raftlockv1.Mode_MODE_SHARED, ExpectedWait: toDuration(w.GetExpectedWaitNanos()),
-			Waited: toDuration(w.GetWaitedNanos())})
+			Waited: toDuration(w.GetWaitedNanos()), PID: int(w.GetPid()), Command: w.GetCommand()})
 	}
 	return info
 }

@@ -138,7 +138,7 @@ func (r *rivals) awaitEvent(event string) {
 
 func (r *rivals) info() raftlock.LockInfo {
 	r.Helper()
-	info, err := r.client.Get(r.Context(), r.lock)
+	info, err := r.client.Get(r.Context(), r.lock, raftlock.WithPeople())
 	r.must(err)
 	return info
 }

@@ -94,8 +94,10 @@ type waiter struct {
 	// ExpectedWait is an estimate. It is absent if there is none.
 	ExpectedWait string `json:"expected_wait,omitempty"`
 	// Waited is how long the request has waited at least. It is absent in stale reads.
-	Waited string `json:"waited,omitempty"`
-	User   string `json:"user,omitempty"`
+	Waited  string `json:"waited,omitempty"`
+	User    string `json:"user,omitempty"`
+	PID     int32  `json:"pid,omitempty"`
+	Command string `json:"command,omitempty"`
 }
 
 func (h *Handler) readLock(l *api.LockInfo) readLock {
@@ -133,6 +135,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 			Owner: w.GetOwner(), Agent: w.GetAgent(), Session: hex.EncodeToString(w.GetSession()), Priority: w.GetPriority(),
 			Shared: w.GetMode() == api.Mode_MODE_SHARED, ExpectedWait: durationOrEmpty(w.GetExpectedWaitNanos()),
 			Waited: durationOrEmpty(uint64(time.Duration(w.GetWaitedNanos()).Truncate(time.Millisecond))), User: w.GetUser(),
+			PID: w.GetPid(), Command: w.GetCommand(),
 		})
 	}
 	if l.LeaseLeftNanos != nil {

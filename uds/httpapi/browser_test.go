@@ -42,7 +42,7 @@ func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, erro
 	return &api.ListResponse{Locks: []*api.LockInfo{{
 		Name: evil, Held: true, Waiters: 2, Holders: 1, Metadata: map[string]string{"job": evil},
 		HeldBy: []*api.Holder{{Owner: evil, Agent: "f1", Token: locksHeld, HeldNanos: uint64(75 * time.Second)}},
-		Queue:  []*api.Waiter{{Owner: "ben", Agent: "n1"}, {Owner: "cho", Agent: "n2"}},
+		Queue:  []*api.Waiter{{Owner: "ben", Agent: "n1", Pid: 4711, Command: "pay"}, {Owner: "cho", Agent: "n2"}},
 	}}}, nil
 }
 
@@ -92,7 +92,7 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#agents li.missing", "n3\nmissing")
 	p.Sees("#speed", "Half of the requests for locks are answered within 2 ms")
 	p.Sees("#waits", evil+" on f1, for 1 min") // the strange owner
-	p.Sees("#waits", "ben on n1")
+	p.Sees("#waits", "ben on n1, pid 4711 (pay)")
 	p.Sees("#locks-title", "10,000")
 	p.Sees("#locks", evil) // it is sorted before all others
 	p.Picture(390, 844, false)

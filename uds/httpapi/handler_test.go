@@ -154,12 +154,12 @@ func TestList(t *testing.T) {
 func TestPeople(t *testing.T) {
 	lock := &api.LockInfo{Name: "a", Held: true, Holder: &api.Holder{Owner: "o", Token: 7}, TtlNanos: 1e10, Waiters: 2,
 		HeldBy: []*api.Holder{{Owner: "o", Token: 7, Process: api.Process_PROCESS_RUNNING, LeaseLeftNanos: proto.Uint64(9e9), HeldNanos: 60e9, HeldAtLeastNanos: 50e9, Pid: 4, WaitsFor: "b", WaitsForOwner: "p"}},
-		Queue: []*api.Waiter{{Owner: "p", Agent: "n1", Session: []byte{0xab}, Priority: 3, ExpectedWaitNanos: 40e9},
+		Queue: []*api.Waiter{{Owner: "p", Agent: "n1", Session: []byte{0xab}, Priority: 3, ExpectedWaitNanos: 40e9, Pid: 5, Command: "pay"},
 			{Owner: "q", Mode: api.Mode_MODE_SHARED}}}
 	f := &fake{answer: &api.GetResponse{Lock: lock, Index: 3}}
 	mustJSON(t, ask(config(f), http.MethodGet, "/locks/a?people=true", "", nil), `{"success":true,"lock":{"key":"a","owner":"o","ttl":"10s","version":7,`+
 		`"waiters":2,"revoked":false,"metadata":{},"holders":[{"owner":"o","version":7,"process":"running","lease_left":"9s","held_for":"60s","held_at_least":"50s","pid":4,"waits_for":"b","waits_for_owner":"p"}],`+
-		`"queue":[{"owner":"p","agent":"n1","session":"ab","priority":3,"expected_wait":"40s"},{"owner":"q","priority":0,"shared":true}]},"stale":false,"index":3}`)
+		`"queue":[{"owner":"p","agent":"n1","session":"ab","priority":3,"expected_wait":"40s","pid":5,"command":"pay"},{"owner":"q","priority":0,"shared":true}]},"stale":false,"index":3}`)
 	same(t, f.asked, &api.GetRequest{Lock: "a", People: true})
 }
 

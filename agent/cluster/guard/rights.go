@@ -134,7 +134,7 @@ func (s *Sidecar) checkQuery(q *linkpb.Query) *command.Result {
 	return denied("tenant %s may not make this kind of read", s.tenant.Name)
 }
 
-// hide removes the names of foreign locks, and the ids of foreign processes, from an outgoing frame.
+// hide removes the names of foreign locks, and the ids and commands of foreign processes, from an outgoing frame.
 func (s *Sidecar) hide(f *link.Down) {
 	for _, lock := range f.GetQuery().GetLocks() {
 		for _, h := range lock.HeldBy {
@@ -143,6 +143,11 @@ func (s *Sidecar) hide(f *link.Down) {
 			}
 			if fsm.TenantOf(h.Identity) != s.tenant.Name {
 				h.Pid = 0
+			}
+		}
+		for _, w := range lock.Queue {
+			if fsm.TenantOf(w.Identity) != s.tenant.Name {
+				w.Pid, w.Command = 0, ""
 			}
 		}
 	}

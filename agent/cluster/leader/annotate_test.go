@@ -47,10 +47,20 @@ func TestTenantSeesOnlyItsPids(t *testing.T) {
 		opening.GetOpen().Process = &command.Process{Id: 1, Pid: 4711}
 		s := &session{id: id, attachment: bank.ok(opening).Attachment, seq: 1}
 		bank.ok(s.acquire("both/x"))
+		id = idOf("w")
+		opening = bank.opening(id)
+		opening.GetOpen().Process = &command.Process{Id: 1, Pid: 4711}
+		wait := (&session{id: id, attachment: bank.ok(opening).Attachment, seq: 1}).acquire("both/x")
+		wait.GetAcquire().Metadata = []*command.Pair{{Key: "command", Value: "pay"}}
+		bank.ok(wait)
 		for reader, want := range map[*sidecar]int32{bank: 4711, host: 4711, shop: 0} {
 			for _, q := range []*linkpb.Query{get("both/x"), list("both/")} {
-				if got := reader.ask(q).Locks[0].HeldBy[0].Pid; got != want {
+				lock := reader.ask(q).Locks[0]
+				if got := lock.HeldBy[0].Pid; got != want {
 					t.Errorf("%s sees the pid %d, want %d", reader.hello.Agent, got, want)
+				}
+				if w := lock.Queue[0]; w.Pid != want || (w.Command == "pay") != (want != 0) {
+					t.Errorf("%s sees the waiter %v", reader.hello.Agent, w)
 				}
 			}
 		}

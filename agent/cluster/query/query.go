@@ -3,6 +3,9 @@
 package query
 
 import (
+	"strconv"
+	"strings"
+
 	"context"
 
 	"github.com/raftlock/raftlock/consensus"
@@ -144,8 +147,33 @@ func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
 		h.Pid = pidOf(h.Holder.Session, view)
 	}
 	for _, w := range view.Queue(l.Lock, limit) {
-		l.Queue = append(l.Queue, &linkpb.LockWaiter{Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival})
+		l.Queue = append(l.Queue, &linkpb.LockWaiter{
+			Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival, Pid: waiterPID(w, view), Command: waiterCommand(w),
+		})
 	}
+}
+
+// waiterPID is pidOf for a waiter. One without a session can give its id in the metadata, as "raftlock hold" does.
+func waiterPID(w fsm.Wait, view *fsm.View) int32 {
+	if w.Metadata("anonymous") == "true" {
+		return 0
+	}
+	if w.By.Agent != "" {
+		return pidOf(w.By.Session, view)
+	}
+	pid, err := strconv.ParseUint(w.Metadata("pid"), 10, 31)
+	if err != nil {
+		return 0
+	}
+	return int32(pid)
+}
+
+// commandBytesMax limits a waiter's command, so that a long queue fits into an answer.
+const commandBytesMax = 64
+
+func waiterCommand(w fsm.Wait) string {
+	name := w.Metadata("command")
+	return strings.ToValidUTF8(name[:min(len(name), commandBytesMax)], "")
 }
 
 // pidOf returns the id of the process that opened a session or, if that one has exited, of the oldest

@@ -409,7 +409,7 @@ func apiLock(l *linkpb.LockInfo) *api.LockInfo {
 		by := holderWithUser(l.Lock, w.Waiter, w.Identity)
 		out.Queue = append(out.Queue, &api.Waiter{
 			Session: by.Session, Owner: by.Owner, Agent: by.Agent, User: by.User, Priority: w.Priority, Mode: api.Mode(w.Waiter.Mode),
-			WaitedNanos: w.WaitedNanos, ExpectedWaitNanos: w.ExpectedWaitNanos,
+			WaitedNanos: w.WaitedNanos, ExpectedWaitNanos: w.ExpectedWaitNanos, Pid: w.Pid, Command: w.Command,
 		})
 	}
 	for _, p := range l.Metadata {

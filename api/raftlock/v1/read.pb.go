@@ -667,7 +667,12 @@ type Waiter struct {
 	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
 	// How long the request has waited at least: the time before the last election is not counted.
 	// 0 in stale reads.
-	WaitedNanos   uint64 `protobuf:"varint,8,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`
+	WaitedNanos uint64 `protobuf:"varint,8,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`
+	// The waiter's process id, as in Holder. Without a session, it is the value of "pid" in the request's metadata.
+	Pid int32 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
+	// The first 64 bytes of the value of "command" in the request's metadata, which raftlock run and
+	// raftlock hold set. Empty if the waiter is not of the tenant that asks.
+	Command       string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -756,6 +761,20 @@ func (x *Waiter) GetWaitedNanos() uint64 {
 		return x.WaitedNanos
 	}
 	return 0
+}
+
+func (x *Waiter) GetPid() int32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *Waiter) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
 }
 
 type Holder struct {
@@ -2424,7 +2443,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
-	"\x11_lease_left_nanos\"\xf8\x01\n" +
+	"\x11_lease_left_nanos\"\xa4\x02\n" +
 	"\x06Waiter\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -2433,7 +2452,10 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\x0e2\x11.raftlock.v1.ModeR\x04mode\x12.\n" +
 	"\x13expected_wait_nanos\x18\x06 \x01(\x04R\x11expectedWaitNanos\x12\x12\n" +
 	"\x04user\x18\a \x01(\tR\x04user\x12!\n" +
-	"\fwaited_nanos\x18\b \x01(\x04R\vwaitedNanos\"\xa9\x03\n" +
+	"\fwaited_nanos\x18\b \x01(\x04R\vwaitedNanos\x12\x10\n" +
+	"\x03pid\x18\t \x01(\x05R\x03pid\x12\x18\n" +
+	"\acommand\x18\n" +
+	" \x01(\tR\acommand\"\xa9\x03\n" +
 	"\x06Holder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +

@@ -181,15 +181,15 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 	case !resp.GetHeld():
 		err = exit(exitcode.Lost, fmt.Errorf("%q is not held, or is held with another token; nothing was done; raftlock get shows the holder", req.GetLock()))
 	case resp.GetUnused():
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: free now; nobody was using it\n", plain(req.GetLock()))
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: free now; nobody was using it\n", quoteName(req.GetLock()))
 	case req.GetNow():
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: taken from the holder of token %d\n", plain(req.GetLock()), resp.GetToken())
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: taken from the holder of token %d\n", quoteName(req.GetLock()), resp.GetToken())
 	case resp.GetPlain():
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: token %d is revoked, but a holder without a session cannot be notified; "+
-			"it cannot renew, and the lock is free when its lease ends, or at once with --now\n", plain(req.GetLock()), resp.GetToken())
+			"it cannot renew, and the lock is free when its lease ends, or at once with --now\n", quoteName(req.GetLock()), resp.GetToken())
 	default:
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the holder of token %d was told; the lock is free when it stops, or when its lease ends\n",
-			plain(req.GetLock()), resp.GetToken())
+			quoteName(req.GetLock()), resp.GetToken())
 	}
 	if err == nil && !a.json && left >= longLease {
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "that can take about %v; with --now the lock is free at once, although the holder may still be working\n", left)

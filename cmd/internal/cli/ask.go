@@ -47,9 +47,9 @@ Exit status 76: the lock is not held. 75: a holder that was asked still has it a
 				case !held:
 					err = exit(exitcode.Lost, fmt.Errorf("nobody holds %q; to take the lock, use raftlock acquire or raftlock run", args[0]))
 				case unread != nil:
-					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the holder was asked\n", plain(args[0]))
+					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the holder was asked\n", quoteName(args[0]))
 				default:
-					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", plain(args[0]), askedText(info))
+					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", quoteName(args[0]), askedText(info))
 				}
 				return err
 			})
@@ -74,7 +74,7 @@ func (g *global) askWithin(ctx context.Context, cmd *cobra.Command, c *raftlock.
 	case !released:
 		return exit(exitcode.NotAcquired, fmt.Errorf("%q is still held after %v; raftlock admin force-release takes it away", lock, within))
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: nobody who was asked holds it any more\n", plain(lock))
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: nobody who was asked holds it any more\n", quoteName(lock))
 	return err
 }
 

@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"net"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -48,7 +50,10 @@ func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]s
 		if err != nil || len(names) == completionsMax {
 			break
 		}
-		names = append(names, plain(l.Name))
+		// The shell quotes what it completes. Only a faulty agent would send a control character.
+		if !strings.ContainsFunc(l.Name, unicode.IsControl) {
+			names = append(names, l.Name)
+		}
 	}
 	return names, directive
 }

@@ -164,7 +164,7 @@ func (d *drain) progress(cmd *cobra.Command, now *raftlockv1.DrainResponse) {
 }
 
 func holdText(h *raftlockv1.LocalHold) string {
-	text := fmt.Sprintf("%s: %s", h.GetLock(), h.GetOwner())
+	text := fmt.Sprintf("%s: %s", quoteName(h.GetLock()), quoteName(h.GetOwner()))
 	if h.GetPid() != 0 {
 		text += fmt.Sprintf(", process %d", h.GetPid())
 	}

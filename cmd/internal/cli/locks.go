@@ -72,7 +72,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 		state += " (stale)"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "lock:     %s\nstate:    %s\n", plain(l.Name), plain(state))
+	fmt.Fprintf(&b, "lock:     %s\nstate:    %s\n", quoteName(l.Name), plain(state))
 	if l.Held {
 		fmt.Fprintf(&b, "token:    %d\nttl:      %v\n", l.Token, l.TTL)
 	}
@@ -100,7 +100,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 		fmt.Fprintf(&b, "queue:    %s\n", plain(queue))
 	}
 	for _, k := range sortedKeys(l.Metadata) {
-		fmt.Fprintf(&b, "metadata: %s=%s\n", plain(k), plain(l.Metadata[k]))
+		fmt.Fprintf(&b, "metadata: %s=%s\n", quoteName(k), quoteName(l.Metadata[k]))
 	}
 	if user := otherUser(l.Owner, l.User); user != "" && l.Holders <= 1 {
 		fmt.Fprintf(&b, "user:     %s\n", plain(user))
@@ -178,7 +178,7 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 		case l.Held:
 			state = cmp.Or(severalText(l), state)
 		}
-		row(plain(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, cmp.Or(plain(l.User), "-"))
+		row(quoteName(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, cmp.Or(plain(l.User), "-"))
 	}
 	return t.Flush()
 }
@@ -242,9 +242,9 @@ func processText(h raftlock.Holder) string {
 // waitsForText names the other lock that a holder is waiting for, and that lock's holder.
 func waitsForText(h raftlock.Holder) string {
 	if h.WaitsFor == "" || h.WaitsForOwner == "" {
-		return h.WaitsFor
+		return quoteName(h.WaitsFor)
 	}
-	return h.WaitsFor + ", held by " + h.WaitsForOwner
+	return quoteName(h.WaitsFor) + ", held by " + quoteName(h.WaitsForOwner)
 }
 
 func waiterText(w raftlock.Waiter) string {
@@ -252,6 +252,10 @@ func waiterText(w raftlock.Waiter) string {
 	if user := otherUser(w.Owner, w.User); user != "" {
 		text += ", user " + user
 	}
+	if w.PID != 0 {
+		text += fmt.Sprintf(", pid %d", w.PID)
+	}
+	text += commandText(w.Command)
 	if w.Priority != 0 {
 		text += fmt.Sprintf(", priority %d", w.Priority)
 	}
@@ -262,6 +266,14 @@ func waiterText(w raftlock.Waiter) string {
 		text += fmt.Sprintf(", expected wait %v", w.ExpectedWait.Round(time.Second))
 	}
 	return text
+}
+
+// commandText returns the name of a holder's or waiter's command in parentheses, if it is known.
+func commandText(command string) string {
+	if command == "" {
+		return ""
+	}
+	return " (" + command + ")"
 }
 
 // otherUser returns the user, or "" if the owner has the same name, as that of a session has.
@@ -275,7 +287,7 @@ func otherUser(owner, user string) string {
 // who formats a holder or waiter from whichever fields are set. agent is empty for a lock taken
 // without a session.
 func who(owner, session, agent string) string {
-	name := cmp.Or(owner, "somebody")
+	name := cmp.Or(quoteName(owner), "somebody")
 	if owner == "" && session != "" {
 		name = "session " + session[:min(8, len(session))]
 	}
@@ -283,15 +295,4 @@ func who(owner, session, agent string) string {
 		name += " on " + agent
 	}
 	return name
-}
-
-// plain replaces characters that are not printable. The text comes from other users and
-// could otherwise control the terminal.
-func plain(s string) string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return '\uFFFD'
-		}
-		return r
-	}, s)
 }

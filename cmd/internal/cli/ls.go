@@ -38,7 +38,8 @@ func newLs(g *global) *cobra.Command {
 		Use:   "ls [PREFIX]",
 		Short: "List held and awaited locks",
 		Long: `Locks are sorted by name, and must match all filters. --json prints an array.
---timeout applies to each page of up to 1000 locks.`,
+--timeout applies to each page of up to 1000 locks.
+A name with invisible characters or outer spaces is shown as $'...', which bash and zsh read.`,
 		SuggestFor: []string{"list", "locks"},
 		Example: `  raftlock ls backup/
   raftlock ls --contested --long
@@ -209,7 +210,7 @@ func printUsers(w io.Writer, rows []userHolds) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "USER\tHOLDS\tPLAIN\tKEPT\tFIRST")
 	for _, u := range rows {
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\n", cmp.Or(plain(u.User), "-"), u.Holds, u.Plain, u.Kept, plain(u.First))
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\n", cmp.Or(plain(u.User), "-"), u.Holds, u.Plain, u.Kept, quoteName(u.First))
 	}
 	return t.Flush()
 }

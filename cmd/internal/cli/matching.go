@@ -204,7 +204,7 @@ func printMatching(w io.Writer, holds []*raftlockv1.MatchingHold, limit int) err
 	t := newLongTable(w)
 	fmt.Fprintln(t, "NAME\tHOLDER\tUSER\tTOKEN\tKIND")
 	for _, h := range holds[:min(limit, len(holds))] {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\n", plain(h.GetLock()), plain(h.GetOwner()), cmp.Or(plain(h.GetUser()), "-"), h.GetToken(), kindOf(h))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\n", quoteName(h.GetLock()), quoteName(h.GetOwner()), cmp.Or(plain(h.GetUser()), "-"), h.GetToken(), kindOf(h))
 	}
 	if len(holds) > limit {
 		fmt.Fprintf(t, "and %d more, which --dry-run lists\n", len(holds)-limit)

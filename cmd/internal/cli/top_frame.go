@@ -173,7 +173,7 @@ func (o *overview) lockTable(now time.Time, most, width int) frame {
 	}
 	rows := [][]string{{"LOCK", "HELD BY", "FOR", "WAITING"}}
 	for _, l := range o.locks[:most] {
-		rows = append(rows, []string{plain(l.Name), plain(heldByText(l)), o.heldFor(l, now), plain(queueText(l))})
+		rows = append(rows, []string{quoteName(l.Name), plain(heldByText(l)), o.heldFor(l, now), plain(queueText(l))})
 	}
 	for i, line := range table(rows, width) {
 		style := normal
@@ -203,9 +203,7 @@ func heldByText(l raftlock.LockInfo) string {
 		if user := otherUser(l.Owner, l.User); user != "" {
 			text += " (" + user + ")"
 		}
-		if program := l.Metadata["command"]; program != "" { // raftlock run sets it
-			text += " (" + program + ")"
-		}
+		text += commandText(l.Metadata["command"]) // raftlock run sets it
 	}
 	if kept := console.KeptText(l); kept != "" {
 		text = kept
@@ -220,7 +218,7 @@ func heldByText(l raftlock.LockInfo) string {
 		}
 	}
 	if i := slices.IndexFunc(l.HeldBy, func(h raftlock.Holder) bool { return h.WaitsFor != "" }); i >= 0 {
-		text += ", waits for " + l.HeldBy[i].WaitsFor
+		text += ", waits for " + quoteName(l.HeldBy[i].WaitsFor)
 	}
 	return text
 }
@@ -232,7 +230,7 @@ func queueText(l raftlock.LockInfo) string {
 	}
 	names := []string{}
 	for _, w := range l.Queue {
-		names = append(names, shortWho(w.Owner, w.Session, w.Agent))
+		names = append(names, shortWho(w.Owner, w.Session, w.Agent)+commandText(w.Command))
 	}
 	if len(names) == 0 {
 		return fmt.Sprint(l.Waiters)

@@ -158,7 +158,7 @@ echo "status $?"
 raftlock top
 echo "status $?"
 [ "$(stty -g)" = "$before" ] && echo "terminal as before"`)
-	tt.until("\uFFFD[2Jevil  stranger on fake")
+	tt.until(`$'\033[2Jevil'  stranger on fake`)
 	tt.until("a: ann on n1 was asked to give it up")
 	if err := unix.IoctlSetWinsize(int(tt.keys.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 12}); err != nil {
 		t.Fatal(err)

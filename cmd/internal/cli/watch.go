@@ -120,7 +120,7 @@ func printChange(w io.Writer, c raftlock.Change, asJSON bool) error {
 
 // changeText formats a change as a line of text. It returns "" for Current.
 func changeText(c raftlock.Change) string {
-	line := plain(c.Lock) + ": "
+	line := quoteName(c.Lock) + ": "
 	by := plain(who(c.Owner, c.Session, c.Agent))
 	how := fmt.Sprintf("token %d", c.Token)
 	if c.Permit != nil {

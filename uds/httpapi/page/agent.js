@@ -89,7 +89,7 @@ function drawWait(lock) {
   const queue = make('div', 'queue');
   for (const h of (lock.holders ?? [lock]).slice(0, queueMax)) queue.append(make('span', 'holder', who(h) + state(h)));
   const waiters = (lock.queue ?? []).slice(0, queueMax);
-  for (const w of waiters) queue.append(make('span', '', who(w)));
+  for (const w of waiters) queue.append(make('span', '', who(w) + (w.pid ? `, pid ${w.pid}` : '') + (w.command ? ` (${w.command})` : '')));
   if (lock.waiters > waiters.length) queue.append(make('span', 'more', `and ${lock.waiters - waiters.length} more`));
   const about = Object.entries(lock.metadata).map(([name, value]) => `${name} ${value}`);
   e.append(make('div', 'lock', lock.key), queue, make('div', 'about', about.join(', ')));

@@ -55,6 +55,10 @@ class Waiter:
     # The seconds that it has waited at least: the time before the last election is not counted.
     # 0 in stale reads.
     waited: float = field(default=0.0, compare=False)
+    # As in Holder. Without a session, it is the value of "pid" in the request's metadata.
+    pid: int | None = field(default=None, compare=False)
+    # The first 64 bytes of the value of "command" in the request's metadata.
+    command: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)
@@ -207,6 +211,8 @@ def _waiter(m: read_pb2.Waiter) -> Waiter:
         expected_wait=m.expected_wait_nanos / SECOND or None,
         user=m.user,
         waited=m.waited_nanos / SECOND,
+        pid=m.pid or None,
+        command=m.command,
     )
 
 

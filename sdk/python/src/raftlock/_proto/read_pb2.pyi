@@ -413,24 +413,28 @@ class Totals(_message.Message):
     def __init__(self, locks: _Optional[int] = ..., waits: _Optional[int] = ..., plain: _Optional[int] = ..., kept: _Optional[int] = ...) -> None: ...
 
 class Waiter(_message.Message):
-    __slots__ = ["agent", "expected_wait_nanos", "mode", "owner", "priority", "session", "user", "waited_nanos"]
+    __slots__ = ["agent", "command", "expected_wait_nanos", "mode", "owner", "pid", "priority", "session", "user", "waited_nanos"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_WAIT_NANOS_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     WAITED_NANOS_FIELD_NUMBER: _ClassVar[int]
     agent: str
+    command: str
     expected_wait_nanos: int
     mode: _session_pb2.Mode
     owner: str
+    pid: int
     priority: int
     session: bytes
     user: str
     waited_nanos: int
-    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., priority: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., expected_wait_nanos: _Optional[int] = ..., user: _Optional[str] = ..., waited_nanos: _Optional[int] = ...) -> None: ...
+    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., priority: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., expected_wait_nanos: _Optional[int] = ..., user: _Optional[str] = ..., waited_nanos: _Optional[int] = ..., pid: _Optional[int] = ..., command: _Optional[str] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
     __slots__ = ["after", "pattern", "prefix"]

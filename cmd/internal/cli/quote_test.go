@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+func TestVisibleNamesAreNotQuoted(t *testing.T) {
+	for _, name := range []string{"", "a", "jobs/a b", "it's", `"a"`, `a\b`, "$HOME*", "größe", "漢字", "e\u0301", "❤️"} {
+		if got := quoteName(name); got != name {
+			t.Errorf("%q is shown as %s", name, got)
+		}
+	}
+}
+
+func TestAShellReadsQuotedNames(t *testing.T) {
+	for _, name := range []string{
+		"a ", " a", " ", "a\u00a0b", "a\u00a01", "👩\u200d💻", "a\u200b", "\ufeffa", "a\u202eb", "a\u3000", "a\u3164", "a\u2800", "a\u00ad",
+		"$'a'", `it's \n $(x) `, "a\nb\x1b[2J", "\xff ",
+	} {
+		quoted := quoteName(name)
+		if quoted == name || strings.ContainsFunc(quoted, invisible) {
+			t.Errorf("%q is shown as %q", name, quoted)
+		}
+		shell := exec.CommandContext(t.Context(), "bash", "-c", "printf %s "+quoted)
+		shell.Env = []string{"LC_ALL=C"}
+		if got, err := shell.Output(); err != nil || string(got) != name {
+			t.Errorf("bash reads %s as %q, want %q: %v", quoted, got, name, err)
+		}
+	}
+}
+
+func TestOutputsQuoteNames(t *testing.T) {
+	const name, quoted = "a\u00a0b", `$'a\302\240b'`
+	holder := raftlock.Holder{Owner: name, WaitsFor: name, WaitsForOwner: name}
+	lock := raftlock.LockInfo{Name: name, Held: true, Owner: name, Waiters: 1, Metadata: map[string]string{name: name},
+		HeldBy: []raftlock.Holder{holder}, Queue: []raftlock.Waiter{{Owner: name}}}
+	var get, ls, users, matching strings.Builder
+	for _, err := range []error{
+		printLock(&get, lock), printLocks(&ls, []raftlock.LockInfo{lock}), printUsers(&users, []userHolds{{First: name}}),
+		printMatching(&matching, []*raftlockv1.MatchingHold{{Lock: name, Owner: name}}, 1),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for text, want := range map[string]int{
+		get.String(): 7, ls.String(): 2, users.String(): 1, matching.String(): 2, heldByText(lock): 2, queueText(lock): 1,
+		changeText(raftlock.Change{What: raftlock.Taken, Lock: name, Owner: name}): 2,
+		holdText(&raftlockv1.LocalHold{Lock: name, Owner: name}):                   2,
+	} {
+		if got := strings.Count(text, quoted); got != want {
+			t.Errorf("%d quoted names, want %d:\n%s", got, want, text)
+		}
+	}
+}
+
+// The shell quotes a completion itself.
+func TestCompletionsAreNotQuoted(t *testing.T) {
+	a, socket := startAgent(t)
+	a.SetLock(&raftlockv1.LockInfo{Name: "a\u00a0b", Held: true})
+	if _, out, _ := typed("__complete", "get", "--socket", socket, "a"); !strings.HasPrefix(out, "a\u00a0b\n") {
+		t.Errorf("the completions are %q", out)
+	}
+}
