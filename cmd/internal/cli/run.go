@@ -82,7 +82,7 @@ func newRun(g *global, warden, witness []string) *cobra.Command {
 	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report a held lock; -qq: report nothing")
 	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "lease duration; at least 6s to survive a failover")
 	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time from SIGTERM to SIGKILL (default: 2s, at most TTL/4), and for leftover processes (default: 5s)")
-	f.BoolVar(&cfg.SingleChild, "single-child", false, "forward signals to COMMAND alone, which manages its own workers")
+	f.BoolVar(&cfg.SingleChild, "single-child", false, "signal COMMAND alone, which passes signals on, as make and gunicorn do")
 	f.Int32Var(&cfg.Priority, "priority", 0, "queue priority; higher goes first")
 	f.BoolVar(&cfg.Terms.Shared, "shared", false, "take a shared (read) lock")
 	f.IntVar(&cfg.Terms.Permits, "permits", 0, "maximum holders; RAFTLOCK_PERMIT has the permit's number, from 0")

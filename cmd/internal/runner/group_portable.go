@@ -20,6 +20,9 @@ type group struct {
 	changes chan os.Signal // receives SIGCHLD and SIGTSTP
 	// wantsTerminal is true while the group is suspended because it used the terminal.
 	wantsTerminal bool
+	// terminated is true once the whole group has got SIGTERM. othersDue is true if only the command was
+	// told to stop, so that the others get SIGTERM when it has ended.
+	terminated, othersDue bool
 }
 
 // startGroup starts the command in a new process group. On failure, it returns the exit status to use.
@@ -58,6 +61,9 @@ func (g *group) runs() bool {
 			g.wantsTerminal = true
 		}
 	}
+	if g.ended && g.othersDue && !g.terminated {
+		g.forward(syscall.SIGTERM, false)
+	}
 	if g.wantsTerminal && passTerminal(syscall.Getpgrp(), g.id) {
 		g.wantsTerminal = false
 		g.signal(syscall.SIGCONT)
@@ -75,14 +81,22 @@ func (g *group) forward(s syscall.Signal, onlyCommand bool) {
 	} else if !g.ended {
 		_ = syscall.Kill(g.id, s)
 	}
+	g.terminated = g.terminated || !onlyCommand && s == syscall.SIGTERM
+	g.othersDue = g.othersDue || onlyCommand && stops(s)
 	if ends(s) {
 		g.signal(syscall.SIGCONT) // a suspended process acts on a signal only when it is continued
 	}
 }
 
-// stop sends a signal to the group, and reports whether the group is empty within the timeout.
-func (g *group) stop(s syscall.Signal, timeout time.Duration) bool {
-	g.forward(s, false)
+// terminate sends SIGTERM to the group, or only to the command. What a command has left behind gets no second one.
+func (g *group) terminate(onlyCommand bool) {
+	if !g.ended || !g.terminated {
+		g.forward(syscall.SIGTERM, onlyCommand && !g.ended)
+	}
+}
+
+// emptiesWithin waits until the group is empty, and returns false after the timeout.
+func (g *group) emptiesWithin(timeout time.Duration) bool {
 	for until := time.Now().Add(timeout); g.runs(); time.Sleep(min(exitPoll, time.Until(until))) {
 		if !time.Now().Before(until) {
 			return false

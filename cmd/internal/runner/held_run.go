@@ -54,6 +54,7 @@ type heldRun struct {
 	cause              error          // why the command was stopped; nil if it was not
 	interruptedBy      syscall.Signal // the last termination signal that the runner got
 	endDaemons         bool           // the job was stopped or interrupted, so its daemons must end too
+	othersDue          bool           // only the command was told to end, so the others get SIGTERM when it has
 	killed             bool
 	unkillableReported bool // the user was told that killed processes do not end
 	warned             bool // a warning about failed renewals is pending or printed
@@ -159,6 +160,7 @@ func (h *heldRun) obey(o order) {
 	}
 	if o.Forward != 0 {
 		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild)
+		h.othersDue = h.othersDue || h.cfg.SingleChild && !o.SentToGroup && stops(o.Forward)
 	}
 }
 
@@ -248,8 +250,8 @@ func (h *heldRun) moveAlarm() {
 	}
 }
 
-// stop sends SIGTERM to the job and schedules SIGKILL for killAt. A repeated call keeps the first
-// cause, and can only bring the SIGKILL forward.
+// stop sends SIGTERM to the job, or with SingleChild to the command, and schedules SIGKILL for killAt. A
+// repeated call keeps the first cause, and can only bring the SIGKILL forward.
 func (h *heldRun) stop(cause error, killAt time.Duration) {
 	told := h.killAt != never
 	h.killAt = min(h.killAt, killAt, max(h.lastKill(), clock()))
@@ -258,9 +260,15 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 	}
 	if !h.job.ended {
 		h.cause, h.endDaemons = cause, true
+		clear(h.job.terminated) // a SIGTERM that was forwarded earlier has not ended the command
 	}
-	// A suspended process handles its SIGTERM only when it is continued.
-	left := h.job.signal(h.mustEnd, syscall.SIGTERM, syscall.SIGCONT)
+	var left []descendant
+	if h.cfg.SingleChild && !h.job.ended {
+		h.job.terminateCommand()
+		h.othersDue = true
+	} else {
+		left = h.job.terminate(h.mustEnd)
+	}
 	switch {
 	case h.job.ended && len(left) > 0:
 		h.printMessage("%q: %v; stopping the processes that the command left running (%s); check for unfinished work, and make the command wait for them",
@@ -286,11 +294,13 @@ func (h *heldRun) leftoversGone() bool {
 	if !h.endDaemons && (h.interruptedBy != 0 || h.job.status.Signaled()) {
 		h.endDaemons = true
 		// Send SIGTERM only to processes that missed or ignore the first signal: a second signal could
-		// interrupt a clean-up. Also skip a nested run's warden, which would forward SIGTERM to its
-		// job.
+		// interrupt a clean-up.
 		by := cmp.Or(h.interruptedBy, h.job.status.Signal())
-		unreached := func(d descendant) bool { return (!h.job.inGroup(d) || d.ignores(by)) && !d.isWarden() }
-		h.job.signal(unreached, syscall.SIGTERM, syscall.SIGCONT)
+		h.job.terminate(func(d descendant) bool { return !h.job.inGroup(d) || d.ignores(by) })
+	}
+	if h.othersDue {
+		h.othersDue = false
+		h.job.terminate(everybody)
 	}
 	if h.endDaemons || now-h.endedAt < daemonsAfter {
 		return false

@@ -5,6 +5,7 @@ package runner
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -19,6 +20,15 @@ type job struct {
 	pid    int
 	ended  bool // the command's own process was reaped
 	status syscall.WaitStatus
+	// terminated has the processes that got the SIGTERM of the current stop. Some programs, such as
+	// Terraform, take a second one as an order to quit without saving.
+	terminated map[identity]bool
+}
+
+// identity tells a process from later ones with its PID.
+type identity struct {
+	pid     int
+	started uint64
 }
 
 // startJob starts the command in the caller's process group. This process (the warden) then calls
@@ -30,7 +40,7 @@ func startJob(cfg *Config, env []string, runner int) (*job, int, error) {
 	if err != nil {
 		return nil, statusOf(err), lookupError(command[0], err)
 	}
-	j := &job{}
+	j := &job{terminated: map[identity]bool{}}
 	if j.family, err = newFamily(); err != nil {
 		return nil, exitcode.NotRunnable, err
 	}
@@ -80,9 +90,36 @@ func (j *job) forward(s syscall.Signal, sentToGroup, single bool) {
 			_ = unix.Kill(j.pid, s) // no PID reuse: the command is not reaped yet
 		}
 	}
+	var reached []descendant
 	if !sentToGroup && !single {
-		j.signal(j.inGroup, all...)
+		reached = j.signal(j.inGroup, all...)
 	} else if ends(s) {
-		j.signal(j.inGroup, wake...)
+		reached = j.signal(j.inGroup, wake...)
 	}
+	if s == syscall.SIGTERM && (sentToGroup || !single) {
+		for _, d := range reached {
+			j.terminated[identity{d.pid, d.started}] = true
+		}
+	}
+}
+
+// terminate sends SIGTERM to the chosen processes that have not had it, and returns all chosen ones. It
+// skips the warden of a nested run, which would forward the signal to its job a second time.
+func (j *job) terminate(chosen func(descendant) bool) []descendant {
+	members := slices.DeleteFunc(j.members(), func(d descendant) bool { return !chosen(d) })
+	for _, d := range members {
+		if id := (identity{d.pid, d.started}); !j.terminated[id] && !d.isWarden() {
+			j.terminated[id] = true
+			d.signal(syscall.SIGTERM, syscall.SIGCONT) // a suspended process acts on a signal only when it is continued
+		} else {
+			d.signal(syscall.SIGCONT)
+		}
+	}
+	return members
+}
+
+// terminateCommand sends SIGTERM to the command alone, which must not have been reaped.
+func (j *job) terminateCommand() {
+	_ = unix.Kill(j.pid, syscall.SIGTERM)
+	j.signal(everybody, syscall.SIGCONT)
 }

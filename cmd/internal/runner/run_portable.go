@@ -112,9 +112,13 @@ func (r *single) hold(lock *raftlock.Lock, signals <-chan os.Signal) (int, error
 	byItself := g.ended
 	r.printMessage("%q: %v; stopping process group %d", r.cfg.Lock, cause, g.id)
 	grace := min(r.cfg.StopTimeout, lock.Left()-r.cfg.killMargin())
-	killed := !g.stop(syscall.SIGTERM, grace)
+	g.terminate(r.cfg.SingleChild)
+	killed := !g.emptiesWithin(grace)
+	if killed {
+		g.signal(syscall.SIGKILL)
+	}
 	switch {
-	case killed && !g.stop(syscall.SIGKILL, killTimeout):
+	case killed && !g.emptiesWithin(killTimeout):
 		return r.cfg.failureStatus(exitcode.Lost), fmt.Errorf("%w; process group %d still runs, without the lock", cause, g.id)
 	case byItself:
 		return exitCode(g.status), nil

@@ -59,7 +59,8 @@ type Config struct {
 	// Linger is how long processes left behind by the command may keep running, with the lock held,
 	// before they are stopped.
 	Linger time.Duration
-	// SingleChild makes Run forward signals to the command alone, and not to its descendants.
+	// SingleChild makes Run send signals, except SIGKILL, to the command alone. If one tells the command to
+	// stop, its descendants get SIGTERM when it has ended.
 	SingleChild bool
 	// ConflictExit is the exit status if somebody else holds the lock.
 	ConflictExit int
