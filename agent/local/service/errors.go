@@ -46,9 +46,9 @@ type meaning struct {
 var meanings = []meaning{
 	{plain.ErrNoQuorum, codes.Unavailable, api.Reason_REASON_NO_QUORUM, "this agent reaches too few voters, so they are down or this host is cut off: see raftlock status"},
 	{plain.ErrNoLeader, codes.Unavailable, api.Reason_REASON_NO_LEADER, "an election takes up to 3 s: try again"},
-	{plain.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},
-	{session.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},
-	{watch.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "the agent is stopping: try again once it is back"},
+	{plain.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again once it is back"},
+	{session.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again once it is back"},
+	{watch.ErrClosed, codes.Unavailable, api.Reason_REASON_NO_LEADER, "try again once it is back"},
 	{session.ErrDrained, codes.ResourceExhausted, session.DrainReason, session.DrainAdvice},
 	{plain.ErrTooMany, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},
 	{plain.ErrQueueFull, codes.ResourceExhausted, api.Reason_REASON_QUEUE_FULL, "try again later"},

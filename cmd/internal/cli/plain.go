@@ -133,7 +133,7 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 		w := runner.Waiting{Client: c, Socket: a.socket, Lock: a.req.Lock, Log: log}
 		notice.Go(func() { w.Report(waiting) })
 	}
-	l, err := c.Acquire(ctx, a.req)
+	l, err := acquireOrWait(ctx, c, a.req)
 	over()
 	notice.Wait()
 	if errors.Is(err, raftlock.ErrHeld) && (a.req.Shared || a.req.Permits > 0) && !a.quiet {

@@ -13,7 +13,7 @@ var (
 	unixDial  = regexp.MustCompile(`dial unix ([^:\s]+): `)
 )
 
-// cleanError strips gRPC prefixes and repeated socket paths from an error message. If there are
+// cleanError strips gRPC prefixes and repetitions from an error message. If there are
 // several problems, each one gets its own line.
 func cleanError(text string) string {
 	text = rpcDial.ReplaceAllString(rpcStatus.ReplaceAllString(text, ""), "$1")
@@ -21,6 +21,9 @@ func cleanError(text string) string {
 		if strings.Count(text, m[1]) > 1 {
 			text = strings.Replace(text, m[0], "", 1)
 		}
+	}
+	if strings.Contains(text, "; applied: unknown") { // both the agent and the SDK say so
+		text = strings.Replace(text, " (applied: unknown)", "", 1)
 	}
 	if strings.Contains(text, "\n") {
 		text = "\n" + text

@@ -39,6 +39,7 @@ func TestErrorsAreForPeople(t *testing.T) {
 		{`call: rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial unix /s: connect: connection refused"; go`,
 			"call: dial unix /s: connect: connection refused; go"},
 		{"no connection to /s: dial unix /s: connect: no such file; go", "no connection to /s: connect: no such file; go"},
+		{"the agent is stopping; applied: unknown; try again (applied: unknown); go", "the agent is stopping; applied: unknown; try again; go"},
 		{"one\ntwo", "\n  one\n  two"},
 	} {
 		if got := cleanError(c.text); got != c.want {

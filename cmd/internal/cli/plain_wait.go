@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// repeatPause is the time between two attempts of one wait.
+const repeatPause = 100 * time.Millisecond
+
+// acquireOrWait is Client.Acquire, but a wait goes on when its agent stops, and when its grant has
+// expired while this process was paused. The wait's limit counts from the start. Every attempt has
+// the same owner and request id, so the wait keeps its place if its lease has lasted.
+func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAcquire) (raftlock.PlainLock, error) {
+	if req.Wait == 0 {
+		return c.Acquire(ctx, req)
+	}
+	req.RequestID = cmp.Or(req.RequestID, rand.Text())
+	until := time.Now().Add(req.Wait)
+	for repeated := false; ; repeated = true {
+		l, err := c.Acquire(ctx, req)
+		if failed, ok := errors.AsType[*raftlock.Error](err); ok && repeated && !errors.Is(err, raftlock.ErrHeld) {
+			failed.Applied = raftlock.AppliedUnknown // an earlier attempt may have got the lock
+			err = explained{strings.ReplaceAll(err.Error(), "; applied: no", ""), err}
+		}
+		switch {
+		case err == nil && l.Valid():
+			return l, nil
+		case err == nil:
+			err = exit(exitcode.NotAcquired, fmt.Errorf("acquire %q: the lock was granted, but expired while this process was paused; try again", req.Lock))
+		case !interrupts(err, repeated):
+			return l, err
+		}
+		if req.Wait = time.Until(until) - repeatPause; req.Wait <= 0 {
+			return raftlock.PlainLock{}, err
+		}
+		select {
+		case <-time.After(repeatPause):
+		case <-ctx.Done():
+			return raftlock.PlainLock{}, err
+		}
+	}
+}
+
+// interrupts reports whether err only interrupts a wait. A stopping agent answers that it has no
+// leader. It then refuses new requests, and after its start all waiters return at once, so a repeated
+// request is not ended by a limit on the load either.
+func interrupts(err error, repeated bool) bool {
+	if errors.Is(err, raftlock.ErrNoLeader) || errors.Is(err, raftlock.ErrNoQuorum) {
+		return true
+	}
+	return repeated && (errors.Is(err, raftlock.ErrQueueFull) || errors.Is(err, raftlock.ErrRateLimited))
+}
