@@ -3,7 +3,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"maps"
 	"os"
@@ -25,7 +27,7 @@ func newHold(g *global) *cobra.Command {
 		Short: "Hold a lock until a process exits",
 		Long: `Acquire the lock, print its fencing token and return. A background holder renews the lock
 until PID exits; if that holder is killed, the lock expires after its TTL. Safe to repeat
-for the same PID.
+for the same PID, but it then warns, because in a subshell $$ is still the script.
 
 Prefer raftlock run. Here only the token protects you if the lock is lost, and children of PID
 can outlive the lock. To release early, set a unique --owner and use raftlock release:
@@ -62,11 +64,16 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 		}
 	}
 	a.describe(pid)
+	useless := uselessPID(pid)
 	a.granted = func(ctx context.Context, c *raftlock.Client, l raftlock.PlainLock) error {
 		err := runner.BackgroundHolder{
 			Socket: a.socket, Lock: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Deadline: l.Deadline,
 		}.Start([]string{"/proc/self/exe", holderCommand}, process)
 		if err == nil {
+			warn(cmd, useless)
+			if heldEarlier(ctx, c, l, a.req.Metadata) {
+				warn(cmd, sharedText(l, cmd.Flags().Changed("owner")))
+			}
 			return nil
 		}
 		if _, failed := c.Release(ctx, raftlock.PlainRelease{Lock: l.Name, Owner: l.Owner, Token: l.Token}); failed != nil {
@@ -82,13 +89,26 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	return err
 }
 
-// describe adds the process's PID and command name to the lock's metadata.
+// metadataBytesMax is the cluster's limit on the keys and values of one acquire.
+const metadataBytesMax = 4 << 10
+
+// describe adds the process's PID and command name to the lock's metadata. If there is room, it also
+// adds the request id, by which heldEarlier knows this command's hold.
 func (a *acquisition) describe(pid int) {
 	metadata := map[string]string{"pid": strconv.Itoa(pid)}
 	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil {
 		metadata["command"] = strings.ToValidUTF8(strings.TrimSpace(string(name)), "")
 	}
 	maps.Copy(metadata, a.req.Metadata)
+	const key = "request-id"
+	a.req.RequestID = cmp.Or(a.req.RequestID, rand.Text())
+	size := len(key) + len(a.req.RequestID)
+	for k, v := range metadata {
+		size += len(k) + len(v)
+	}
+	if _, given := metadata[key]; !given && size <= metadataBytesMax {
+		metadata[key] = a.req.RequestID
+	}
 	a.req.Metadata = metadata
 }
 
