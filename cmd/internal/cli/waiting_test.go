@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -150,19 +152,49 @@ func TestRunWaitsForNothing(t *testing.T) {
 	p.says(`lock is held by "stranger"`)
 }
 
-// A wait that was suspended until its session ended queues again.
-func TestRunWaitsOnAfterASuspension(t *testing.T) {
+// A wait whose session has ended queues again, within its limit. A refusal still ends it.
+func TestRunQueuesAgain(t *testing.T) {
 	t.Parallel()
-	a, socket := startAgent(t)
-	a.OtherTakes("a")
-	p := start(t, socket, "run", "a", "--", "true")
-	await(t, a, "wait a")
-	warden := helperOf(t, p, "__warden")
-	halt(t, warden)
-	a.EndSessions()
-	a.OtherLeaves("a")
-	send(t, warden, syscall.SIGCONT)
-	p.exits(0)
+	waiter := func(t *testing.T, flags ...string) (*fakeagent.Agent, *program) {
+		t.Helper()
+		t.Parallel()
+		a, socket := startAgent(t)
+		a.OtherTakes("a")
+		p := start(t, socket, append(append([]string{"run"}, flags...), "a", "--", "echo", "started")...)
+		await(t, a, "wait a")
+		return a, p
+	}
+	t.Run("granted", func(t *testing.T) {
+		a, p := waiter(t)
+		a.EndSessions()
+		awaitTimes(t, a, "wait a", 2)
+		a.OtherLeaves("a")
+		if out := p.rest(); out != "started\n" {
+			t.Errorf("the command printed %q", out)
+		}
+		p.exits(0)
+		p.says("queuing again")
+	})
+	t.Run("the limit counts from the start", func(t *testing.T) {
+		a, p := waiter(t, "--wait", "6s", "-E", "9")
+		var ending sync.WaitGroup
+		defer ending.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		ending.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(500 * time.Millisecond) {
+				a.EndSessions()
+			}
+		})
+		p.exits(9)
+		p.says("still held after 6s")
+	})
+	t.Run("refused", func(t *testing.T) {
+		a, p := waiter(t)
+		a.RefuseAcquires(raftlockv1.Reason_REASON_DENIED, "the policy does not allow it")
+		a.EndSessions()
+		p.exits(77)
+	})
 }
 
 // A wait limits the time in the queue, and not the time that the agent needs to answer.

@@ -37,7 +37,9 @@ func (r *run) close() {
 	r.client.Close()
 }
 
-func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, *raftlock.Lock, error) {
+// acquire reaches the agent and takes the lock. A wait whose lease ends queues again, within the same limit.
+func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, error) {
+	began := time.Now()
 	if r.cfg.Wait >= 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, began.Add(max(r.cfg.Wait, r.cfg.Answer)))
@@ -68,19 +70,69 @@ func (r *run) acquire(ctx context.Context, began time.Time) (*raftlock.Session, 
 			take = r.tryFirst(take, began.Add(r.cfg.Wait))
 		}
 	}
+	for {
+		session, lock, err := r.queue(ctx, take)
+		if r.cfg.Try || !errors.Is(err, errLeaseEnded) {
+			return session, lock, err
+		}
+		if r.cfg.Quiet == 0 {
+			r.printMessage("%q: the lease ended during the wait; queuing again", r.cfg.Lock)
+		}
+		select {
+		case <-time.After(checkInterval):
+		case <-ctx.Done():
+			return nil, nil, ctx.Err()
+		}
+	}
+}
+
+// errLeaseEnded matches the error of a wait that an outage or a pause has cost its place in the queue.
+var errLeaseEnded = errors.New("the lease ended during the wait")
+
+// leaseEndedError makes an error match errLeaseEnded, and keeps its text.
+type leaseEndedError struct{ error }
+
+func (e leaseEndedError) Unwrap() []error { return []error{e.error, errLeaseEnded} }
+
+// queue opens a session, and waits for the lock in it.
+func (r *run) queue(ctx context.Context, take func(*raftlock.Session) taker) (*raftlock.Session, *raftlock.Lock, error) {
 	session, err := r.client.Session(ctx)
+	if errors.Is(err, raftlock.ErrExpired) {
+		err = leaseEndedError{err}
+	}
 	if err != nil {
 		return nil, nil, err
 	}
 	options := append(r.cfg.Terms.options(), raftlock.WithPriority(r.cfg.Priority), raftlock.WithMetadata(r.cfg.Metadata))
 	lock, err := take(session)(ctx, r.cfg.Lock, options...)
-	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
-		defer cancel()
-		_ = session.Close(ctx)
-		return nil, nil, err
+	if err == nil && !r.cfg.Try {
+		err = r.awaitRenewal(ctx, lock)
 	}
-	return session, lock, nil
+	if err == nil {
+		return session, lock, nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	_ = session.Close(ctx)
+	if errors.Is(err, raftlock.ErrSessionEnded) || errors.Is(err, raftlock.ErrLost) {
+		err = leaseEndedError{err}
+	}
+	return nil, nil, err
+}
+
+// awaitRenewal handles a grant that arrived during a pause, so that too little of its lease is left
+// to start the command. It waits for the next renewal, for at most one TTL, and returns an error if the
+// lock is lost instead.
+func (r *run) awaitRenewal(ctx context.Context, lock *raftlock.Lock) error {
+	for until := time.Now().Add(r.cfg.TTL); ; time.Sleep(exitPoll) {
+		if _, err := lock.Token(); err != nil {
+			lock.Discard() // the command never ran, so no minimum time applies
+			return err
+		}
+		if lock.Left() > r.cfg.stopReserve()+r.cfg.killMargin() || ctx.Err() != nil || time.Now().After(until) {
+			return nil
+		}
+	}
 }
 
 // tryFirst handles a --wait that may be shorter than one round trip to the leader. The returned

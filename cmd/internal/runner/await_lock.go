@@ -4,10 +4,7 @@ package runner
 
 import (
 	"context"
-	"errors"
-	"os"
 	"syscall"
-	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
@@ -24,12 +21,8 @@ func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lo
 		err     error
 	}
 	done := make(chan outcome, 1)
-	continued, began := catch(syscall.SIGCONT), time.Now()
 	go func() {
-		session, lock, err := w.acquire(ctx, began)
-		for (errors.Is(err, raftlock.ErrSessionEnded) || errors.Is(err, raftlock.ErrLost)) && wasSuspended(continued) {
-			session, lock, err = w.acquire(ctx, began)
-		}
+		session, lock, err := w.acquire(ctx)
 		done <- outcome{session, lock, err}
 	}()
 	for ended, orders := 0, w.orders; ; {
@@ -66,15 +59,4 @@ func (o order) interruption(alive bool) int {
 		return exitcode.Signal + int(o.Arrived)
 	}
 	return 0
-}
-
-// wasSuspended reports whether this process got SIGCONT since the last call. A waiter that is
-// suspended for longer than the TTL loses its session, and any lock granted in that time.
-func wasSuspended(continued <-chan os.Signal) bool {
-	select {
-	case <-continued:
-		return true
-	case <-time.After(checkInterval): // SIGCONT may not have been delivered yet
-		return false
-	}
 }

@@ -63,7 +63,7 @@ func (r *single) work(ctx context.Context, signals <-chan os.Signal) (code int, 
 		acquired()
 		ended <- s
 	}()
-	session, lock, err := r.acquire(waiting, time.Now())
+	session, lock, err := r.acquire(waiting)
 	acquired()
 	switch s := <-ended; {
 	case s != 0:
