@@ -73,6 +73,7 @@ func (s *Session) handleAttached(a *raftlockv1.Attached, now time.Duration) erro
 		s.sendAll()
 		return nil
 	}
+	signal(s.resumed)
 	s.phase = phaseReconciling
 	s.queue = s.reconcile(a.GetLongLists())
 	signal(s.wakeSender)

@@ -17,6 +17,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/backlog"
+	"github.com/raftlock/raftlock/internal/resumes"
 	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
 
@@ -93,6 +94,7 @@ type Session struct {
 	work       managed.Group
 
 	opened      chan struct{} // closed by the first Attached
+	resumed     chan struct{} // see package resumes; may be nil
 	done        chan struct{} // closed by finish
 	wakeSender  chan struct{} // there is something to send; capacity 1
 	wakeWatcher chan struct{} // an earlier deadline; capacity 1
@@ -152,6 +154,7 @@ func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) 
 	if err != nil {
 		return nil, err
 	}
+	s.resumed = resumes.Channel(ctx)
 	s.start(ctx)
 	if err := s.awaitOpen(ctx); err != nil {
 		s.stop()

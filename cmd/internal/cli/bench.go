@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 	"time"
 
@@ -63,6 +64,9 @@ early, prints the results and releases all locks.
 	return cmd
 }
 
+// cpus is the number of CPUs that this process may use, before Main lowers it.
+var cpus = runtime.GOMAXPROCS(0)
+
 func checkBench(cfg benchmark.Config) error {
 	if cfg.Workers < 1 || cfg.Workers > benchmark.WorkersMax {
 		flag := "--workers"
@@ -78,6 +82,7 @@ func checkBench(cfg benchmark.Config) error {
 }
 
 func (g *global) bench(cmd *cobra.Command, cfg benchmark.Config, ttl time.Duration) error {
+	runtime.GOMAXPROCS(cpus)
 	// The first signal ends the measurement. A second signal kills this process, and the agent then
 	// releases its locks.
 	ctx, done := interruptible(cmd.Context())

@@ -14,6 +14,6 @@ the lock.`
 // linuxOnly returns the commands that need Linux for all that they promise. portable.go and
 // other_systems.go have what other systems get.
 func linuxOnly(g *global) []*cobra.Command {
-	run := newRun(g, []string{"/proc/self/exe", runner.WardenCommand}, []string{"/proc/self/exe", witnessCommand})
-	return []*cobra.Command{run, newWarden(), newWitness(), newExec(), newHold(g), newBackgroundHolder(), newDemo(), newWorker(), newTop(g)}
+	run := newRun(g, []string{"/proc/self/exe", runner.WardenCommand})
+	return []*cobra.Command{run, newWarden(), newExec(), newHold(g), newBackgroundHolder(), newDemo(), newWorker(), newTop(g)}
 }

@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"syscall"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
@@ -27,6 +28,8 @@ import (
 
 // Main runs the command that os.Args names, and returns its exit status.
 func Main() int {
+	// Commands mostly wait. With more CPUs, Go starts more threads, and they count against ulimit -u.
+	runtime.GOMAXPROCS(1)
 	return execute(context.Background(), os.Args[1:], os.Stdout, os.Stderr)
 }
 

@@ -18,15 +18,14 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/raftlock/raftlock/cmd/internal/runner"
 	"github.com/raftlock/raftlock/tests/fakeagent"
 )
 
 // TestMain lets this binary be five programs: the tests; the supervisor that cleans up
-// after them; raftlock itself, including its warden and witness; a fake agent for demos; and the helper
+// after them; raftlock itself, including its warden; a fake agent for demos; and the helper
 // that tests run as a command under a lock.
 func TestMain(m *testing.M) {
-	if os.Args[0] == "raftlock" || os.Args[0] == runner.WitnessName {
+	if os.Args[0] == "raftlock" {
 		os.Exit(Main())
 	}
 	if filepath.Base(os.Args[0]) == fakeSidecarName {

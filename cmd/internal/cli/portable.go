@@ -9,4 +9,4 @@ stopped. But if this program is killed, COMMAND survives, and runs on without
 the lock.`
 
 // linuxOnly returns a simpler run, and stubs for the commands that need Linux.
-func linuxOnly(g *global) []*cobra.Command { return append(stubs(), newRun(g, nil, nil)) }
+func linuxOnly(g *global) []*cobra.Command { return append(stubs(), newRun(g, nil)) }

@@ -21,9 +21,9 @@ store refuse lower ones.
 Exit status: the command's; 75 if the lock is held (see -E); 76 if it was lost.
 See docs/shell.md for the others, and for signals, cron and sudo.`
 
-// newRun returns the command run. warden and witness are those of [runner.Config].
-func newRun(g *global, warden, witness []string) *cobra.Command {
-	cfg := runner.Config{Warden: warden, Witness: witness}
+// newRun returns the command run. warden is that of [runner.Config].
+func newRun(g *global, warden []string) *cobra.Command {
+	cfg := runner.Config{Warden: warden}
 	var wait, timeout time.Duration
 	var anonymous bool
 	var metadata map[string]string

@@ -43,19 +43,6 @@ func newExec() *cobra.Command {
 	}
 }
 
-// witnessCommand is the hidden command that tells raftlock run which signals were sent to its whole
-// process group (see cmd/internal/runner).
-const witnessCommand = "__witness"
-
-func newWitness() *cobra.Command {
-	return &cobra.Command{
-		Use:    witnessCommand,
-		Hidden: true,
-		Args:   cobra.NoArgs,
-		RunE:   func(*cobra.Command, []string) error { return internalOnly(runner.Witness()) },
-	}
-}
-
 // internalOnly explains the error of a hidden command that was not started by raftlock run.
 func internalOnly(err error) error {
 	if err == nil {

@@ -88,8 +88,12 @@ func TestRunEnvironment(t *testing.T) {
 	if strings.Contains(rest, "raftlock1.") {
 		t.Errorf("the pass can be seen by others:\n%s", rest)
 	}
-	if want := []string{"grant other 1", "open", "grant a b 2", "join", "release a b 2", "end"}; !slices.Equal(a.Events(), want) {
-		t.Errorf("events %q, want %q", a.Events(), want)
+	events := a.Events()
+	if len(events) > 4 {
+		slices.Sort(events[2:4]) // the acquire and the join are sent at the same time
+	}
+	if want := []string{"grant other 1", "open", "grant a b 2", "join", "release a b 2", "end"}; !slices.Equal(events, want) {
+		t.Errorf("events %q, want %q", events, want)
 	}
 }
 
@@ -407,6 +411,7 @@ func TestRunIsTooLate(t *testing.T) {
 	a.IgnoreJoins(func(int) bool { return true })
 	p := start(t, socket, "run", "--ttl", "4s", "--stop-timeout", "2s", "a", "--", "echo", "started")
 	await(t, a, "join")
+	await(t, a, "grant a 1")
 	a.Silence()
 	p.exits(76)
 	if out := p.rest(); out != "" {

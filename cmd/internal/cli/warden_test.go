@@ -30,11 +30,11 @@ func wardenOf(t *testing.T, p *program) int {
 	return 0
 }
 
-// helperOf returns the child of a runner that runs a hidden command.
+// helperOf returns the child of a runner that has this word in its command line.
 func helperOf(t *testing.T, p *program, verb string) int {
 	t.Helper()
 	for _, pid := range childrenOf(p.cmd.Process.Pid) {
-		if words, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); bytes.Contains(words, []byte("\x00"+verb+"\x00")) {
+		if words, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); bytes.Contains(words, []byte(verb+"\x00")) {
 			return pid
 		}
 	}
@@ -190,6 +190,7 @@ func TestRunThatCannotJoin(t *testing.T) {
 	a.IgnoreJoins(func(int) bool { return true })
 	p := start(t, socket, "run", "a", "--", "echo", "started")
 	await(t, a, "join")
+	await(t, a, "grant a 1")
 	p.stderr.await(300 * time.Millisecond) // time to make the mistake
 	p.signal(syscall.SIGTERM)
 	if out := p.rest(); out != "" {
@@ -285,7 +286,7 @@ func TestSignalArrivesOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			runner := p.cmd.Process.Pid
-			for _, pid := range targets(runner, wardenOf(t, p), helperOf(t, p, witnessCommand), job) {
+			for _, pid := range targets(runner, wardenOf(t, p), helperOf(t, p, "signal-witness"), job) {
 				send(t, pid, syscall.SIGTERM)
 			}
 			first := p.line()

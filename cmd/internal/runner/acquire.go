@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/resumes"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -96,12 +97,16 @@ func (e leaseEndedError) Unwrap() []error { return []error{e.error, errLeaseEnde
 
 // queue opens a session, and waits for the lock in it.
 func (r *run) queue(ctx context.Context, take func(*raftlock.Session) taker) (*raftlock.Session, *raftlock.Lock, error) {
-	session, err := r.client.Session(ctx)
+	resumed := make(chan struct{}, 1)
+	session, err := r.client.Session(resumes.Notify(ctx, resumed))
 	if errors.Is(err, raftlock.ErrExpired) {
 		err = leaseEndedError{err}
 	}
 	if err != nil {
 		return nil, nil, err
+	}
+	if r.opened != nil {
+		r.opened(session, resumed)
 	}
 	options := append(r.cfg.Terms.options(), raftlock.WithPriority(r.cfg.Priority), raftlock.WithMetadata(r.cfg.Metadata))
 	lock, err := take(session)(ctx, r.cfg.Lock, options...)

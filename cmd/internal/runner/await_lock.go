@@ -25,9 +25,13 @@ func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lo
 		session, lock, err := w.acquire(ctx)
 		done <- outcome{session, lock, err}
 	}()
+	reserveThreads()
 	for ended, orders := 0, w.orders; ; {
 		select {
 		case o, alive := <-orders:
+			if o.Pass != "" {
+				w.lastJoin = o
+			}
 			if ended = o.interruption(alive); ended != 0 {
 				orders = nil
 				cancel()

@@ -83,22 +83,26 @@ func (w *warden) hold(session *raftlock.Session, lock *raftlock.Lock) (int, erro
 // status.
 func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 	const notStarted = "%w; the command was not started"
-	h.line.send(report{Pass: session.Pass().Encode()})
-	for joined := false; !joined; {
+	h.line.send(report{Granted: true})
+	pass := session.Pass().Encode()
+	if h.lastJoin.Pass == pass && h.lastJoin.Failure != "" { // the reason may have passed during the wait
+		h.line.send(report{Pass: pass})
+	}
+	for joined := h.lastJoin.Pass == pass && h.lastJoin.Failure == ""; !joined && clock() < h.stopAt(); {
 		select {
 		case <-time.After(checkInterval):
 		case o, alive := <-h.orders:
 			if code := o.interruption(alive); code != 0 {
 				return code, nil
 			}
-			if o.Failure != "" {
+			if o.Pass == pass && o.Failure != "" {
 				return exitcode.NotAcquired, fmt.Errorf(notStarted, errors.New(o.Failure))
 			}
-			joined = o.Joined
+			joined = o.Pass == pass
 		}
-		if clock() >= h.stopAt() {
-			return exitcode.Lost, fmt.Errorf(notStarted, errNotRenewed)
-		}
+	}
+	if clock() >= h.stopAt() {
+		return exitcode.Lost, fmt.Errorf(notStarted, errNotRenewed)
 	}
 	token, err := h.lock.Token()
 	if err != nil {

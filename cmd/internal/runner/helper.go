@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inheritedLine is the descriptor that startHelper passes to a helper process (the signal witness
-// or the background holder). The helper's standard streams are /dev/null.
+// inheritedLine is the descriptor that startHelper passes to the background holder, whose standard
+// streams are /dev/null.
 const inheritedLine = 3
 
 // These are the names of helpers in ps and in the agent's logs. They contain neither "raftlock" nor

@@ -11,9 +11,8 @@ import (
 
 // order is a message from the runner to the warden. The first message is the Config.
 type order struct {
-	// Joined is true when the runner has joined the session. Failure is the error if it could not.
-	Joined  bool
-	Failure string
+	// Pass names a session that the runner has joined, or tried to. Failure is the error if it could not.
+	Pass, Failure string
 	// Arrived is a signal that the runner has just received. A later message repeats the signal in
 	// Forward, once the runner knows whether the whole process group received it.
 	Arrived, Forward syscall.Signal
@@ -25,9 +24,11 @@ type order struct {
 type report struct {
 	// Signal is a signal that the warden received. The runner decides whether to forward it.
 	Signal syscall.Signal
-	// Pass is the secret with which the runner joins the session. It is sent here because other
+	// Pass asks the runner to join a session. It is sent here because it is a secret, and other
 	// processes can read arguments and environment variables.
 	Pass string
+	// Granted is true when the warden has the lock, so the job may start at any moment.
+	Granted bool
 	// Done is true when the job is gone and the warden is about to exit. Code is the exit status and Error
 	// the message. Failed is true if the run itself reported an error, even when --quiet leaves Error
 	// empty.

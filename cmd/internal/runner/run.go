@@ -16,7 +16,6 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 var errNoWarden = errors.New("the warden, the process that holds the lock for raftlock run, has died")
@@ -47,7 +46,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	witness, err := startWitness(cfg.Witness)
+	witness, err := startWitness()
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -76,26 +75,36 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 			_ = w.process.Kill() // unblocks Decode below
 		}
 	})
+	reserveThreads()
 
-	granted := false
+	granted, cancelJoin := false, func() {}
 	for {
 		var r report
 		if w.line.Decode(&r) != nil {
 			break
 		}
-		if r.Done {
+		switch {
+		case r.Done:
 			_, _ = w.process.Wait()
 			return outcomeOf(r, witness), nil
-		}
-		if r.Signal != 0 {
+		case r.Signal != 0:
 			select {
 			case signals <- wardenSignal{r.Signal}:
 			default: // the channel is full: drop the signal
 			}
-			continue
+		case r.Granted:
+			granted = true
+		default:
+			cancelJoin()
+			joining, cancel := context.WithCancel(ctx)
+			cancelJoin = cancel
+			goroutines.Go(func() {
+				defer cancel()
+				if o := join(joining, cfg, r.Pass); joining.Err() == nil {
+					w.line.send(o)
+				}
+			})
 		}
-		granted = true
-		goroutines.Go(func() { w.line.send(join(ctx, cfg, r.Pass, witness)) })
 	}
 	if !granted {
 		if state, err := w.process.Wait(); err == nil { // a signal may have killed the warden during its startup
@@ -154,33 +163,6 @@ func takeOver(f *family, late <-chan struct{}) error {
 			return fmt.Errorf("%w; %w; they run without the lock", cause, unkillableError(left))
 		}
 	}
-}
-
-// join adds this process to the session, so that the lock stays held if the warden is killed. It
-// then closes its stream, which would otherwise keep renewing the lease after the warden's death.
-// The agent still tracks this process.
-func join(ctx context.Context, cfg *Config, encoded string, w *witness) order {
-	ctx, cancel := context.WithTimeout(ctx, cfg.TTL)
-	defer cancel()
-	pass, err := raftlock.ParsePass(encoded)
-	if err != nil {
-		return order{Failure: err.Error()}
-	}
-	client, err := raftlock.NewClient(raftlock.WithSocket(cfg.Socket), raftlock.WithTTL(cfg.TTL))
-	if err != nil {
-		return order{Failure: err.Error()}
-	}
-	defer client.Close()
-	member, err := client.Join(ctx, pass)
-	if err != nil {
-		return order{Failure: err.Error()}
-	}
-	member.Close()
-	select {
-	case <-w.ready: // the witness must be catching signals before the command starts
-	case <-ctx.Done():
-	}
-	return order{Joined: true}
 }
 
 // wardenProcess is the runner's side of a Warden.

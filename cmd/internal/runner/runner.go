@@ -71,9 +71,9 @@ type Config struct {
 	// Quiet says which messages Run leaves out. 1: that somebody else holds the lock, and
 	// what a run is waiting for. 2: all messages.
 	Quiet int
-	// Warden and Witness are the command lines that start the two helper processes, which call the
-	// functions of the same names. Only Linux uses them.
-	Warden, Witness []string
+	// Warden is the command line that starts the process which calls the function of that name. Only Linux
+	// uses it.
+	Warden []string
 }
 
 // DefaultTTL is longer than the SDKs' default, because an agent outage that outlasts the lease
@@ -167,6 +167,8 @@ type run struct {
 	cfg    Config
 	client *raftlock.Client
 	log    *console.Log
+	// opened, if not nil, is called with each new session. The channel reports the session's resumes.
+	opened func(session *raftlock.Session, resumed <-chan struct{})
 	// executed is true once the command was executed, so its work may have begun.
 	executed bool
 }

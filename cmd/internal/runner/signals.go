@@ -25,13 +25,15 @@ var (
 func catch(signals ...syscall.Signal) chan os.Signal {
 	c := make(chan os.Signal, signalsMax)
 	for _, s := range signals {
-		// Ask the kernel, because signal.Ignored does not track job control signals.
-		if sigaction(s, nil)[0] != ignoreAction {
+		if !isIgnored(s) {
 			signal.Notify(c, s)
 		}
 	}
 	return c
 }
+
+// isIgnored asks the kernel, because signal.Ignored does not track job control signals.
+func isIgnored(s syscall.Signal) bool { return sigaction(s, nil)[0] == ignoreAction }
 
 // action has room for the kernel's struct sigaction, which begins with the handler. The zero
 // value is the default action.

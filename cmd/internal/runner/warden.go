@@ -35,6 +35,7 @@ type warden struct {
 	// job is not started, because it would never see that signal.
 	early      chan os.Signal
 	background sync.WaitGroup // for warnings
+	lastJoin   order          // the runner's latest answer to a pass
 }
 
 // Warden is the main function of the child that raftlock run (the runner) starts. It waits for the
@@ -52,6 +53,7 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 		run: &run{}, runner: runner, line: newLine(os.NewFile(uintptr(lineFD), "runner")), orders: make(chan order), alarm: alarmFD,
 		early: catch(ending...),
 	}
+	w.opened = w.inviteRunner
 	if err := w.line.Decode(&w.cfg); errors.Is(err, io.EOF) {
 		return nil // the runner has died already
 	} else if err != nil {

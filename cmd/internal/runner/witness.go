@@ -4,18 +4,17 @@ package runner
 
 import (
 	"fmt"
-	"io"
 	"os"
-	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 )
 
-// WitnessName is the process name of the helper that detects signals sent to the whole process
+// witnessName is the process name of the helper that detects signals sent to the whole process
 // group. It must not contain "raftlock", or "pkill -f raftlock" would look like such a signal and
 // not be forwarded to the job.
-const WitnessName = "signal-witness"
+const witnessName = "signal-witness"
 
 const (
 	// roundTrip is the signal with which the runner flushes the witness's reports. Lower-numbered
@@ -26,33 +25,12 @@ const (
 	witnessTimeout = time.Second
 )
 
-// Witness is the main function of a helper process that detects signals sent to the whole process
-// group or service, which the kernel does not distinguish from others. It stays in the caller's
-// group, and reports each signal to the runner as one byte. Nobody signals this helper alone, so the
-// job has received each reported signal too.
-//
-// Witness returns when the runner is gone.
-func Witness() error {
-	signals := catch(append([]syscall.Signal{roundTrip}, forwarded...)...)
-	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
-	setProcessName(WitnessName)
-	if err := closeInherited(); err != nil {
-		return err
-	}
-	line := os.NewFile(inheritedLine, "runner")
-	go func() {
-		for s := roundTrip; ; s = (<-signals).(syscall.Signal) { // the first report means "ready"
-			_, _ = line.Write([]byte{byte(s)}) // if the runner is gone, the read below ends
-		}
-	}()
-	_, err := io.Copy(io.Discard, line)
-	return err
-}
-
-// witness is the runner's side of a Witness.
+// witness is the runner's side of a helper process that detects signals sent to the whole process
+// group or service, which the kernel does not distinguish from others. The helper stays in the caller's
+// group, and reports each signal as one byte. Nobody signals it alone, so the job has received each
+// reported signal too. It exits when the runner is gone.
 type witness struct {
 	process *os.Process
-	ready   chan struct{} // closed when the witness is catching signals, or has exited
 	gone    chan struct{}
 	answers chan struct{} // gets a value for each roundTrip
 
@@ -60,21 +38,20 @@ type witness struct {
 	seen map[syscall.Signal]time.Time // when each signal was last reported
 }
 
-func startWitness(program []string) (*witness, error) {
+// startWitness starts the helper. It sees every signal that is sent after that.
+func startWitness() (*witness, error) {
 	line, far, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
 	defer far.Close()
-	process, err := startHelper(WitnessName, program, far, nil)
+	pid, err := forkWitness(int(far.Fd()), append([]syscall.Signal{roundTrip}, slices.DeleteFunc(slices.Clone(forwarded), isIgnored)...))
 	if err != nil {
 		_ = line.Close()
-		return nil, fmt.Errorf("start %s: %w", WitnessName, err)
+		return nil, fmt.Errorf("start %s: %w", witnessName, err)
 	}
-	w := &witness{
-		process: process, ready: make(chan struct{}), gone: make(chan struct{}), answers: make(chan struct{}, 1),
-		seen: map[syscall.Signal]time.Time{},
-	}
+	w := &witness{gone: make(chan struct{}), answers: make(chan struct{}, 1), seen: map[syscall.Signal]time.Time{}}
+	w.process, _ = os.FindProcess(pid) // never fails on Linux
 	go w.read(line)
 	return w, nil
 }
@@ -82,17 +59,12 @@ func startWitness(program []string) (*witness, error) {
 func (w *witness) read(line *os.File) {
 	defer close(w.gone)
 	defer line.Close()
-	report := make([]byte, 1)
-	_, err := line.Read(report)
-	close(w.ready)
-	for err == nil {
-		if _, err = line.Read(report); err == nil {
-			w.note(syscall.Signal(report[0]))
+	for report := make([]byte, 1); ; w.note(syscall.Signal(report[0])) {
+		if _, err := line.Read(report); err != nil {
+			break
 		}
 	}
-	if state, err := w.process.Wait(); err == nil {
-		w.note(state.Sys().(syscall.WaitStatus).Signal()) // a signal may have killed the witness during its startup
-	}
+	_, _ = w.process.Wait()
 }
 
 func (w *witness) note(s syscall.Signal) {
@@ -110,12 +82,6 @@ func (w *witness) note(s syscall.Signal) {
 
 // catchUp returns when the witness has reported all signals that were sent to it so far.
 func (w *witness) catchUp() {
-	timeout := time.After(witnessTimeout)
-	select {
-	case <-w.ready:
-	case <-timeout:
-		return
-	}
 	select {
 	case <-w.answers: // discard a late answer to an earlier call
 	default:
@@ -124,7 +90,7 @@ func (w *witness) catchUp() {
 	select {
 	case <-w.answers:
 	case <-w.gone:
-	case <-timeout:
+	case <-time.After(witnessTimeout):
 	}
 }
 
