@@ -1,0 +1,231 @@
+package processes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// waitingScripts starts raftlock run, acquire and hold, each in the queue of its own lock, which the owner
+// "first" holds. Each prints its token. The map's keys are the locks.
+func waitingScripts(t *testing.T, at *agent, ttl time.Duration) map[string]*typed {
+	t.Helper()
+	scripts := map[string]*typed{}
+	for verb, rest := range map[string][]string{
+		"run":     {"--", "sh", "-c", "echo $RAFTLOCK_TOKEN"},
+		"acquire": {"--owner", "script"},
+		"hold":    {"--owner", "script", "--pid", strconv.Itoa(os.Getpid())},
+	} {
+		lock := t.Name() + "/" + verb
+		at.types(t, "acquire", lock, "--owner", "first", "--ttl", "10m").exits(0)
+		scripts[lock] = at.types(t, append([]string{verb, lock, "--wait", "90s", "--ttl", ttl.String()}, rest...)...)
+		at.c.waiters(lock, 1)
+	}
+	return scripts
+}
+
+// granted waits for a script's end, and returns its token. It frees the lock, which also ends a background holder.
+func (p *typed) granted(lock string, at *agent) uint64 {
+	p.t.Helper()
+	token, err := strconv.ParseUint(strings.TrimSpace(p.exits(0)), 10, 64)
+	must(p.t, err)
+	if strings.Contains(p.errors.String(), "warning") {
+		p.t.Errorf("%s: %s", lock, &p.errors)
+	}
+	_ = at.types(p.t, "release", lock, "--owner", "script").cmd.Wait()
+	return token
+}
+
+// A script that waits stays ahead of a later one if its lease outlasts the fault.
+func TestScriptsKeepTheirPlace(t *testing.T) {
+	for name, fault := range map[string]func(r roles){
+		"agent stopped": func(r roles) { r.others[0].leave(); r.others[0].start() },
+		"agent killed":  func(r roles) { r.others[0].proc.kill(); r.others[0].start() },
+		"leader killed": func(r roles) { r.leader.proc.kill(); r.leader.start() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := usual(t)
+			r := c.roles()
+			other, later := r.voters[0], map[string]*typed{}
+			scripts := waitingScripts(t, r.others[0], 10*time.Second)
+			for lock := range scripts {
+				later[lock] = other.types(t, "run", lock, "--", "sh", "-c", "echo $RAFTLOCK_TOKEN")
+				c.waiters(lock, 2)
+			}
+			began := clock()
+			fault(r)
+			c.whole(formTime, 5)
+			leasesLasted := clock()-began < 5*time.Second // a plain wait has at least two thirds of its lease left
+			for lock, script := range scripts {
+				other.types(t, "release", lock, "--owner", "first").exits(0)
+				if first, second := script.granted(lock, other), later[lock].granted(lock, other); first > second && leasesLasted {
+					t.Errorf("%s: token %d, after the later waiter's %d", lock, first, second)
+				}
+			}
+		})
+	}
+}
+
+// After a fault that outlasts its lease, a script queues again, and gets a lock that it may use.
+func TestScriptsQueueAgain(t *testing.T) {
+	needs.Long(t)
+	const ttl = 3 * time.Second
+	// Each fault returns the function that ends it.
+	for name, fault := range map[string]func(*testing.T, roles, map[string]*typed) func(){
+		"no agent": func(_ *testing.T, r roles, _ map[string]*typed) func() {
+			r.others[0].leave()
+			return r.others[0].start
+		},
+		"no quorum": func(t *testing.T, r roles, _ map[string]*typed) func() {
+			return suspend(t, r.voters[1].proc.pid(), r.voters[2].proc.pid(), r.leader.proc.pid())
+		},
+		"paused": func(t *testing.T, _ roles, scripts map[string]*typed) func() {
+			var pids []int
+			for _, p := range scripts {
+				pids = append(append(pids, p.cmd.Process.Pid), children(p.cmd.Process.Pid)...)
+			}
+			return suspend(t, pids...)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := usual(t)
+			r := c.roles()
+			other := r.voters[0]
+			scripts := waitingScripts(t, r.others[0], ttl)
+			end := fault(t, r, scripts)
+			expired := map[string]uint64{}
+			if name == "paused" { // so each gets a grant that it cannot use
+				for lock := range scripts {
+					other.types(t, "release", lock, "--owner", "first").exits(0)
+					info, err := other.get(lock)
+					must(t, err)
+					expired[lock] = info.Token
+				}
+				until(t, formTime, "the grants expire", func() error { return someHeld(other, t.Name(), false) })
+			} else {
+				pass(ttl * 3 / 2)
+			}
+			end()
+			c.whole(formTime, 5)
+			for lock, script := range scripts {
+				if name != "paused" {
+					other.types(t, "release", lock, "--owner", "first").exits(0)
+				}
+				if token := script.granted(lock, other); token <= expired[lock] {
+					t.Errorf("%s: token %d, which has expired", lock, token)
+				}
+			}
+		})
+	}
+}
+
+// suspend stops processes, and returns the function that continues them.
+func suspend(t *testing.T, pids ...int) func() {
+	t.Helper()
+	send := func(s unix.Signal) {
+		for _, pid := range pids {
+			must(t, unix.Kill(pid, s))
+		}
+	}
+	send(unix.SIGSTOP)
+	for _, pid := range pids {
+		until(t, formTime, "the process is stopped", func() error {
+			if state, err := statOf(pid, 0); state != "T" {
+				return errors.Join(err, fmt.Errorf("its state is %s", state))
+			}
+			return nil
+		})
+	}
+	return func() { send(unix.SIGCONT) }
+}
+
+func children(parent int) (pids []int) {
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
+	for _, list := range lists {
+		text, _ := os.ReadFile(list)
+		for word := range strings.FieldsSeq(string(text)) {
+			pid, _ := strconv.Atoi(word)
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// An agent in a container sees no other processes. After its restart, it can prove that a run is gone only
+// if both of the run's processes have connected again.
+func TestRunIsKilledAfterItsAgentsContainerRestarted(t *testing.T) {
+	c := usual(t)
+	r := c.roles()
+	at, lock := r.others[0], t.Name()
+	started := runPath("started-in-a-container")
+	holder := home.start(t, spawn{
+		path: program(t, toolProgram), pidNamespace: true, log: at.log,
+		args: []string{"run", "--socket", at.socket, "--ttl", "10m", lock, "--", "sh", "-c", `: > "$0"; exec sleep 600`, started},
+	})
+	defer holder.kill()
+	until(t, formTime, "the command runs", func() error { return os.Remove(started) })
+	at.leave()
+	at.startAs(spawn{pidNamespace: true})
+	until(t, formTime, "the agent watches the runner", func() error {
+		descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fdinfo/*", at.proc.pid()))
+		for _, file := range descriptors {
+			if text, _ := os.ReadFile(file); strings.Contains(string(text), fmt.Sprintf("\nPid:\t%d\n", holder.pid())) {
+				return nil
+			}
+		}
+		return errors.New("it has no pidfd for it")
+	})
+	pass(time.Second) // the join follows the connection
+	holder.kill()
+	r.voters[0].types(t, "run", "--wait", "30s", lock, "--", "true").exits(0)
+	at.leave()
+	at.start()
+	c.whole(formTime, 5)
+}
+
+// raftlock hold warns of the forms that exclude nobody, or that cannot release the lock. It still exits with 0.
+func TestHoldWarns(t *testing.T) {
+	needs.Programs(t, "bash", "unshare")
+	c := usual(t)
+	at := c.roles().others[0]
+	const (
+		shared    = "already held"
+		container = "container's main process"
+		unshare   = "unshare --pid --fork --mount-proc "
+	)
+	for _, x := range []struct {
+		name, script, warning string
+		times                 int
+	}{
+		{"in a script", `t=$(raftlock hold --pid $$ "$0")`, "", 0},
+		{"in subshells", `f() { me=$BASHPID; t=$(raftlock hold --pid $me "$0" --wait 30s); }; f & f & f & wait`, "", 0},
+		{"repeated with its request id", `for i in 1 2; do raftlock hold --pid $$ --request-id r --wait 1s "$0"; done`, "", 0},
+		{"all the metadata that fits", `raftlock hold --pid $$ --metadata "m=$(printf %04060d 0)" "$0"; :`, "", 0},
+		{"$$ in subshells", `f() { t=$(raftlock hold --pid $$ "$0" --wait 30s); }; f & f & f & wait`, shared, 2},
+		{"$$ in subshells that wait", `raftlock acquire --owner o --ttl 1s "$0"; f() { t=$(raftlock hold --pid $$ "$0" --wait 30s); }; f & f & wait`, shared, 1},
+		{"a later permit", `raftlock acquire --owner o --permits 3 "$0"; for i in 1 2; do raftlock hold --pid $$ --permits 3 "$0"; done`, shared, 1},
+		{"an owner of acquire", `raftlock acquire --owner o "$0"; raftlock hold --pid $$ --owner o "$0"; :`, "its own --owner", 1},
+		{"its own PID", `t=$(raftlock hold --pid $BASHPID "$0")`, "this command itself", 1},
+		{"a container's script", unshare + `sh -c 'raftlock hold --pid $$ --ttl 2s "$0"; :' "$0"`, container, 1},
+		{"under a container's init", `ln -s /bin/sh tini; ` + unshare + `./tini -c 'sh -c "raftlock hold --pid \$\$ --ttl 2s \"\$0\"; :" "$0"; :' "$0"`, container, 1},
+		{"another script in a container", unshare + `sh -c 'sh -c "raftlock hold --pid \$\$ --ttl 2s \"\$0\"; :" "$0"; :' "$0"`, "", 0},
+	} {
+		cmd := exec.Command("bash", "-ec", x.script, "warns/"+x.name)
+		cmd.Dir = t.TempDir()
+		cmd.Env = append(environment(), "RAFTLOCK_SOCKET="+at.socket, "PATH="+filepath.Dir(program(t, toolProgram))+":"+os.Getenv("PATH"))
+		out, err := cmd.CombinedOutput()
+		if said := string(out); err != nil || strings.Count(said, "warning") != x.times || !strings.Contains(said, x.warning) {
+			t.Errorf("%s: %v, want %d warnings with %q: %s", x.name, err, x.times, x.warning, said)
+		}
+	}
+}
