@@ -416,7 +416,7 @@ $(PYTHON_DOCS)/$(MADE): sdk/python/requirements/docs.txt sdk/python/requirements
 .PHONY: sdk-docs python-docs node-docs java-docs
 sdk-docs: python-docs node-docs java-docs ## publish: build the references for Python, Node.js and Java into bin/docs
 python-docs: $(PYTHON_DOCS)/$(MADE)
-	PYTHONPATH=sdk/python/src $(PYTHON_DOCS)/bin/pdoc --no-show-source --output-directory $(SDK_DOCS)/python raftlock \
+	PYTHONPATH=sdk/python/src $(PYTHON_DOCS)/bin/pdoc --no-show-source --template-directory site/pdoc --output-directory $(SDK_DOCS)/python raftlock \
 		$(subst /,.,$(patsubst sdk/python/src/%.py,%,$(wildcard sdk/python/src/raftlock/[a-z]*.py)))
 # TypeDoc does not run with TypeScript 7, so it gets a compiler of its own.
 node-docs: node-tools

@@ -243,6 +243,19 @@ func TestCodeIsShownAndSelectedWhole(t *testing.T) {
 	}
 }
 
+func TestPythonReferenceIsShownWhole(t *testing.T) {
+	p := browser.Open(t, serve(t)+"index.html")
+	modules, err := fs.Glob(os.DirFS(built), "reference/python/raftlock/*.html")
+	must(t, err)
+	for _, page := range append(modules, "reference/python/raftlock.html") {
+		var got struct{ Cut []string }
+		p.Read(fmt.Sprintf(inspect, page, desktop, phone), &got)
+		if len(got.Cut) > 0 {
+			t.Errorf("%s is cut off %q", page, got.Cut)
+		}
+	}
+}
+
 func TestCopyButtonCopiesTheCommands(t *testing.T) {
 	for page, c := range map[string]struct{ block, want string }{
 		"index.html":      {".highlight-sh:has(.k)", codeBlocks(t, "index.md")[1]},
