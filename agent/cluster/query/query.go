@@ -3,10 +3,9 @@
 package query
 
 import (
+	"context"
 	"strconv"
 	"strings"
-
-	"context"
 
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
