@@ -31,6 +31,8 @@ type Sample struct {
 	// CPU is the CPU time of the cluster's processes, and Clients that of this process.
 	CPU     time.Duration `json:"cpu"`
 	Clients time.Duration `json:"clients"`
+	// Threads is how many threads a CLI keeps while its job runs.
+	Threads int `json:"threads,omitempty"`
 	// Got is when Wait got the lock, by the host's clock.
 	Got time.Time `json:"got,omitzero"`
 	// Grants has, for each persistent worker, the times at which it got its lock.

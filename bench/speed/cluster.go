@@ -36,6 +36,8 @@ type cluster struct {
 	voters  int // how many of the agents vote
 	// knowsAll: applications are given the addresses of all servers, and not that of one.
 	knowsAll bool
+	// etcdctl is the path of that program, if this is a cluster of etcd.
+	etcdctl string
 	// leftOut has the parts that cannot be measured with this cluster.
 	leftOut []part
 	// driver has the applications.

@@ -16,7 +16,7 @@
 //     have no such call, and wait.
 //   - hand-offs: contenders share one lock. The latency is from the holder's release until the next one has the lock.
 //   - reads, stale-reads: each client reads who holds a lock, linearizably or from any server.
-//   - run: "raftlock run x -- true", from its start to its exit, at an agent that does not lead.
+//   - run: "raftlock run x -- true" and "etcdctl lock x true", from start to exit, at a server that does not lead.
 //   - leader: the leader is killed, or stopped by SIGTERM and started again, while five clients at the other servers
 //     acquire and release locks. The failover time of a client is its longest time without a lock. The time from
 //     a kill until the first client has a lock again is measured too.

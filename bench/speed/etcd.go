@@ -9,7 +9,7 @@ import (
 
 // startEtcd starts a cluster of etcd with its default settings, as its documentation starts one.
 func startEtcd(ctx context.Context, c *children, net loopback, p programs, firstHost, voters int) (*cluster, error) {
-	e := &cluster{name: "etcd", knowsAll: true, leftOut: []part{partRun}}
+	e := &cluster{name: "etcd", knowsAll: true, etcdctl: p.etcdctl}
 	var members []string
 	for i := range voters {
 		members = append(members, fmt.Sprintf("etcd%d=http://%s:2380", i, net.host(firstHost+i)))

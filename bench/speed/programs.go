@@ -11,15 +11,16 @@ import (
 )
 
 const (
-	module  = "github.com/raftlock/raftlock"
-	etcdCmd = "go.etcd.io/etcd/server/v3"
+	module     = "github.com/raftlock/raftlock"
+	etcdCmd    = "go.etcd.io/etcd/server/v3"
+	etcdctlCmd = "go.etcd.io/etcd/etcdctl/v3"
 )
 
 // programs has the paths of the programs that are measured.
 type programs struct {
 	sidecar, cli string
-	// others is the program of bench/others, and etcd the server.
-	others, etcd string
+	// others is the program of bench/others, etcd the server, and etcdctl its CLI.
+	others, etcd, etcdctl string
 }
 
 // build builds the programs that a run needs.
@@ -38,12 +39,15 @@ func build(ctx context.Context, opt options, dir string) (p programs, err error)
 	if opt.programs != "" {
 		dir = opt.programs
 	}
-	p.others, p.etcd = filepath.Join(dir, "others"), filepath.Join(dir, "etcd")
+	p.others, p.etcd, p.etcdctl = filepath.Join(dir, "others"), filepath.Join(dir, "etcd"), filepath.Join(dir, "etcdctl")
 	if opt.compares(besideEtcd, besideRedlock) {
 		err = buildOther(ctx, p.others, ".")
 	}
 	if err == nil && opt.compares(besideEtcd) {
 		err = buildOther(ctx, p.etcd, etcdCmd)
+	}
+	if err == nil && opt.compares(besideEtcd) && opt.overload == "" && slices.Contains(opt.parts, partRun) {
+		err = buildOther(ctx, p.etcdctl, etcdctlCmd)
 	}
 	return p, err
 }
