@@ -14,7 +14,7 @@
 // parent in another group of the same session would keep the kernel from treating the caller's
 // group as orphaned.
 //
-// The runner passes on signals that were sent to it alone (see relay and Witness). The warden
+// The runner passes on signals that were sent to it alone (see relay and witness). The warden
 // and the runner are subreapers, and find the job's processes in /proc (see family), or through
 // their parents if /proc hides them. The runner also reaps orphans, so it can be a container's PID 1.
 //
@@ -23,6 +23,7 @@
 // The command starts only after the lock was granted and the runner has joined the warden's
 // session. If the lock is not renewed, the whole job gets a SIGTERM and, after the stop timeout, a
 // SIGKILL. Both signals come before the holder deadline. The lock is released when the job is gone.
+// One stop sends a process one SIGTERM; with SingleChild, the command first and the others when it has ended.
 // Processes that left the login session keep running, but only if the command exited on its own.
 // Unless they have closed the job's output, as daemons do, they are waited for, and then named.
 //
@@ -66,13 +67,15 @@
 // # Goroutines
 //
 // The runner has five goroutines: to relay signals, read the witness's reports, reap orphans, wait
-// for the watchdog timer, and join the session. Run waits for all of them.
+// for the watchdog timer, and join the session. Run waits for all of them. The runner and the warden
+// start all their threads before the job does (see reserveThreads).
 //
 // In the warden, the main goroutine makes all decisions and reaps the children. PDEATHSIG is tied
 // to its thread. Of the other goroutines:
 //
 //   - one reads the runner's orders, and one passes the warden's own signals to the runner; both
 //     end with the process
+//   - one asks the runner to join the session, and ends with that session
 //   - during the wait for the lock, one acquires it, two report what it waits for, and one
 //     postpones systemd's watchdog
 //   - one finds out why the lock is not renewed
@@ -80,6 +83,6 @@
 //
 // On macOS, one goroutine waits for signals while the lock is acquired.
 //
-// The witness has one goroutine, which ends with its process. Process.While starts one goroutine,
-// which waits for the watched process to exit.
+// The witness runs no Go runtime (see forkWitness). Process.While starts one goroutine, which waits for
+// the watched process to exit.
 package runner
