@@ -64,3 +64,20 @@ func TestATimeoutInTheBacklogSendsNothingAndBlamesTheLoad(t *testing.T) {
 		}
 	})
 }
+
+func TestTheRateLimitRefusesAWaitThatFoundTheQueueFullBefore(t *testing.T) {
+	withCluster(t, func(t *testing.T, s *cluster) {
+		out := make(chan Reply, 1)
+		go func() {
+			r, _ := s.c.Acquire(t.Context(), &command.PlainAcquire{Lock: "l", Owner: "o", TtlNanos: uint64(time.Minute), Identity: "u", RequestId: "r"}, nil, time.Minute)
+			out <- r
+		}()
+		synctest.Wait()
+		s.full(s.proposal())
+		s.c.Retry()
+		s.applied(s.proposal(), &command.Result{Code: command.Code_CODE_RATE_LIMITED})
+		if r := <-out; r.GetCode() != command.Code_CODE_RATE_LIMITED {
+			t.Errorf("got %v", r.Result)
+		}
+	})
+}

@@ -49,7 +49,7 @@ var (
 type call struct {
 	cmd    *command.Command
 	query  *linkpb.Query // nil: it is a proposal
-	sent   int           // number of sends, on all links
+	sent   int           // number of sends, on all links; not counted: a new wait that found the queue full
 	first  time.Duration // when a proposal was first sent
 	since  uint64        // the log index that a release carries
 	by     Releaser
@@ -294,8 +294,12 @@ func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 	c.leaveWindow(x, f)
 	switch f.Outcome {
 	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
-		// An earlier attempt may have been applied, a cancel has no caller to repeat it, and an acquire that may wait, waits.
-		if x.sent > 1 || x.cmd.GetPlainCancel() != nil || x.isNew && command.PlainAcquireOf(x.cmd).RequestId != "" {
+		if x.isNew && command.PlainAcquireOf(x.cmd).RequestId != "" { // it may wait, and this attempt applied nothing
+			x.sent, x.retry = x.sent-1, true
+			return
+		}
+		// An earlier attempt may have been applied, and a cancel has no caller to repeat it.
+		if x.sent > 1 || x.cmd.GetPlainCancel() != nil {
 			x.retry = true
 			return
 		}
