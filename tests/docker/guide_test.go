@@ -37,6 +37,8 @@ func TestAgentOnTheHost(t *testing.T) {
 	s.run(restart)
 	s.await("with 1 hold ", "raftlock status")
 	s.want(`token: +`+token+`\n`, "docker exec my-app raftlock get job")
+
+	s.run("docker kill my-app; raftlock run --wait 15s job -- true") // half of the TTL
 }
 
 // A holder keeps its lock while the agent's container restarts, and while it is replaced.
@@ -55,7 +57,7 @@ func TestAgentInAContainer(t *testing.T) {
 		s.want(`token: +`+token+`\n`, "docker exec holder raftlock get job")
 	}
 
-	s.run("systemctl restart docker")
+	s.run("docker rm --force holder; systemctl restart docker")
 	s.await("healthy: +yes", inAgent+"status")
 }
 

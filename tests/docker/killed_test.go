@@ -37,6 +37,8 @@ func TestKilledHolder(t *testing.T) {
 		{"one process", process, ""},
 		{"run", run, ""},
 		{"one process, after the agent has restarted", process, "docker restart raftlock"},
+		{"run, after the agent has restarted", run, "docker restart raftlock"},
+		{"run, after the agent was killed", run, "docker kill raftlock; docker start raftlock"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := shell{t}
@@ -54,4 +56,12 @@ func TestKilledHolder(t *testing.T) {
 			t.Logf("the next job had ended after %v", time.Since(killed).Round(time.Millisecond))
 		})
 	}
+}
+
+// The kernel kills the background holder when the main script ends, so the lock stays for its TTL.
+func TestHoldWarnsInTheMainScript(t *testing.T) {
+	s := newShell(t)
+	s.needImage()
+	s.run(s.startAgentCommand())
+	t.Log(s.want(`.*raftlock run.*`, application+`my-app sh -ec 'raftlock hold job --pid $$; true'`))
 }
