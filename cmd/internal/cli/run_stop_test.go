@@ -4,6 +4,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/raftlock/raftlock/tests/fakeagent"
 )
@@ -17,6 +18,7 @@ type stopper func(*testing.T, *fakeagent.Agent, *program)
 func termToRunner(_ *testing.T, _ *fakeagent.Agent, p *program) { p.signal(syscall.SIGTERM) }
 
 func termToGroup(t *testing.T, _ *fakeagent.Agent, p *program) {
+	time.Sleep(100 * time.Millisecond) // a process that has only just started counts as having missed the signal
 	send(t, -p.cmd.Process.Pid, syscall.SIGTERM)
 }
 

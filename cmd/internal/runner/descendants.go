@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -24,6 +25,9 @@ type descendant struct {
 	// child of this process.
 	hidden, ownChild bool
 }
+
+// clockTick is the unit of a start time, which counts from the boot.
+const clockTick = 10 * time.Millisecond
 
 // parseStat reads a line of /proc/PID/stat.
 func parseStat(stat string) (d descendant, ok bool) {

@@ -109,3 +109,20 @@ func TestSignalToAHiddenProcess(t *testing.T) {
 		t.Errorf("it died of %v", got)
 	}
 }
+
+// A clean-up that the job starts after a SIGTERM to its group has not had that signal, and still gets one.
+func TestProcessThatMissedTheGroupsSignalIsTerminated(t *testing.T) {
+	arrived := clock()
+	cleanUp := exec.CommandContext(t.Context(), "sleep", "20")
+	if err := cleanUp.Start(); err != nil {
+		t.Fatal(err)
+	}
+	self, _ := readStat("self")
+	j := &job{family: &family{self: self}, ended: true, terminated: map[identity]bool{}}
+	j.forward(syscall.SIGTERM, true, false, arrived)
+	j.terminate(func(d descendant) bool { return d.pid == cleanUp.Process.Pid })
+	_ = cleanUp.Wait()
+	if got := cleanUp.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != syscall.SIGTERM {
+		t.Errorf("it ended with %v", cleanUp.ProcessState)
+	}
+}

@@ -53,6 +53,7 @@ type heldRun struct {
 
 	cause              error          // why the command was stopped; nil if it was not
 	interruptedBy      syscall.Signal // the last termination signal that the runner got
+	interruptedAt      time.Duration  // when it did
 	endDaemons         bool           // the job was stopped or interrupted, so its daemons must end too
 	othersDue          bool           // only the command was told to end, so the others get SIGTERM when it has
 	killed             bool
@@ -160,10 +161,10 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 // obey handles a signal that the runner reports or forwards.
 func (h *heldRun) obey(o order) {
 	if ends(o.Arrived) {
-		h.interruptedBy = o.Arrived
+		h.interruptedBy, h.interruptedAt = o.Arrived, clock()
 	}
 	if o.Forward != 0 {
-		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild)
+		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild, h.interruptedAt)
 		h.othersDue = h.othersDue || h.cfg.SingleChild && !o.SentToGroup && stops(o.Forward)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -75,7 +76,8 @@ func (j *job) reap() bool {
 // forward sends a signal that the runner received to the command, and to its descendants in the
 // caller's process group. If sentToGroup is true, processes in that group already got the signal
 // and are not sent it again. If single is true, the descendants get only job control signals.
-func (j *job) forward(s syscall.Signal, sentToGroup, single bool) {
+// arrived is when this process learned of the signal.
+func (j *job) forward(s syscall.Signal, sentToGroup, single bool, arrived time.Duration) {
 	single = single && s != syscall.SIGTSTP && s != syscall.SIGCONT
 	if s == syscall.SIGTSTP && !sentToGroup {
 		s = syscall.SIGSTOP // the kernel drops SIGTSTP where no shell has job control, as under cron
@@ -98,7 +100,10 @@ func (j *job) forward(s syscall.Signal, sentToGroup, single bool) {
 	}
 	if s == syscall.SIGTERM && (sentToGroup || !single) {
 		for _, d := range reached {
-			j.terminated[identity{d.pid, d.started}] = true
+			// A process that the job has started since, as for its clean-up, has missed the group's signal.
+			if !sentToGroup || time.Duration(d.started)*clockTick < arrived-gatherFor {
+				j.terminated[identity{d.pid, d.started}] = true
+			}
 		}
 	}
 }
