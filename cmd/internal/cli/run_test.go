@@ -409,7 +409,7 @@ func TestRunIsTooLate(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
 	a.IgnoreJoins(func(int) bool { return true })
-	p := start(t, socket, "run", "--ttl", "4s", "--stop-timeout", "2s", "a", "--", "echo", "started")
+	p := start(t, socket, "run", "--try", "--ttl", "8s", "--stop-timeout", "4s", "a", "--", "echo", "started")
 	await(t, a, "join")
 	await(t, a, "grant a 1")
 	a.Silence()
@@ -418,6 +418,9 @@ func TestRunIsTooLate(t *testing.T) {
 		t.Errorf("started: %q", out)
 	}
 	p.says("not started")
+	if !slices.Contains(a.Events(), "release a 1") {
+		t.Errorf("it kept the lock until it was lost: %q", a.Events())
+	}
 }
 
 // slack is how long a busy host may take to end a process that was killed. Only tests

@@ -189,6 +189,20 @@ func TestRunQueuesAgain(t *testing.T) {
 		p.exits(9)
 		p.says("still held after 6s")
 	})
+	t.Run("lost between the grant and the start", func(t *testing.T) {
+		t.Parallel()
+		a, socket := startAgent(t)
+		a.IgnoreJoins(func(int) bool { return true })
+		p := start(t, socket, "run", "a", "--", "echo", "started")
+		await(t, a, "join")
+		await(t, a, "grant a 1")
+		a.IgnoreJoins(func(int) bool { return false })
+		a.EndSessions()
+		if out := p.rest(); out != "started\n" {
+			t.Errorf("the command printed %q", out)
+		}
+		p.exits(0)
+	})
 	t.Run("refused", func(t *testing.T) {
 		a, p := waiter(t)
 		a.RefuseAcquires(raftlockv1.Reason_REASON_DENIED, "the policy does not allow it")

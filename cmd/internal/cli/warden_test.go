@@ -202,6 +202,18 @@ func TestRunThatCannotJoin(t *testing.T) {
 	}
 }
 
+// A run whose runner cannot join does not keep the lock from others for ever.
+func TestRunGivesUpJoining(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	a.IgnoreJoins(func(int) bool { return true })
+	p := start(t, socket, "run", "--ttl", "3s", "a", "--", "echo", "started")
+	if out := p.rest(); out != "" {
+		t.Errorf("started: %q", out)
+	}
+	p.exits(75)
+}
+
 // A runner that is killed while it waits leaves nothing in the queue, and no process.
 func TestRunKilledWhileWaiting(t *testing.T) {
 	t.Parallel()

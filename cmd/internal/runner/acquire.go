@@ -38,12 +38,16 @@ func (r *run) close() {
 	r.client.Close()
 }
 
-// acquire reaches the agent and takes the lock. A wait whose lease ends queues again, within the same limit.
+// acquire reaches the agent and takes the lock. A wait whose lease ends queues again. Its limit counts
+// from the first call.
 func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, error) {
-	began := time.Now()
+	first := r.began.IsZero()
+	if first {
+		r.began = time.Now()
+	}
 	if r.cfg.Wait >= 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, began.Add(max(r.cfg.Wait, r.cfg.Answer)))
+		ctx, cancel = context.WithDeadline(ctx, r.began.Add(max(r.cfg.Wait, r.cfg.Answer)))
 		defer cancel()
 	}
 	noticed, answered := context.WithCancel(ctx)
@@ -54,8 +58,10 @@ func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, e
 	defer notices.Wait()
 	defer answered()
 
-	if err := r.reach(ctx); err != nil {
-		return nil, nil, err
+	if first {
+		if err := r.reach(ctx); err != nil {
+			return nil, nil, err
+		}
 	}
 	take := r.cfg.take
 	if r.cfg.Try {
@@ -68,16 +74,13 @@ func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, e
 			return nil, nil, err
 		}
 		if r.cfg.Wait >= 0 && r.cfg.Wait < r.cfg.Answer {
-			take = r.tryFirst(take, began.Add(r.cfg.Wait))
+			take = r.tryFirst(take, r.began.Add(r.cfg.Wait))
 		}
 	}
 	for {
 		session, lock, err := r.queue(ctx, take)
-		if r.cfg.Try || !errors.Is(err, errLeaseEnded) {
+		if !r.queuesAgain(err) {
 			return session, lock, err
-		}
-		if r.cfg.Quiet == 0 {
-			r.printMessage("%q: the lease ended during the wait; queuing again", r.cfg.Lock)
 		}
 		select {
 		case <-time.After(checkInterval):
@@ -85,6 +88,15 @@ func (r *run) acquire(ctx context.Context) (*raftlock.Session, *raftlock.Lock, e
 			return nil, nil, ctx.Err()
 		}
 	}
+}
+
+// queuesAgain reports whether the wait goes on after this error, and tells the user if it does.
+func (r *run) queuesAgain(err error) bool {
+	again := !r.cfg.Try && errors.Is(err, errLeaseEnded)
+	if again && r.cfg.Quiet == 0 {
+		r.printMessage("%q: %v; queuing again", r.cfg.Lock, errLeaseEnded)
+	}
+	return again
 }
 
 // errLeaseEnded matches the error of a wait that an outage or a pause has cost its place in the queue.
@@ -110,34 +122,21 @@ func (r *run) queue(ctx context.Context, take func(*raftlock.Session) taker) (*r
 	}
 	options := append(r.cfg.Terms.options(), raftlock.WithPriority(r.cfg.Priority), raftlock.WithMetadata(r.cfg.Metadata))
 	lock, err := take(session)(ctx, r.cfg.Lock, options...)
-	if err == nil && !r.cfg.Try {
-		err = r.awaitRenewal(ctx, lock)
-	}
 	if err == nil {
 		return session, lock, nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
-	defer cancel()
-	_ = session.Close(ctx)
+	abandon(ctx, session)
 	if errors.Is(err, raftlock.ErrSessionEnded) || errors.Is(err, raftlock.ErrLost) {
 		err = leaseEndedError{err}
 	}
 	return nil, nil, err
 }
 
-// awaitRenewal handles a grant that arrived during a pause, so that too little of its lease is left
-// to start the command. It waits for the next renewal, for at most one TTL, and returns an error if the
-// lock is lost instead.
-func (r *run) awaitRenewal(ctx context.Context, lock *raftlock.Lock) error {
-	for until := time.Now().Add(r.cfg.TTL); ; time.Sleep(exitPoll) {
-		if _, err := lock.Token(); err != nil {
-			lock.Discard() // the command never ran, so no minimum time applies
-			return err
-		}
-		if lock.Left() > r.cfg.stopReserve()+r.cfg.killMargin() || ctx.Err() != nil || time.Now().After(until) {
-			return nil
-		}
-	}
+// abandon ends a session that holds no lock, without waiting long for the cluster.
+func abandon(ctx context.Context, session *raftlock.Session) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	_ = session.Close(ctx)
 }
 
 // tryFirst handles a --wait that may be shorter than one round trip to the leader. The returned

@@ -79,41 +79,24 @@ func (w *warden) hold(session *raftlock.Session, lock *raftlock.Lock) (int, erro
 	return code, err
 }
 
-// start waits for the runner to join the session, then starts the job. If a signal or an error
-// comes first, or the holder deadline is too close, it leaves h.job nil and returns the exit
-// status.
+// start starts the job. If a signal or an error comes first, it leaves h.job nil and returns the exit status.
 func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 	const notStarted = "%w; the command was not started"
-	h.line.send(report{Granted: true})
-	pass := session.Pass().Encode()
-	if h.lastJoin.Pass == pass && h.lastJoin.Failure != "" { // the reason may have passed during the wait
-		h.line.send(report{Pass: pass})
-	}
-	for joined := h.lastJoin.Pass == pass && h.lastJoin.Failure == ""; !joined && clock() < h.stopAt(); {
-		select {
-		case <-time.After(checkInterval):
-		case o, alive := <-h.orders:
-			if code := o.interruption(alive); code != 0 {
-				return code, nil
-			}
-			if o.Pass == pass && o.Failure != "" {
-				return exitcode.NotAcquired, fmt.Errorf(notStarted, errors.New(o.Failure))
-			}
-			joined = o.Pass == pass
-		}
-	}
-	if clock() >= h.stopAt() {
-		return exitcode.Lost, fmt.Errorf(notStarted, errNotRenewed)
+	if code, err := h.awaitJoin(session.Pass().Encode()); err != nil {
+		return code, fmt.Errorf(notStarted, err)
+	} else if code != 0 {
+		return code, nil
 	}
 	token, err := h.lock.Token()
 	if err != nil {
-		return exitcode.Lost, fmt.Errorf(notStarted, err)
+		return exitcode.Lost, fmt.Errorf(notStarted, leaseEndedError{err})
 	}
 	catch(suspending...) // from here on, Ctrl-Z must not suspend the warden
 	if signal.Stop(h.early); len(h.early) > 0 {
 		return exitcode.Signal + int((<-h.early).(syscall.Signal)), nil
 	}
 	h.moveAlarm()
+	h.line.send(report{Starting: true})
 	h.job, code, err = startJob(&h.cfg, h.cfg.environ(h.lock, token), h.runner)
 	return code, err
 }

@@ -4,9 +4,14 @@ package runner
 
 import (
 	"context"
+	"errors"
+	"time"
 
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
+
+var errNotJoined = errors.New("the agent has not accepted the second connection of raftlock run within the TTL; look at raftlock status")
 
 // inviteRunner asks the runner to join the session, and again after each resume. A restarted agent
 // watches only processes that have connected to it. In a container it cannot see the others, so it could
@@ -44,4 +49,39 @@ func join(ctx context.Context, cfg *Config, encoded string) order {
 	}
 	member.Close()
 	return order{Pass: encoded}
+}
+
+// awaitJoin waits until the runner has joined the session, and enough of the lease is left to stop the
+// command in time. After a pause that takes a renewal, for which only a run without Try waits. It
+// returns 0 if the command may start, and otherwise the exit status.
+func (h *heldRun) awaitJoin(pass string) (code int, err error) {
+	if h.lastJoin.Pass == pass && h.lastJoin.Failure != "" { // the reason may have passed during the wait
+		h.line.send(report{Pass: pass})
+	}
+	joined := h.lastJoin.Pass == pass && h.lastJoin.Failure == ""
+	for giveUp := clock() + h.cfg.TTL; ; {
+		now := clock()
+		mayWait := !h.cfg.Try && now < giveUp
+		switch {
+		case !h.lock.Valid():
+			return exitcode.Lost, leaseEndedError{errNotRenewed}
+		case !mayWait && now >= h.stopAt():
+			return exitcode.Lost, errNotRenewed
+		case joined && (!mayWait || now < h.stopAt()-h.cfg.killMargin()):
+			return 0, nil
+		case now >= giveUp:
+			return exitcode.NotAcquired, errNotJoined
+		}
+		select {
+		case <-time.After(exitPoll):
+		case o, alive := <-h.orders:
+			if code := o.interruption(alive); code != 0 {
+				return code, nil
+			}
+			if o.Pass == pass && o.Failure != "" && !joined && h.lock.Valid() {
+				return exitcode.NotAcquired, errors.New(o.Failure)
+			}
+			joined = joined || o.Pass == pass && o.Failure == ""
+		}
+	}
 }

@@ -27,8 +27,8 @@ type report struct {
 	// Pass asks the runner to join a session. It is sent here because it is a secret, and other
 	// processes can read arguments and environment variables.
 	Pass string
-	// Granted is true when the warden has the lock, so the job may start at any moment.
-	Granted bool
+	// Starting is true when the warden is about to start the job.
+	Starting bool
 	// Done is true when the job is gone and the warden is about to exit. Code is the exit status and Error
 	// the message. Failed is true if the run itself reported an error, even when --quiet leaves Error
 	// empty.

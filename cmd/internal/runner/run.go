@@ -77,7 +77,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 	})
 	reserveThreads()
 
-	granted, cancelJoin := false, func() {}
+	started, cancelJoin := false, func() {}
 	for {
 		var r report
 		if w.line.Decode(&r) != nil {
@@ -92,8 +92,8 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 			case signals <- wardenSignal{r.Signal}:
 			default: // the channel is full: drop the signal
 			}
-		case r.Granted:
-			granted = true
+		case r.Starting:
+			started = true
 		default:
 			cancelJoin()
 			joining, cancel := context.WithCancel(ctx)
@@ -106,7 +106,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 			})
 		}
 	}
-	if !granted {
+	if !started {
 		if state, err := w.process.Wait(); err == nil { // a signal may have killed the warden during its startup
 			if s := state.Sys().(syscall.WaitStatus).Signal(); ends(s) {
 				return outcomeOf(report{Code: exitcode.Signal + int(s)}, witness), nil

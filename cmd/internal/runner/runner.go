@@ -169,6 +169,7 @@ type run struct {
 	log    *console.Log
 	// opened, if not nil, is called with each new session. The channel reports the session's resumes.
 	opened func(session *raftlock.Session, resumed <-chan struct{})
+	began  time.Time // when the wait for the lock began
 	// executed is true once the command was executed, so its work may have begun.
 	executed bool
 }

@@ -97,13 +97,20 @@ func (w *warden) work(ctx context.Context) (code int, err error) {
 	defer w.close()
 	defer w.background.Wait()
 
-	endPostponing := postponeWatchdog(w.runner)
-	session, lock, code, err := w.awaitLock(ctx)
-	endPostponing()
-	if err != nil || lock == nil {
-		return code, err
+	var session *raftlock.Session
+	var lock *raftlock.Lock
+	for {
+		endPostponing := postponeWatchdog(w.runner)
+		session, lock, code, err = w.awaitLock(ctx)
+		endPostponing()
+		if err != nil || lock == nil {
+			return code, err
+		}
+		if code, err = w.hold(session, lock); !w.queuesAgain(err) {
+			break
+		}
+		abandon(ctx, session)
 	}
-	code, err = w.hold(session, lock)
 	releaseErr := w.releaseLock(ctx, session, lock)
 	if errors.Is(err, errNotRenewed) {
 		if what := w.waiting().obstacle(ctx); what != "" {
