@@ -154,11 +154,13 @@ func (c *Client) Acquire(ctx context.Context, r PlainAcquire) (PlainLock, error)
 	until := asked + r.Wait
 	before := c.plain.find(r.Lock, r.Owner)
 	err = c.change(ctx, fmt.Sprintf("acquire %q", r.Lock), safeToRepeat, func(ctx context.Context, agent raftlockv1.RaftLockClient) (err error) {
-		asked = c.cfg.clock()
 		if r.Wait > 0 {
-			// Send only the remaining part of Wait, so that a retry does not restart the timeout.
-			req.WaitNanos = proto.Uint64(uint64(max(until-asked, 0)))
+			// Send only what is left of Wait once the agent is there, so that neither a retry nor an
+			// outage restarts the timeout.
+			c.shared.awaitReady(ctx)
+			req.WaitNanos = proto.Uint64(uint64(max(until-c.cfg.clock(), 1)))
 		}
+		asked = c.cfg.clock()
 		if terms := r.terms(); terms != nil {
 			resp, err = agent.Take(ctx, &raftlockv1.TakeRequest{Acquire: req, Terms: terms}, grpc.WaitForReady(true))
 			err = refusalOfOldAgent(err)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
@@ -81,6 +82,20 @@ func (r *sharedConnection) open(path string) (raftlockv1.RaftLockClient, context
 		r.conn = conn
 	}
 	return raftlockv1.NewRaftLockClient(r.conn), r.permitted, nil
+}
+
+// awaitReady waits until the connection that open has made is up, or closed, or ctx ends.
+func (r *sharedConnection) awaitReady(ctx context.Context) {
+	r.mu.Lock()
+	conn := r.conn
+	r.mu.Unlock()
+	for conn != nil {
+		state := conn.GetState()
+		conn.Connect()
+		if state == connectivity.Ready || state == connectivity.Shutdown || !conn.WaitForStateChange(ctx, state) {
+			return
+		}
+	}
 }
 
 // storeDialError stores the error of the last dial, because gRPC would return it as text

@@ -229,3 +229,26 @@ func TestHoldWarns(t *testing.T) {
 		}
 	}
 }
+
+// The limit of a plain wait counts from its start, also while the agent is away.
+func TestScriptsWaitNoLongerForAnOutage(t *testing.T) {
+	needs.Long(t)
+	const wait, outage = 8 * time.Second, 5 * time.Second
+	c := usual(t)
+	r := c.roles()
+	at, other, lock := r.others[0], r.voters[0], t.Name()
+	other.types(t, "acquire", lock, "--owner", "first", "--ttl", "10m").exits(0)
+	script := at.types(t, "acquire", lock, "--owner", "script", "--wait", wait.String(), "--timeout", "1m", "-E", "9")
+	c.waiters(lock, 1)
+	queued := clock()
+	at.leave()
+	pass(outage)
+	at.start()
+	c.whole(formTime, 5)
+	back := clock()
+	script.exits(9)
+	if late := clock() - max(queued+wait, back); late > outage/2 {
+		t.Errorf("it ended %s late", late)
+	}
+	other.types(t, "release", lock, "--owner", "first").exits(0)
+}
