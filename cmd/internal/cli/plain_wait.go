@@ -32,8 +32,10 @@ func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAc
 			err = explained{strings.ReplaceAll(err.Error(), "; applied: no", ""), err}
 		}
 		switch {
-		case err == nil && l.Valid():
-			return l, nil
+		case err == nil && (l.Valid() || time.Since(l.Expires)+l.TTL < req.HoldAtLeast):
+			return l, nil // within its minimum time, nobody else gets an expired lock, and neither would a repeat
+		case repeated && errors.Is(err, context.DeadlineExceeded):
+			return l, exit(exitcode.NotAcquired, fmt.Errorf("%w; the wait was interrupted, and %q may hold the lock: repeat the command, or run raftlock release", err, req.Owner))
 		case err == nil:
 			err = exit(exitcode.NotAcquired, fmt.Errorf("acquire %q: the lock was granted, but expired while this process was paused; try again", req.Lock))
 		case !interrupts(err, repeated):
