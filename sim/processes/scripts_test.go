@@ -209,7 +209,7 @@ func TestHoldWarns(t *testing.T) {
 	}{
 		{"in a script", `t=$(raftlock hold --pid $$ "$0")`, "", 0},
 		{"in subshells", `f() { me=$BASHPID; t=$(raftlock hold --pid $me "$0" --wait 30s); }; f & f & f & wait`, "", 0},
-		{"repeated with its request id", `for i in 1 2; do raftlock hold --pid $$ --request-id r --wait 1s "$0"; done`, "", 0},
+		{"repeated with its request id", `for pid in $$ $PPID; do raftlock hold --pid $pid --owner o --request-id r --wait 1s "$0"; done; raftlock release --owner o "$0"`, "", 0},
 		{"all the metadata that fits", `raftlock hold --pid $$ --metadata "m=$(printf %04060d 0)" "$0"; :`, "", 0},
 		{"$$ in subshells", `f() { t=$(raftlock hold --pid $$ "$0" --wait 30s); }; f & f & f & wait`, shared, 2},
 		{"$$ in subshells that wait", `raftlock acquire --owner o --ttl 1s "$0"; f() { t=$(raftlock hold --pid $$ "$0" --wait 30s); }; f & f & wait`, shared, 1},

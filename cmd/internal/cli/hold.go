@@ -92,6 +92,9 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 // metadataBytesMax is the cluster's limit on the keys and values of one acquire.
 const metadataBytesMax = 4 << 10
 
+// requestKey is the key of the request id in the metadata.
+const requestKey = "request-id"
+
 // describe adds the process's PID and command name to the lock's metadata. If there is room, it also
 // adds the request id, by which heldEarlier knows this command's hold.
 func (a *acquisition) describe(pid int) {
@@ -100,14 +103,13 @@ func (a *acquisition) describe(pid int) {
 		metadata["command"] = strings.ToValidUTF8(strings.TrimSpace(string(name)), "")
 	}
 	maps.Copy(metadata, a.req.Metadata)
-	const key = "request-id"
 	a.req.RequestID = cmp.Or(a.req.RequestID, rand.Text())
-	size := len(key) + len(a.req.RequestID)
+	size := len(requestKey) + len(a.req.RequestID)
 	for k, v := range metadata {
 		size += len(k) + len(v)
 	}
-	if _, given := metadata[key]; !given && size <= metadataBytesMax {
-		metadata[key] = a.req.RequestID
+	if _, given := metadata[requestKey]; !given && size <= metadataBytesMax {
+		metadata[requestKey] = a.req.RequestID
 	}
 	a.req.Metadata = metadata
 }

@@ -41,6 +41,9 @@ func heldEarlier(ctx context.Context, c *raftlock.Client, l raftlock.PlainLock, 
 		page, err := c.List(ctx, raftlock.Filter{Prefix: l.Name, Owner: l.Owner, Metadata: metadata, Limit: 1})
 		return len(page.Locks) > 0 && page.Locks[0].Name == l.Name, err
 	}
+	if id, ok := metadata[requestKey]; ok { // a command that takes over a wait has its id, but another PID
+		metadata = map[string]string{requestKey: id}
+	}
 	if ours, err := holdsWith(metadata); ours || err != nil {
 		return false
 	}
