@@ -133,6 +133,8 @@ type Error struct {
 	lock  string // if not empty, the message begins with this lock name
 	// undone means that the SDK rolls the request back if it was applied, so the caller need not.
 	undone bool
+	// maximumTime means that the lock was lost because the time of WithHoldAtMost ended.
+	maximumTime bool
 }
 
 // Error returns the reason and the detail. It adds "(applied: unknown)" if the request may have

@@ -25,27 +25,28 @@ type ownSession struct {
 //
 // If that session ends, for example after an outage or a pause longer than the TTL, its locks are
 // lost and stay lost. The client then opens another. Calls that were waiting go on in the new
-// session, at the end of the queue. So one Client serves a process for its whole life.
+// session, at the end of the queue. So does a call whose grant expired before it could return. So one
+// Client serves a process for its whole life.
 //
 // Errors: those of Session.Lock and Client.Session, but ErrClosed instead of ErrSessionEnded.
 func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).Lock, name, opts)
+	return c.take(ctx, (*Session).Lock, waitingCall, name, opts)
 }
 
 // TryLock is Session.TryLock in the client's own session; see Client.Lock. Like every lock call, it
 // waits for the agent and the cluster until ctx ends.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).TryLock, name, opts)
+	return c.take(ctx, (*Session).TryLock, tryCall, name, opts)
 }
 
 // RLock is Session.RLock in the client's own session; see Client.Lock.
 func (c *Client) RLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).RLock, name, opts)
+	return c.take(ctx, (*Session).RLock, waitingCall, name, opts)
 }
 
 // TryRLock is Session.TryRLock in the client's own session; see Client.Lock.
 func (c *Client) TryRLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).TryRLock, name, opts)
+	return c.take(ctx, (*Session).TryRLock, tryCall, name, opts)
 }
 
 // LockAgain is Session.LockAgain for locks that this client took in its own session; see Client.Lock.
@@ -58,17 +59,25 @@ func (c *Client) LockAgain(ctx context.Context, name string, opts ...LockOption)
 
 // LockAll is Session.LockAll in the client's own session; see Client.Lock.
 func (c *Client) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
-	return inOwnSession(ctx, c, names, opts, func(s *Session) (Locks, error) { return s.LockAll(ctx, names, opts...) })
+	return inOwnSession(ctx, c, waitingCall, names, opts, func(s *Session) (Locks, error) { return s.LockAll(ctx, names, opts...) })
 }
 
 type lockCall = func(*Session, context.Context, string, ...LockOption) (*Lock, error)
 
-func (c *Client) take(ctx context.Context, call lockCall, name string, opts []LockOption) (*Lock, error) {
-	return inOwnSession(ctx, c, []string{name}, opts, func(s *Session) (*Lock, error) { return call(s, ctx, name, opts...) })
+// callKind says whether a lock call waits for a holder.
+type callKind bool
+
+const (
+	waitingCall callKind = true
+	tryCall     callKind = false
+)
+
+func (c *Client) take(ctx context.Context, call lockCall, kind callKind, name string, opts []LockOption) (*Lock, error) {
+	return inOwnSession(ctx, c, kind, []string{name}, opts, func(s *Session) (*Lock, error) { return call(s, ctx, name, opts...) })
 }
 
 // inOwnSession makes a lock call in the client's session, and repeats it whenever that session ends.
-func inOwnSession[T any](ctx context.Context, c *Client, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
+func inOwnSession[T any](ctx context.Context, c *Client, kind callKind, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
 	var taken T
 	for repeated := false; ; repeated = true {
 		s, err := c.openOwnSession(ctx, names, opts)
@@ -78,7 +87,9 @@ func inOwnSession[T any](ctx context.Context, c *Client, names []string, opts []
 		}
 		// All waiting calls come back at once, and may leave no room for a try.
 		crowded := repeated && errors.Is(err, ErrQueueFull)
-		if !ended && !crowded && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
+		// A try reports a late grant: if it were repeated, the minimum time of that grant could refuse it.
+		late := kind == waitingCall && waitExpired(err)
+		if !ended && !crowded && !late && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
 			return taken, err
 		}
 		select {
@@ -86,6 +97,15 @@ func inOwnSession[T any](ctx context.Context, c *Client, names []string, opts []
 		case <-ctx.Done(): // the next round returns the error
 		}
 	}
+}
+
+// waitExpired reports whether a wait, or its grant, ended with its lease before the call could return.
+// A maximum time that ends so soon would end the next grant too.
+func waitExpired(err error) bool {
+	if e, ok := errors.AsType[*Error](err); !ok || e.maximumTime || errors.Is(err, ErrRevoked) {
+		return false
+	}
+	return errors.Is(err, ErrLost) || errors.Is(err, ErrNotWaiting)
 }
 
 // openOwnSession returns the client's session when it is open. If it has to wait, it checks the

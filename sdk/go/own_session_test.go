@@ -94,6 +94,58 @@ func TestClientWaitsOnInAnotherSession(t *testing.T) {
 	})
 }
 
+func TestClientAsksAgainAfterALateGrant(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		f := a.current.Load()
+		f.with(func() { f.silent = true })
+		f.strangerTakes("a")
+		time.AfterFunc(DefaultTTL, func() { f.strangerLeaves("a") })
+		time.AfterFunc(DefaultTTL+time.Second, func() { f.with(func() { f.silent = false }) })
+		if l, err := c.Lock(t.Context(), "a"); err != nil || !l.Valid() {
+			t.Error(err)
+		}
+	})
+}
+
+func TestClientReportsTheLateGrantOfATry(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		f := a.current.Load()
+		f.with(func() { f.silent = true })
+		if _, err := c.Lock(t.Context(), "opens the session"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(DefaultTTL)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := c.TryLock(ctx, "a"); !errors.Is(err, ErrLost) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestClientReportsAMaximumTimeThatEndsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, granting := newFake(t), atomic.Bool{}
+		c, _ := NewClient(WithDialer(f.dial), WithLogger(new(logBook).logger()), WithClock(func() time.Duration {
+			now := f.host.now()
+			if granting.CompareAndSwap(true, false) {
+				f.host.jump(time.Microsecond)
+			}
+			return now
+		}))
+		defer func() { _ = c.Close() }()
+		f.strangerTakes("a")
+		time.AfterFunc(time.Second+time.Millisecond, func() {
+			synctest.Wait()
+			granting.Store(true)
+			f.strangerLeaves("a")
+		})
+		if _, err := c.Lock(t.Context(), "a", WithHoldAtMost(time.Microsecond)); !errors.Is(err, ErrLost) {
+			t.Error(err)
+		}
+	})
+}
+
 func TestThousandsWaitOnInAnotherSession(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 		a.current.Load().strangerTakes("a")

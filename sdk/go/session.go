@@ -462,6 +462,7 @@ func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 	switch late := now - s.nextCheck; {
 	case s.deadlineOf(l) < s.holderDeadline(l):
 		err.Detail = "its maximum time ended: it was held for as long as WithHoldAtMost allows"
+		err.maximumTime = true
 	case l.isRevoked:
 		err.Detail, err.cause = "", revokedCause(l.wanted, nil)
 	case late > s.ttls.low()/3: // watchDeadlines is long overdue
