@@ -138,9 +138,11 @@ def test_grant_past_its_deadline():
         c.agent.silent = True
         c.agent.stranger_takes("a")
         c.world.after(10, lambda: c.agent.stranger_leaves("a"))
-        with pytest.raises(raftlock.LostError) as late:
-            c.lock("a")
-        assert late.value.applied == "unknown"  # it was granted for a while
+        late = c.ask("a")
+        c.world.run(10)
+        with pytest.raises(raftlock.LostError) as lost:
+            c.core.locking.obtained(late._hold)
+        assert lost.value.applied == "unknown"  # it was granted for a while
         c.world.settle()
         assert c.agent.holder("a") == 0
 

@@ -83,7 +83,7 @@ def test_a_candidate_outlives_its_session_and_can_be_stopped(agent, caplog):
             agent.expire()
             assert leads.wait(30)
             assert held.lost.wait(30)
-            assert "campaign for 'e' failed" in caplog.text
+            assert "campaign for 'e' failed" not in caplog.text
             follower = raftlock.Election(rival, "e")
             waiting = pool.submit(follower.run, lambda *_: pytest.fail("it leads"))
             eventually(lambda: rival.get("e").waiters == 1)
@@ -94,6 +94,21 @@ def test_a_candidate_outlives_its_session_and_can_be_stopped(agent, caplog):
             election.stop()
         running.result(30)
     eventually(lambda: not rival.get("e").held)
+
+
+def test_a_candidate_that_lost_another_lock_campaigns_again(agent, caplog):
+    rival, client = agent.client(), agent.client()
+    election, held = raftlock.Election(client, "e"), [rival.lock("e"), client.lock("other")]
+    with ThreadPoolExecutor() as pool:
+        try:
+            running = pool.submit(election.run, lambda *_: election.stop())
+            eventually(lambda: rival.get("e").waiters == 1)
+            agent.expire()
+            running.result(30)
+        finally:
+            election.stop()
+    assert all(lock.lost.wait(30) for lock in held)
+    assert "campaign for 'e' failed" in caplog.text
 
 
 def test_run_pauses_between_campaigns(agent, monkeypatch):

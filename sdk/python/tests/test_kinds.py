@@ -122,8 +122,8 @@ def test_a_grant_that_comes_too_late_leaves_no_least_time():
         c.agent.silent = True
         c.agent.stranger_takes("a")
         c.world.after(10, lambda: c.agent.stranger_leaves("a"))
-        with pytest.raises(raftlock.LostError):
-            c.lock("a", hold_at_least=60)
+        with pytest.raises(raftlock.WaitTimeout):  # each grant comes too late
+            c.lock("a", hold_at_least=60, timeout=11)
         c.world.settle()
         assert c.agent.sent()[-1] == "cancel"
         c.agent.silent = False
@@ -232,6 +232,7 @@ def test_a_grant_that_nobody_got_leaves_no_least_time():
 def test_a_close_during_lock_all_leaves_no_least_time():
     with story() as c:
         c.agent.stranger_takes("b")
+        c.world.after(0.01, lambda: c._start_close(0))
         c.world.after(0.01, c.core.close)
         with pytest.raises(raftlock.SessionEndedError):
             c.lock_all(["a", "b"], hold_at_least=timedelta(days=366))

@@ -20,7 +20,9 @@ from raftlock._lock import GRACE, Lock
 from raftlock._plain import PlainLock, check_plain, note_running_release
 from raftlock._reads import LockInfo, Status
 from raftlock._release_tracker import ReleaseTracker
+from raftlock._requeue import Requeue
 from raftlock._rpc import Rpc
+from raftlock._several import distinct_names
 from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_options, make_terms
 from raftlock._threads import clean_up, in_thread, pool_for, to_its_end
@@ -343,18 +345,22 @@ class AsyncClient:
         again = self._client._enter_again(name, terms, owner) if reentrant else None
         if again is not None:
             return AsyncLock(again)
-        lock = self._client._handle(name, options, owner)
-        try:
-            with request_span(ACQUIRE) as span:
-                self._client._request(lock, span, try_, options)
-                await take_steps(lock._granting(options.limit))
-                lock._obtained(span)
-            return AsyncLock(lock)
-        except BaseException as err:
-            lock._undo()
-            if isinstance(err, WaitTimeout) and err.queued:
-                await self._name_holder(err, lock)
-            raise
+        requeue = Requeue(self._client, options.limit, try_)
+        while True:
+            lock = self._client._handle(name, options, owner)
+            try:
+                with request_span(ACQUIRE) as span:
+                    self._client._request(lock, span, try_, options)
+                    await take_steps(lock._granting(requeue.left()))
+                    lock._obtained(span)
+                return AsyncLock(lock)
+            except BaseException as err:
+                lock._undo()
+                if isinstance(err, WaitTimeout) and err.queued:
+                    await self._name_holder(err, lock)
+                if not requeue.follows(err, [lock]):
+                    raise
+                await take_steps(requeue.pause(err, name))
 
     async def _acquire_all(
         self,
@@ -367,15 +373,19 @@ class AsyncClient:
     ) -> AsyncLocks:
         """Do what Client.lock_all does, but wait without blocking the thread."""
         options = make_options(ttl, timeout, priority, metadata, terms)
-        taking = self._client._taking(names, options, asyncio.current_task())
-        try:
-            await take_steps(taking.steps())
-            return AsyncLocks(AsyncLock(lock) for lock in taking.all(terms.at_most))
-        except BaseException as err:  # also a cancellation
-            taking.give_back()
-            if isinstance(err, WaitTimeout) and err.queued:
-                await self._name_holder(err, taking.last)
-            raise
+        names, requeue = distinct_names(names), Requeue(self._client, options.limit)
+        while True:
+            taking = self._client._taking(names, options, asyncio.current_task(), requeue.left)
+            try:
+                await take_steps(taking.steps())
+                return AsyncLocks(AsyncLock(lock) for lock in taking.all(terms.at_most))
+            except BaseException as err:  # also a cancellation
+                handles = taking.give_back()
+                if isinstance(err, WaitTimeout) and err.queued:
+                    await self._name_holder(err, taking.last)
+                if not requeue.follows(err, handles):
+                    raise
+                await take_steps(requeue.pause(err, taking.last.name))
 
 
 async def _readable(rpc: Rpc, seconds: float) -> None:

@@ -7,7 +7,7 @@ import os
 import threading
 import time
 import weakref
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Self
@@ -31,12 +31,13 @@ from raftlock._process import this_process
 from raftlock._proto import read_pb2
 from raftlock._proto import session_pb2 as pb
 from raftlock._reads import lock_info
+from raftlock._requeue import Requeue
 from raftlock._rpc import Rpc, RpcError, call_once
 from raftlock._session import Session
-from raftlock._several import Locks, MultiAcquire
+from raftlock._several import Locks, MultiAcquire, distinct_names
 from raftlock._socket import socket_path
 from raftlock._terms import Options, Terms, make_options, make_terms
-from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit
+from raftlock._timeouts import ONE_TRY, end_time, time_limit
 from raftlock._trace import ACQUIRE, Span, current_metadata, request_span
 from raftlock._work import DEFAULT_GRACE, Work
 
@@ -163,7 +164,9 @@ class Client(Calls):
         if it is free, and waits up to a second for the agent's answer. If the timeout
         passes or the call is interrupted, the request is undone in the background. While
         the call waits, it keeps its place in the queue even if the connection breaks, or an
-        agent or the leader fails.
+        agent or the leader fails. If an outage or a pause outlasts the TTL, the call queues
+        again, at the end. But if the client held another lock with that TTL, that one is lost,
+        and the call raises SessionEndedError or LostError.
 
         ttl: in seconds; by default the client's. A TTL belongs to a session. The client
         opens one session for each TTL that you ask for, 16 at most, and keeps it until the
@@ -206,8 +209,8 @@ class Client(Calls):
         RuntimeError, because waiting for the interrupted call would never end.
 
         Raises WaitTimeout, NoLeaderError or NoQuorumError if the time is up (all three are
-        TimeoutErrors, and name the cause), LostError if the grant arrived too
-        late to be used, and also InvalidError, DeniedError, LimitError, QueueFullError,
+        TimeoutErrors, and name the cause), LostError if the grant was lost
+        before it could be used, and also InvalidError, DeniedError, LimitError, QueueFullError,
         RateLimitedError, SessionEndedError, ForkedError, ClockError, ClosedError. With
         shared, permits or hold_at_least, it raises UnsupportedError as long as the agent, or a
         voter of the cluster, runs a release that does not know them.
@@ -265,15 +268,19 @@ class Client(Calls):
         """
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
         options = make_options(ttl, timeout, priority, metadata, terms)
-        taking = self._taking(names, options, threading.current_thread())
-        try:
-            take_steps(taking.steps(), lambda event, seconds: taking.last._session.wait(event, seconds))
-            return Locks(taking.all(terms.at_most))
-        except BaseException as err:  # also Ctrl-C
-            taking.give_back()
-            if isinstance(err, WaitTimeout) and err.queued:
-                self._name_holder(err, taking.last)
-            raise
+        names, requeue = distinct_names(names), Requeue(self, options.limit)
+        while True:
+            taking = self._taking(names, options, threading.current_thread(), requeue.left)
+            try:
+                take_steps(taking.steps(), taking.wait)
+                return Locks(taking.all(terms.at_most))
+            except BaseException as err:  # also Ctrl-C
+                handles = taking.give_back()
+                if isinstance(err, WaitTimeout) and err.queued:
+                    self._name_holder(err, taking.last)
+                if not requeue.follows(err, handles):
+                    raise
+                take_steps(requeue.pause(err, taking.last.name), taking.wait)
 
     def close(self, *, timeout: float | timedelta = GRACE) -> None:
         """End the client's sessions, which releases all its locks and leaves all its queues.
@@ -359,30 +366,36 @@ class Client(Calls):
         again = self._enter_again(name, terms, owner) if reentrant else None
         if again is not None:
             return again
-        lock = self._handle(name, options, owner)
-        try:
-            with request_span(ACQUIRE) as span:
-                self._request(lock, span, try_, options)
-                with give_up.telling(lock._hold.decided.set) if give_up else contextlib.nullcontext():
-                    lock._take_steps(lock._granting(options.limit))
-                lock._obtained(span)
-            return lock
-        except BaseException as err:
-            # Undo the acquire on any exception, including Ctrl-C. The caller gets no handle, so the lock
-            # would otherwise stay held for as long as the client lives.
-            lock._undo()
-            if isinstance(err, WaitTimeout) and err.queued and give_up is None:
-                self._name_holder(err, lock)
-            raise
+        requeue = Requeue(self, options.limit, try_)
+        while True:
+            lock = self._handle(name, options, owner)
+            try:
+                with request_span(ACQUIRE) as span:
+                    self._request(lock, span, try_, options)
+                    with give_up.telling(lock._hold.decided.set) if give_up else contextlib.nullcontext():
+                        lock._take_steps(lock._granting(requeue.left()))
+                    lock._obtained(span)
+                return lock
+            except BaseException as err:
+                # Undo the acquire on any exception, including Ctrl-C. The caller gets no handle, so the
+                # lock would otherwise stay held for as long as the client lives.
+                lock._undo()
+                if isinstance(err, WaitTimeout) and err.queued and give_up is None:
+                    self._name_holder(err, lock)
+                if not requeue.follows(err, [lock]):
+                    raise
+                lock._take_steps(requeue.pause(err, name))
 
-    def _taking(self, names: Iterable[str], options: Options, owner: object) -> MultiAcquire:
-        """Prepare a call of lock_all. hold_at_most is applied later, by MultiAcquire.all."""
+    def _taking(
+        self, names: list[str], options: Options, owner: object, left: Callable[[], float | None]
+    ) -> MultiAcquire:
+        """Prepare one attempt of lock_all. hold_at_most is applied later, by MultiAcquire.all."""
         each = replace(options, terms=Terms(options.terms.message))
         return MultiAcquire(
             names,
             lambda name: self._handle(name, each, owner),
             lambda lock, span, try_: self._request(lock, span, try_, each),
-            time_left(options.limit, self._clock),
+            left,
         )
 
     def _name_holder(self, err: WaitTimeout, lock: Lock) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import threading
+import time
 import uuid
 from collections.abc import Iterator
 from datetime import timedelta
@@ -21,6 +22,7 @@ from raftlock._errors import (
     HeldError,
     InvalidError,
     LostError,
+    NoLeaderError,
     NotHeldError,
     NotOwnerError,
     RaftLockError,
@@ -32,6 +34,8 @@ from raftlock._errors import (
 from raftlock._lock import Lock as Handle
 from raftlock._log import log
 from raftlock._plain import PlainLock
+from raftlock._requeue import REQUEUE_PAUSE
+from raftlock._timeouts import time_left
 
 try:
     from redis.exceptions import LockError, LockNotOwnedError
@@ -137,12 +141,26 @@ class Attempt:
             aborting = abort.applying() if abort and "wait" in request else contextlib.nullcontext()
             try:
                 with contextlib.suppress(HeldError), aborting:
-                    return client.acquire(**request)
+                    if grant := self._ask(client, request):
+                        return grant
             except BaseException as err:  # also Ctrl-C
                 if getattr(err, "applied", "unknown") != "no":
                     self.undo(client)
                 raise
         raise HeldError
+
+    def _ask(self, client: Client, request: dict[str, Any]) -> PlainLock | None:
+        """Send one request. Return None if the wait has to go on with another."""
+        if "wait" not in request:
+            return client.acquire(**request)
+        try:
+            grant = client.acquire(**request)
+        except NoLeaderError:  # a stopping agent answers that, and the owner keeps its place
+            time.sleep(REQUEUE_PAUSE)
+            if self._left() == 0:
+                raise
+            return None
+        return grant if grant.valid() else None  # it may have expired while this process was paused
 
     def _requests(self) -> Iterator[dict[str, Any]]:
         """Yield the arguments for each acquire attempt, until blocking_timeout is used up."""
@@ -151,9 +169,10 @@ class Attempt:
         limit = self._limit if self._blocking else 0.0
         if limit == 0 or self.ttl < _WAIT_TTL_MIN:
             yield request
+        self._left = time_left(limit, boottime)
         while limit is None or limit > 0:
             yield {**request, "wait": _WAIT_MAX if limit is None else min(limit, _WAIT_MAX)}
-            limit = None if limit is None else limit - _WAIT_MAX
+            limit = self._left()
 
     def undo(self, client: Client) -> None:
         """Release the lock in case it was granted. No one else knows this attempt's random owner."""

@@ -154,8 +154,10 @@ class Session:
 
     def _fail(self, err: BaseException) -> None:
         _running.pop(self, None)
+        ended = SessionEndedError(f"its thread failed with {err!r}")
+        ended.__cause__ = err
         with self.mutex:
-            self.core.finish(SessionEndedError(f"its thread failed with {err!r}"))
+            self.core.finish(ended)
 
     def _run(self) -> None:
         pause = 0

@@ -25,7 +25,7 @@ KEEP_TIME = 0.5
 
 
 class MultiAcquire:
-    """One call of lock_all. The Go SDK uses the same algorithm.
+    """One attempt of lock_all. The Go SDK uses the same algorithm.
 
     The call waits for one lock, then try-acquires the rest in batches. If a lock is busy, the call keeps only
     the locks that sort before it, and waits in that lock's queue. Queueing prevents starvation, and the
@@ -40,13 +40,13 @@ class MultiAcquire:
 
     def __init__(
         self,
-        names: Iterable[str],
+        names: list[str],
         new_handle: Callable[[str], Lock],
         request: Callable[[Lock, Span, bool], None],
         left: Callable[[], float | None],
     ) -> None:
         """request(lock, span, try_) sends an acquire. left returns the seconds left of the timeout."""
-        self._names = _distinct(names)
+        self._names = names
         self._order = sorted(self._names)
         self._new_handle = new_handle
         self._request = request
@@ -131,9 +131,18 @@ class MultiAcquire:
                         session.core.holds.limit(hold, at_most, session.core.clock())
         return [self._held[name] for name in self._names]
 
-    def give_back(self) -> None:
-        """Give all locks back as if they had never been granted. This does not wait for the cluster."""
+    def wait(self, event: Event, seconds: float | None) -> bool:
+        """Block on an event that the steps have yielded."""
+        return self.last._session.wait(event, seconds)
+
+    def give_back(self) -> list[Lock]:
+        """Give all locks back as if they had never been granted, and return their handles.
+
+        This does not wait for the cluster.
+        """
+        handles = [*self._held.values(), *(lock for lock, _ in self._pending.values())]
         self._give_back(self._names)
+        return handles
 
     def _give_back(self, names: list[str]) -> None:
         for name in names:
@@ -147,7 +156,7 @@ class MultiAcquire:
                 del self._pending[name]
 
 
-def _distinct(names: Iterable[str]) -> list[str]:
+def distinct_names(names: Iterable[str]) -> list[str]:
     """Check the names, and return each one once."""
     if isinstance(names, str):
         raise InvalidError(f"names must be a list of names, got the single name {names!r:.80}")

@@ -23,7 +23,7 @@ except ImportError:
 else:
     _otel, _propagator = trace, TraceContextTextMapPropagator()
 
-ACQUIRE = "raftlock.acquire"  # lasts from the call of lock or try_lock until it returns
+ACQUIRE = "raftlock.acquire"  # lasts from a request of lock or try_lock until its grant or failure
 RELEASE = "raftlock.release"  # lasts from the call of release until it returns
 
 

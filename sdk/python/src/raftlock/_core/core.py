@@ -297,7 +297,7 @@ class Core:
         elif kind == "lease":
             # Ignore a renewal with a timestamp in the future: the agent must be using another clock.
             if response.lease.clock_nanos <= now:
-                self.holds.renew(self.ttls.safe_deadline(response.lease.deadline_nanos))
+                self.holds.renew(self.ttls.safe_deadline(response.lease.deadline_nanos), now)
         elif kind == "reconciled":
             self._reconciled(response.reconciled, now)
         elif kind == "converted":

@@ -26,6 +26,7 @@ class Holds:
         self.next_check = 0  # when the watcher thread next checks the deadlines
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
         self.granted = Granted()
+        self._just_lost = False  # a caller has lost a lock, and the session was not renewed since
         self._stall = self._stall_end = 0  # the length and the end of this process's last stall
         self._renewals = Renewals(0)
         self._requests = requests
@@ -94,13 +95,15 @@ class Holds:
         self.soonest = min(self.soonest, deadline)
         self._wake_watcher()
 
-    def renew(self, deadline: int) -> None:
+    def renew(self, deadline: int, now: int) -> None:
         """Extend the deadlines of the session and of the locks confirmed on this stream.
 
         A lock that the agent has not confirmed on this stream keeps its deadline: it may have been
         revoked or lost while there was no stream.
         """
         self.session_deadline = max(self.session_deadline, deadline)
+        if deadline > now:
+            self._just_lost = False
         renewals = self._current_renewals()
         renewals.deadline = max(renewals.deadline, deadline)
 
@@ -112,6 +115,10 @@ class Holds:
 
     def _held(self) -> list[Hold]:
         return [hold for hold in self._requests.holds.values() if hold.state is State.HELD]
+
+    def holds_or_just_lost(self) -> bool:
+        """Whether a caller holds a lock, or has lost one since the session's last renewal."""
+        return self._just_lost or any(hold.handed_over for hold in self._held())
 
     def limit(self, hold: Hold, at_most: int, now: int) -> None:
         """Apply hold_at_most: the lock is lost at_most nanoseconds from now."""
@@ -153,6 +160,7 @@ class Holds:
         elif not hold.handed_over:
             self.end(hold, maybe_applied(err))  # granted and lost before the caller got the handle
         else:
+            self._just_lost = True
             self.end(hold, err)
             hold.lost.set()
             self.newly_lost.append(hold)

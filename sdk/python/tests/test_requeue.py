@@ -1,0 +1,147 @@
+"""Which lock calls queue again when their lease ends, on virtual time. tests/contract has real faults."""
+
+from __future__ import annotations
+
+import pytest
+from fake import FakeAgent, FakeClient, pb, story, want_lost
+
+import raftlock
+from raftlock._clock import SECOND
+
+
+def end_session(c: FakeClient, reason: int = pb.REASON_EXPIRED, held: str = "") -> None:
+    """End the session. In the next one, a stranger holds the lock `held`."""
+    old = c.agent
+    old.end(reason)
+    old.say(ended=pb.Ended(reason=reason))
+    c.world.agent = FakeAgent(c.world)
+    if held:
+        c.agent.stranger_takes(held)
+
+
+def grant_late(c: FakeClient, name: str) -> None:
+    """Let the lease run out, grant the lock, and then renew the session again."""
+    c.agent.silent = True
+    c.agent.stranger_takes(name)
+
+    def grant() -> None:
+        c.agent.stranger_leaves(name)
+        c.agent.silent = False
+
+    c.world.after(10, grant)
+
+
+def test_a_wait_goes_on_in_another_session():
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.world.after(3, lambda: end_session(c))
+        assert c.lock("a").valid()
+
+
+def test_lock_all_begins_again_with_all_its_names():
+    with story() as c:
+        c.agent.stranger_takes("b")
+        c.world.after(0.1, lambda: end_session(c))
+        locks = c.lock_all(name for name in "ab")
+        assert [lock.name for lock in locks] == ["a", "b"]
+        assert locks.valid()
+
+
+def test_a_late_grant_is_requested_again():
+    with story() as c:
+        grant_late(c, "a")
+        assert c.lock("a").valid()
+        assert c.agent.sent().count("acquire") > 1
+
+
+def test_the_timeout_counts_from_the_call():
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.world.after(20, lambda: end_session(c, held="a"))
+        began = c.world.now
+        with pytest.raises(raftlock.WaitTimeout):
+            c.lock("a", timeout=30)
+        assert c.world.now - began == 30 * SECOND
+
+
+def test_no_request_follows_the_timeout():
+    with story() as c:
+        c.agent.stranger_takes("a")
+
+        def pause() -> None:
+            c.world.jump(60 * SECOND)
+            end_session(c)
+
+        c.world.after(6, pause)
+        with pytest.raises(raftlock.WaitTimeout):
+            c.lock("a", timeout=30)
+        assert c.agent.sent() == []
+
+
+@pytest.mark.parametrize("call", ["lock", "try_lock"])
+def test_an_idle_client_that_has_not_heard_of_the_end(call):
+    with story() as c:
+        c.lock("a").release()
+        c.agent.deaf = True
+        c.world.after(0.1, lambda: end_session(c))
+        assert getattr(c, call)("a", timeout=0).valid()
+
+
+@pytest.mark.parametrize("lost_first", [False, True])
+@pytest.mark.parametrize("several", [False, True])
+def test_a_wait_ends_with_a_session_that_held_a_lock(lost_first, several):
+    with story() as c:
+        outer = c.lock("outer")
+        c.agent.silent = lost_first
+        c.agent.stranger_takes("a")
+        c.world.after(15, lambda: end_session(c))
+        with pytest.raises(raftlock.SessionEndedError):
+            c.lock_all(["a"]) if several else c.lock("a")
+        want_lost(outer)
+
+
+def test_a_late_grant_fails_if_another_lock_was_lost():
+    with story() as c:
+        c.lock("outer")
+        grant_late(c, "a")
+        with pytest.raises(raftlock.LostError):
+            c.lock("a")
+
+
+def test_a_loss_long_ago_ends_no_wait():
+    with story() as c:
+        c.lock("earlier", hold_at_most=1)
+        c.agent.stranger_takes("a")
+        c.world.after(15, lambda: end_session(c))
+        assert c.lock("a").valid()
+
+
+def test_a_refusal_of_the_session_ends_the_wait():
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.world.after(3, lambda: end_session(c, pb.REASON_DENIED))
+        with pytest.raises(raftlock.SessionEndedError):
+            c.lock("a")
+
+
+def test_a_close_between_two_sessions_ends_the_wait():
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.world.after(3, lambda: end_session(c))
+        c.world.after(3.01, c.close)
+        with pytest.raises(raftlock.ClosedError):
+            c.lock("a")
+        assert c.agent.sent() == []
+
+
+def test_a_late_grant_of_a_try_is_reported():
+    with story() as c:
+        c.agent.silent = True
+        c.world.run(10)
+        with pytest.raises(raftlock.LostError):
+            c.try_lock("a", hold_at_least=60)
+
+
+def test_a_maximum_time_that_ends_at_once_is_reported(client):
+    with pytest.raises(raftlock.LostError, match="hold_at_most"):
+        client.lock("requeue/tiny", hold_at_most=1e-9, timeout=30)
