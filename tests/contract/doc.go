@@ -54,10 +54,23 @@
 //	left the election                 an error of the work or a refusal (DENIED, INVALID) ends the loop; not stop or close
 //	returns at once                   in three terms in a row, work that was not told has returned within 100 ms; once for a loop
 //
+// # Waits
+//
+// A second set of scenarios checks "Waits and outages" in docs/clients.md. It drives a waiter, which makes
+// all of a client's kinds of lock calls at once:
+//
+//	WAITER... TTL_MS
+//
+// The line "CALL LIMIT_MS" on stdin starts that call in a new thread or task, for the lock named CALL. A limit
+// of 0 means none. Each CALL has its own client, and uses it again the next time. Under the lock, the waiter
+// prints "start CALL", and waits until it has read the line "return". It then releases the lock, or leaves the
+// election. At the end it prints "ended CALL OUTCOME", with "ok", "timeout", "session ended" or any other error.
+//
 // # Adding a client
 //
 // A test file says how to start the worker, and which kinds of managed work it has. The type kind has the
-// properties that decide which scenarios apply. Workers are in testdata.
+// properties that decide which scenarios apply. Workers and waiters are in testdata, and a second test
+// gives the waiter to checkWaits.
 //
 //	func TestNode(t *testing.T) {
 //		needs.Long(t)

@@ -15,16 +15,29 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// goWorkerVariable makes the test program run as the worker, which saves linking another program.
+// goWorkerVariable makes the test program run as the worker or the waiter, which saves linking another program.
 const goWorkerVariable = "CONTRACT_GO_WORKER"
 
-func TestGo(t *testing.T) {
+func goProgram(t *testing.T, role string) program {
 	needs.Long(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	check(t, program{args: []string{self}, env: []string{goWorkerVariable + "=1"}},
+	return program{args: []string{self}, env: []string{goWorkerVariable + "=" + role}}
+}
+
+func TestGoWaits(t *testing.T) {
+	checkWaits(t, goProgram(t, "waiter"), calls{
+		waits:     []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Run", "Named"},
+		unlimited: []string{"Locker"},
+		tries:     []string{"TryLock"},
+		ending:    []string{"Session.Lock", "RunInSession"},
+	})
+}
+
+func TestGo(t *testing.T) {
+	check(t, goProgram(t, "worker"),
 		kind{name: "Run", loop: true, closeWaits: true},
 		kind{name: "RunInSession", loop: true, oneSession: true})
 }

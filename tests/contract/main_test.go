@@ -18,11 +18,14 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv(goWorkerVariable) != "" {
+	switch os.Getenv(goWorkerVariable) {
+	case "worker":
 		goWorker(os.Args[1:])
-		return
+	case "waiter":
+		goWaiter(fromMillis(os.Args[1]))
+	default:
+		os.Exit(devagent.Main(m, root, &bin))
 	}
-	os.Exit(devagent.Main(m, root, &bin))
 }
 
 // program is how to start a worker.
@@ -51,22 +54,38 @@ var slots = make(chan struct{}, 12)
 
 // check runs all scenarios that apply to these kinds.
 func check(t *testing.T, p program, kinds ...kind) {
+	tests := map[string]func(*testing.T){}
+	for _, k := range kinds {
+		for _, s := range scenarios {
+			if s.only == nil || s.only(k) {
+				tests[k.name+"/"+s.name] = func(t *testing.T) { s.story(&trial{T: t, program: p, kind: k}) }
+			}
+		}
+	}
+	runAll(t, tests)
+}
+
+// checkWaits runs the scenarios for waits, each with all these calls at once.
+func checkWaits(t *testing.T, p program, c calls) {
+	tests := map[string]func(*testing.T){}
+	for name, story := range waitScenarios {
+		tests[name] = func(t *testing.T) { story(&waitTrial{trial: &trial{T: t, program: p}, calls: c}) }
+	}
+	runAll(t, tests)
+}
+
+func runAll(t *testing.T, tests map[string]func(*testing.T)) {
 	t.Parallel()
 	if err := os.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar")); err != nil {
 		t.Fatal(err)
 	}
 	var running sync.WaitGroup
-	for _, k := range kinds {
-		for _, s := range scenarios {
-			if s.only != nil && !s.only(k) {
-				continue
-			}
-			running.Go(func() {
-				slots <- struct{}{}
-				defer func() { <-slots }()
-				t.Run(k.name+"/"+s.name, func(t *testing.T) { s.story(&trial{T: t, program: p, kind: k}) })
-			})
-		}
+	for name, test := range tests {
+		running.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			t.Run(name, test)
+		})
 	}
 	running.Wait()
 }

@@ -1,6 +1,8 @@
 package contract
 
 import (
+	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -8,12 +10,37 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-func TestPython(t *testing.T) {
+func pythonProgram(t *testing.T, script string) program {
 	needs.Long(t)
 	python, env := devagent.Python(t, root)
 	// Each scenario starts an interpreter. With a cache, only the first ones compile the modules.
 	env = append(env, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+filepath.Join(root, ".bin", "pycache"))
-	check(t, program{args: []string{python, "testdata/worker.py"}, env: env},
+	return program{args: []string{python, script}, env: env}
+}
+
+func TestPythonWaits(t *testing.T) {
+	withAsync := func(names ...string) (both []string) {
+		for _, name := range names {
+			both = append(both, name, "async-"+name)
+		}
+		return both
+	}
+	p := pythonProgram(t, "testdata/waiter.py")
+	fillCache := exec.Command(p.args[0], p.args[1], "1000") // or all scenarios would compile at once
+	fillCache.Env = append(os.Environ(), p.env...)
+	if out, err := fillCache.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	checkWaits(t, p, calls{
+		waits:     append(withAsync("lock", "shared", "permit", "lock_all", "campaign", "redis", "redis-timeout"), "tooz"),
+		unlimited: withAsync("run"),
+		tries:     withAsync("try_lock"),
+		ending:    withAsync("holding"),
+	})
+}
+
+func TestPython(t *testing.T) {
+	check(t, pythonProgram(t, "testdata/worker.py"),
 		kind{name: "run", loop: true},
 		kind{name: "async-run", loop: true},
 		kind{name: "scheduled", tries: true, ownTTL: true, deaf: true, lacks: []string{"stop", "resign", "close"}},

@@ -26,15 +26,36 @@ func TestNode(t *testing.T) {
 		kind{name: "tryWithLock", tries: true, lacks: []string{"stop", "resign"}})
 }
 
-func TestJava(t *testing.T) {
+func TestNodeWaits(t *testing.T) {
+	needsDriver(t, "node", "Node.js (make node-driver)")
+	checkWaits(t, program{args: []string{"node", "testdata/waiter.mjs"}}, calls{
+		waits:     []string{"lock", "shared", "permit", "withLock"},
+		unlimited: []string{"lead"},
+		tries:     []string{"tryLock"},
+	})
+}
+
+func javaProgram(t *testing.T, class string) program {
 	needsDriver(t, "java", "Java (make java-driver)")
 	classes := t.TempDir()
 	classPath := classes + ":" + devagent.JavaClassPath(t, root)
-	javac := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", classPath, "-d", classes, "testdata/Worker.java")
+	javac := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", classPath, "-d", classes, "testdata/"+class+".java")
 	if out, err := javac.CombinedOutput(); err != nil {
 		t.Fatalf("javac: %v\n%s", err, out)
 	}
-	check(t, program{args: []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-cp", classPath, "Worker"}},
+	return program{args: []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-cp", classPath, class}}
+}
+
+func TestJavaWaits(t *testing.T) {
+	checkWaits(t, javaProgram(t, "Waiter"), calls{
+		waits:     []string{"lock", "shared", "permit", "Mutex.tryLock"},
+		unlimited: []string{"Mutex.lock", "executeLocked", "lead"},
+		tries:     []string{"tryLock"},
+	})
+}
+
+func TestJava(t *testing.T) {
+	check(t, javaProgram(t, "Worker"),
 		kind{name: "lead", loop: true, lacks: []string{"resign"}},
 		kind{name: "executeLocked", lacks: []string{"stop", "resign", "release", "maximum", "extend"}},
 		kind{name: "ShedLock", tries: true, deaf: true, ownTTL: true, lacks: []string{"stop", "resign", "release", "close"}})

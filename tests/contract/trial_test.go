@@ -44,6 +44,7 @@ type trial struct {
 	rivalClient *raftlock.Client
 	rival       atomic.Pointer[raftlock.Lock] // nil until the rival is granted the lock
 
+	worker      *devagent.Process
 	began       time.Time
 	commands    io.Writer
 	events, log output
@@ -92,18 +93,22 @@ func (t *trial) startWorker(with times) {
 	if t.kind.ownTTL {
 		with.atMost = cmp.Or(with.atMost, never)
 	}
-	cmd := exec.Command(t.program.args[0], slices.Concat(t.program.args[1:],
-		[]string{t.kind.name, lockName, millis(with.ttl), millis(with.grace), millis(with.atMost)})...)
+	t.spawn(socket, t.kind.name, lockName, millis(with.ttl), millis(with.grace), millis(with.atMost))
+}
+
+// spawn starts the program, which ends with the test.
+func (t *trial) spawn(socket string, args ...string) {
+	cmd := exec.Command(t.program.args[0], slices.Concat(t.program.args[1:], args)...)
 	cmd.Env = slices.Concat(os.Environ(), t.program.env, []string{"RAFTLOCK_SOCKET=" + socket})
 	cmd.Stdout, cmd.Stderr = &t.events, &t.log
 	var err error
 	t.commands, err = cmd.StdinPipe()
 	t.must(err)
 	t.began, t.seen = time.Now(), map[string]int{}
-	worker, err := devagent.Spawn(cmd)
+	t.worker, err = devagent.Spawn(cmd)
 	t.must(err)
 	t.Cleanup(func() {
-		worker.Kill()
+		t.worker.Kill()
 		if t.Failed() {
 			t.Logf("the worker's events:\n%s\nits log:\n%s", &t.events.text, &t.log.text)
 		}

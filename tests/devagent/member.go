@@ -64,6 +64,12 @@ func (m *Member) Kill() {
 	}
 }
 
+// Stop sends a running agent a signal that ends it, and waits for its exit.
+func (m *Member) Stop(signal syscall.Signal) {
+	m.process.Signal(signal)
+	<-m.process.ended
+}
+
 // Restart kills the agent if it is alive, starts it again, and returns when it answers.
 func (m *Member) Restart(t testing.TB) {
 	t.Helper()

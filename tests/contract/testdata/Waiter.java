@@ -1,0 +1,89 @@
+import com.github.raftlock.Client;
+import com.github.raftlock.Lock;
+import com.github.raftlock.LockOptions;
+import com.github.raftlock.Mutex;
+import com.github.raftlock.RaftLockException;
+import com.github.raftlock.spring.RaftLockRegistry;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+
+/** The waiter for Java: see ../doc.go. */
+public final class Waiter {
+  private static final CompletableFuture<Void> returning = new CompletableFuture<>();
+
+  public static void main(String[] args) throws IOException {
+    Duration ttl = Duration.ofMillis(Long.parseLong(args[0]));
+    Map<String, Client> clients = new HashMap<>();
+    BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
+    for (String line; (line = in.readLine()) != null; ) {
+      if (line.equals("return")) {
+        returning.complete(null);
+        continue;
+      }
+      String name = line.split(" ")[0];
+      long limitMs = Long.parseLong(line.split(" ")[1]);
+      Duration limit = limitMs > 0 ? Duration.ofMillis(limitMs) : Duration.ofHours(1);
+      Client client = clients.computeIfAbsent(name, none -> new Client(null, ttl));
+      new Thread(() -> System.out.println("ended " + name + " " + outcome(client, name, limit))).start();
+    }
+    System.exit(0);
+  }
+
+  private static Object outcome(Client client, String name, Duration limit) {
+    LockOptions options = new LockOptions().timeout(limit);
+    Mutex mutex = client.mutex(name);
+    try {
+      switch (name) {
+        case "lock" -> under(client.lock(name, options), name);
+        case "shared" -> under(client.lock(name, options.shared()), name);
+        case "permit" -> under(client.lock(name, options.permits(2)), name);
+        case "tryLock" -> under(client.tryLock(name, options).orElseThrow(), name);
+        case "executeLocked" -> new RaftLockRegistry(client, "").executeLocked(name, () -> work(name));
+        case "Mutex.lock" -> {
+          mutex.lock();
+          work(name);
+          mutex.unlock();
+        }
+        case "Mutex.tryLock" -> {
+          if (!mutex.tryLock(limit.toMillis(), TimeUnit.MILLISECONDS)) {
+            return "timeout";
+          }
+          work(name);
+          mutex.unlock();
+        }
+        case "lead" -> {
+          Thread caller = Thread.currentThread();
+          client.lead(
+              name,
+              term -> {
+                work(name);
+                caller.interrupt();
+              });
+        }
+        default -> throw new AssertionError(name);
+      }
+      return "ok";
+    } catch (InterruptedException e) {
+      return name.equals("lead") ? "ok" : e;
+    } catch (RaftLockException e) {
+      return e.reason().equals("TIMEOUT") ? "timeout" : e;
+    }
+  }
+
+  private static void under(Lock lock, String name) {
+    try (lock) {
+      work(name);
+    }
+  }
+
+  private static void work(String name) {
+    System.out.println("start " + name);
+    returning.join();
+  }
+}
