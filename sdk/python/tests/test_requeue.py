@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 import pytest
 from fake import FakeAgent, FakeClient, pb, story, want_lost
 
@@ -73,8 +75,9 @@ def test_no_request_follows_the_timeout():
             end_session(c)
 
         c.world.after(6, pause)
-        with pytest.raises(raftlock.WaitTimeout):
+        with pytest.raises(raftlock.WaitTimeout) as raised:
             c.lock("a", timeout=30)
+        assert raised.value.queued  # so that adapters report a held lock
         assert c.agent.sent() == []
 
 
@@ -105,6 +108,24 @@ def test_a_late_grant_fails_if_another_lock_was_lost():
         c.lock("outer")
         grant_late(c, "a")
         with pytest.raises(raftlock.LostError):
+            c.lock("a")
+
+
+@pytest.mark.parametrize("lost", [False, True])
+def test_a_lock_with_another_ttl_ends_the_wait_only_if_it_was_lost(lost):
+    with story() as other, story() as c:
+        other.lock("outer")
+        c._sessions.sessions.append(other.session)  # a fake client has only one session of its own
+        c.agent.stranger_takes("a")
+
+        def outage() -> None:
+            c._sessions.sessions.remove(other.session)
+            if lost:
+                other.world.jump(60 * SECOND)
+            end_session(c)
+
+        c.world.after(3, outage)
+        with pytest.raises(raftlock.SessionEndedError) if lost else contextlib.nullcontext():
             c.lock("a")
 
 

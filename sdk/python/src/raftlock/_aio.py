@@ -358,7 +358,7 @@ class AsyncClient:
                 lock._undo()
                 if isinstance(err, WaitTimeout) and err.queued:
                     await self._name_holder(err, lock)
-                if not requeue.follows(err, [lock]):
+                if not requeue.should_retry(err, [lock]):
                     raise
                 await take_steps(requeue.pause(err, name))
 
@@ -383,7 +383,7 @@ class AsyncClient:
                 handles = taking.give_back()
                 if isinstance(err, WaitTimeout) and err.queued:
                     await self._name_holder(err, taking.last)
-                if not requeue.follows(err, handles):
+                if not requeue.should_retry(err, handles):
                     raise
                 await take_steps(requeue.pause(err, taking.last.name))
 

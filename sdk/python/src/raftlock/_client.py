@@ -165,8 +165,7 @@ class Client(Calls):
         passes or the call is interrupted, the request is undone in the background. While
         the call waits, it keeps its place in the queue even if the connection breaks, or an
         agent or the leader fails. If an outage or a pause outlasts the TTL, the call queues
-        again, at the end. But if the client held another lock with that TTL, that one is lost,
-        and the call raises SessionEndedError or LostError.
+        again, at the end. But it raises if that has cost the client another lock.
 
         ttl: in seconds; by default the client's. A TTL belongs to a session. The client
         opens one session for each TTL that you ask for, 16 at most, and keeps it until the
@@ -278,7 +277,7 @@ class Client(Calls):
                 handles = taking.give_back()
                 if isinstance(err, WaitTimeout) and err.queued:
                     self._name_holder(err, taking.last)
-                if not requeue.follows(err, handles):
+                if not requeue.should_retry(err, handles):
                     raise
                 take_steps(requeue.pause(err, taking.last.name), taking.wait)
 
@@ -382,7 +381,7 @@ class Client(Calls):
                 lock._undo()
                 if isinstance(err, WaitTimeout) and err.queued and give_up is None:
                     self._name_holder(err, lock)
-                if not requeue.follows(err, [lock]):
+                if not requeue.should_retry(err, [lock]):
                     raise
                 lock._take_steps(requeue.pause(err, name))
 

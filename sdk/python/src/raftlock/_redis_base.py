@@ -114,6 +114,7 @@ class Attempt:
         self._metadata = {"token": as_text("token", token)}
         self.token = token.encode() if isinstance(token, str) else bytes(token)
         self._owner = uuid.uuid4().hex
+        self._left = time_left(self._limit, boottime)
 
     @property
     def endless(self) -> bool:
@@ -169,7 +170,6 @@ class Attempt:
         limit = self._limit if self._blocking else 0.0
         if limit == 0 or self.ttl < _WAIT_TTL_MIN:
             yield request
-        self._left = time_left(limit, boottime)
         while limit is None or limit > 0:
             yield {**request, "wait": _WAIT_MAX if limit is None else min(limit, _WAIT_MAX)}
             limit = self._left()

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from raftlock._calls import Calls
+from typing import TYPE_CHECKING
+
 from raftlock._errors import (
     ExpiredError,
     LostError,
@@ -15,6 +16,10 @@ from raftlock._event import Event
 from raftlock._lock import Lock, Steps
 from raftlock._timeouts import ONE_TRY, time_left
 
+if TYPE_CHECKING:
+    from raftlock._client import Client
+    from raftlock._session import Session
+
 # The pause before each repeated request, in seconds.
 REQUEUE_PAUSE = 0.05
 
@@ -26,17 +31,24 @@ _LEASE_ENDS = (ExpiredError, LostError, NotFoundError, NotWaitingError, SessionE
 class Requeue:
     """One call of lock, try_lock or lock_all. Its timeout covers all its attempts."""
 
-    def __init__(self, client: Calls, limit: float | None, try_: bool = False) -> None:
+    def __init__(self, client: Client, limit: float | None, try_: bool = False) -> None:
         self.left = time_left(limit, client._clock)
         self._one_try_left = time_left(ONE_TRY, client._clock)  # even a call with timeout=0 has this time
         self._client = client
         self._try = try_
+        self._was_queued = False
+        # The caller may hold locks with other TTLs. The client forgets a session once it has ended.
+        self._sessions = [s for s in client._sessions.sessions if s.core.requests.refusal is None]
 
-    def follows(self, err: BaseException, handles: list[Lock]) -> bool:
-        """Whether another attempt follows the one that had these handles, and ended with err."""
+    def should_retry(self, err: BaseException, handles: list[Lock]) -> bool:
+        """Whether to try again after an attempt with these handles failed with err."""
         while isinstance(err, _LEASE_ENDS) and err.__cause__ is not None:
             err = err.__cause__
-        return isinstance(err, _LEASE_ENDS) and not self._client._closed and all(map(self._allows, handles))
+        if not isinstance(err, _LEASE_ENDS) or self._client._closed:
+            return False
+        self._was_queued = self._was_queued or any(lock._hold.was_queued for lock in handles)
+        # If the caller has lost another lock, raise, so that it does not go on without it.
+        return all(map(self._allows, handles)) and not any(map(_just_lost, self._sessions))
 
     def _allows(self, lock: Lock) -> bool:
         hold = lock._hold
@@ -44,14 +56,20 @@ class Requeue:
             if hold.stop_at < hold.lease_end:
                 return False  # hold_at_most is so short that it would end the next grant too
             if self._try and hold.token:
-                return False  # the minimum time of its own grant could pass for another holder's
-            # The caller may count on such a lock, and must not go on as if it still held it.
-            return not lock._session.core.holds.holds_or_just_lost()
+                return False  # a retry could be refused because of this grant's own minimum time
+            if lock._session.core.holds.any_held():
+                return False  # it shares the lease that has ended
+        return not _just_lost(lock._session)
 
     def pause(self, err: BaseException, name: str) -> Steps:
         """Wait until the next attempt, or raise WaitTimeout if there is no time left for one."""
         if self.left() == 0 and self._one_try_left() == 0:
             late = WaitTimeout(f"lock {name!r}: the lease ended during the wait", applied="unknown")
-            late.undone = True
+            late.undone, late.queued = True, self._was_queued
             raise late from err
         yield Event(), REQUEUE_PAUSE
+
+
+def _just_lost(session: Session) -> bool:
+    with session.mutex:
+        return session.core.holds.just_lost(session.core.clock())

@@ -116,9 +116,14 @@ class Holds:
     def _held(self) -> list[Hold]:
         return [hold for hold in self._requests.holds.values() if hold.state is State.HELD]
 
-    def holds_or_just_lost(self) -> bool:
-        """Whether a caller holds a lock, or has lost one since the session's last renewal."""
-        return self._just_lost or any(hold.handed_over for hold in self._held())
+    def just_lost(self, now: int) -> bool:
+        """Whether a caller has lost a lock since the session's last renewal."""
+        self.lose_expired(now)
+        return self._just_lost
+
+    def any_held(self) -> bool:
+        """Whether a caller holds a lock."""
+        return any(hold.handed_over for hold in self._held())
 
     def limit(self, hold: Hold, at_most: int, now: int) -> None:
         """Apply hold_at_most: the lock is lost at_most nanoseconds from now."""
@@ -218,7 +223,7 @@ class Holds:
                 self._requests.give_back(seq)
         elif state == pb.Standing.STATE_WAITING:
             if hold.state is State.ASKED:
-                hold.state = State.WAITING
+                hold.state, hold.was_queued = State.WAITING, True
                 self._acquire_answered(hold)
         elif state == pb.Standing.STATE_HELD:
             self._is_held(hold, standing, now)

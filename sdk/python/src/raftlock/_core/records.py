@@ -45,6 +45,7 @@ class Hold:
         self.state = State.ASKED
         self.seq = 0  # the sequence number of the acquire; 0 until it is requested
         self.token = 0
+        self.was_queued = False  # it has waited for another holder
         self.own_deadline = 0  # the holder deadline without renewals and stop_at, in nanoseconds
         self.renewals: Renewals | None = None  # None while renewals do not extend this hold
         self.at_most = 0  # hold_at_most in nanoseconds; 0: no limit
