@@ -25,8 +25,8 @@ type ownSession struct {
 //
 // If that session ends, for example after an outage or a pause longer than the TTL, its locks are
 // lost and stay lost. The client then opens another. Calls that were waiting go on in the new
-// session, at the end of the queue. So does a call whose grant expired before it could return. So one
-// Client serves a process for its whole life.
+// session, at the end of the queue, as does a call whose grant expired before it returned. One
+// Client therefore serves a process for its whole life.
 //
 // Errors: those of Session.Lock and Client.Session, but ErrClosed instead of ErrSessionEnded.
 func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {

@@ -26,8 +26,8 @@ func newHold(g *global) *cobra.Command {
 		Use:   "hold --pid PID NAME",
 		Short: "Hold a lock until a process exits",
 		Long: `Acquire the lock, print its fencing token and return. A background holder renews the lock
-until PID exits; if that holder is killed, the lock expires after its TTL. Safe to repeat
-for the same PID, but it then warns, because in a subshell $$ is still the script.
+until PID exits; if that holder is killed, the lock expires after its TTL. Repeating it
+for the same PID is safe, but prints a warning: in a subshell, $$ is still the script's PID.
 
 Prefer raftlock run. Here only the token protects you if the lock is lost, and children of PID
 can outlive the lock. To release early, set a unique --owner and use raftlock release:

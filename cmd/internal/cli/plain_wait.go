@@ -33,12 +33,12 @@ func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAc
 		}
 		switch {
 		case err == nil && (l.Valid() || time.Since(l.Expires)+l.TTL < req.HoldAtLeast):
-			return l, nil // within its minimum time, nobody else gets an expired lock, and neither would a repeat
+			return l, nil // if the lease has expired, the minimum time still excludes others, and would block a retry
 		case repeated && errors.Is(err, context.DeadlineExceeded):
 			return l, exit(exitcode.NotAcquired, fmt.Errorf("%w; the wait was interrupted, and %q may hold the lock: repeat the command, or run raftlock release", err, req.Owner))
 		case err == nil:
 			err = exit(exitcode.NotAcquired, fmt.Errorf("acquire %q: the lock was granted, but expired while this process was paused; try again", req.Lock))
-		case !interrupts(err, repeated):
+		case !isRetryable(err, repeated):
 			return l, err
 		}
 		if req.Wait = time.Until(until) - repeatPause; req.Wait <= 0 {
@@ -52,10 +52,9 @@ func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAc
 	}
 }
 
-// interrupts reports whether err only interrupts a wait. A stopping agent answers that it has no
-// leader. It then refuses new requests, and after its start all waiters return at once, so a repeated
-// request is not ended by a limit on the load either.
-func interrupts(err error, repeated bool) bool {
+// isRetryable reports whether a wait goes on after err. A stopping agent answers NO_LEADER. After a
+// restart all waiters return at once, so a retry also tolerates QUEUE_FULL and RATE_LIMITED.
+func isRetryable(err error, repeated bool) bool {
 	if errors.Is(err, raftlock.ErrNoLeader) || errors.Is(err, raftlock.ErrNoQuorum) {
 		return true
 	}

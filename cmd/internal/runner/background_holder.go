@@ -41,13 +41,24 @@ func (h BackgroundHolder) Start(program []string, of *Process) error {
 	if err != nil {
 		return fmt.Errorf("start the background holder: %w", err)
 	}
-	// Use a new login session, so that signals from the script's terminal or shell do not reach the
-	// background holder.
-	process, err := startHelper("raftlock", append(program, string(config)), of.file, &syscall.SysProcAttr{Setsid: true})
+	process, err := startHolder(append(program, string(config)), of.file)
 	if err != nil {
 		return fmt.Errorf("start the background holder: %w", err)
 	}
 	return process.Release()
+}
+
+// startHolder starts program with watched as descriptor 3, and its output discarded. It gets a new login
+// session, so that signals from the script's terminal or shell do not reach it.
+func startHolder(program []string, watched *os.File) (*os.Process, error) {
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer null.Close()
+	return os.StartProcess(program[0], append([]string{"raftlock"}, program[1:]...), &os.ProcAttr{
+		Dir: "/", Files: []*os.File{null, null, null, watched}, Sys: &syscall.SysProcAttr{Setsid: true},
+	})
 }
 
 // RunBackgroundHolder is the main function of the background holder. It returns when the watched

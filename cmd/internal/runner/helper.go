@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// inheritedLine is the descriptor that startHelper passes to the background holder, whose standard
+// inheritedLine is the descriptor that startHolder passes to the background holder, whose standard
 // streams are /dev/null.
 const inheritedLine = 3
 
@@ -25,19 +24,6 @@ const (
 // setProcessName replaces "exe", the name of a process that was started as /proc/self/exe.
 func setProcessName(name string) {
 	_ = os.WriteFile("/proc/self/comm", []byte(name), 0) // the name is only for display
-}
-
-// startHelper starts program with name as its argv[0], line as descriptor 3, and its output
-// discarded.
-func startHelper(name string, program []string, line *os.File, sys *syscall.SysProcAttr) (*os.Process, error) {
-	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer null.Close()
-	return os.StartProcess(program[0], append([]string{name}, program[1:]...), &os.ProcAttr{
-		Dir: "/", Files: []*os.File{null, null, null, line}, Sys: sys,
-	})
 }
 
 // socketPair returns the two ends of a connection. Closing an end interrupts a read from it.

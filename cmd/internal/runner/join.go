@@ -11,7 +11,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-var errNotJoined = errors.New("the agent has not accepted the second connection of raftlock run within the TTL; look at raftlock status")
+var errNotJoined = errors.New("raftlock run could not register its second process with the agent within the TTL; look at raftlock status")
 
 // inviteRunner asks the runner to join the session, and again after each resume. A restarted agent
 // watches only processes that have connected to it. In a container it cannot see the others, so it could
@@ -52,7 +52,7 @@ func join(ctx context.Context, cfg *Config, encoded string) order {
 }
 
 // awaitJoin waits until the runner has joined the session, and enough of the lease is left to stop the
-// command in time. After a pause that takes a renewal, for which only a run without Try waits. It
+// command in time. After a pause this needs a renewal; with Try it does not wait for one. It
 // returns 0 if the command may start, and otherwise the exit status.
 func (h *heldRun) awaitJoin(pass string) (code int, err error) {
 	if h.lastJoin.Pass == pass && h.lastJoin.Failure != "" { // the reason may have passed during the wait
