@@ -67,8 +67,8 @@
 // # Goroutines
 //
 // The runner has goroutines to relay signals, read the witness's reports, reap orphans and wait for
-// the watchdog timer, and one for each attempt to join the session. Run waits for all of them. The runner and the warden
-// start all their threads before the job does (see reserveThreads).
+// the watchdog timer, and one for each attempt to join the session. Run waits for all of them. The
+// runner and the warden start all their threads before the job does (see reserveThreads).
 //
 // In the warden, the main goroutine makes all decisions and reaps the children. PDEATHSIG is tied
 // to its thread. Of the other goroutines:
