@@ -20,7 +20,6 @@ from raftlock._lock import GRACE, Lock
 from raftlock._plain import PlainLock, check_plain, note_running_release
 from raftlock._reads import LockInfo, Status
 from raftlock._release_tracker import ReleaseTracker
-from raftlock._requeue import Requeue
 from raftlock._rpc import Rpc
 from raftlock._several import distinct_names
 from raftlock._socket import socket_path
@@ -345,7 +344,7 @@ class AsyncClient:
         again = self._client._enter_again(name, terms, owner) if reentrant else None
         if again is not None:
             return AsyncLock(again)
-        requeue = Requeue(self._client, options.limit, try_)
+        requeue = self._client._requeue(options, try_)
         while True:
             lock = self._client._handle(name, options, owner)
             try:
@@ -373,7 +372,7 @@ class AsyncClient:
     ) -> AsyncLocks:
         """Do what Client.lock_all does, but wait without blocking the thread."""
         options = make_options(ttl, timeout, priority, metadata, terms)
-        names, requeue = distinct_names(names), Requeue(self._client, options.limit)
+        names, requeue = distinct_names(names), self._client._requeue(options)
         while True:
             taking = self._client._taking(names, options, asyncio.current_task(), requeue.left)
             try:

@@ -267,7 +267,7 @@ class Client(Calls):
         """
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
         options = make_options(ttl, timeout, priority, metadata, terms)
-        names, requeue = distinct_names(names), Requeue(self, options.limit)
+        names, requeue = distinct_names(names), self._requeue(options)
         while True:
             taking = self._taking(names, options, threading.current_thread(), requeue.left)
             try:
@@ -365,7 +365,7 @@ class Client(Calls):
         again = self._enter_again(name, terms, owner) if reentrant else None
         if again is not None:
             return again
-        requeue = Requeue(self, options.limit, try_)
+        requeue = self._requeue(options, try_)
         while True:
             lock = self._handle(name, options, owner)
             try:
@@ -384,6 +384,9 @@ class Client(Calls):
                 if not requeue.should_retry(err, [lock]):
                     raise
                 lock._take_steps(requeue.pause(err, name))
+
+    def _requeue(self, options: Options, try_: bool = False) -> Requeue:
+        return Requeue(self, self._sessions.sessions, options.limit, try_)
 
     def _taking(
         self, names: list[str], options: Options, owner: object, left: Callable[[], float | None]

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from raftlock._calls import Calls
 from raftlock._errors import (
     ExpiredError,
     LostError,
@@ -14,11 +13,8 @@ from raftlock._errors import (
 )
 from raftlock._event import Event
 from raftlock._lock import Lock, Steps
+from raftlock._session import Session
 from raftlock._timeouts import ONE_TRY, time_left
-
-if TYPE_CHECKING:
-    from raftlock._client import Client
-    from raftlock._session import Session
 
 # The pause before each repeated request, in seconds.
 REQUEUE_PAUSE = 0.05
@@ -31,14 +27,14 @@ _LEASE_ENDS = (ExpiredError, LostError, NotFoundError, NotWaitingError, SessionE
 class Requeue:
     """One call of lock, try_lock or lock_all. Its timeout covers all its attempts."""
 
-    def __init__(self, client: Client, limit: float | None, try_: bool = False) -> None:
+    def __init__(self, client: Calls, sessions: list[Session], limit: float | None, try_: bool) -> None:
         self.left = time_left(limit, client._clock)
         self._one_try_left = time_left(ONE_TRY, client._clock)  # even a call with timeout=0 has this time
         self._client = client
         self._try = try_
         self._was_queued = False
         # The caller may hold locks with other TTLs. The client forgets a session once it has ended.
-        self._sessions = [s for s in client._sessions.sessions if s.core.requests.refusal is None]
+        self._sessions = [s for s in sessions if s.core.requests.refusal is None]
 
     def should_retry(self, err: BaseException, handles: list[Lock]) -> bool:
         """Whether to try again after an attempt with these handles failed with err."""
