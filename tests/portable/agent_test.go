@@ -18,7 +18,7 @@ func TestFirstStepsOfTheReadme(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := regexp.MustCompile(`(?m)^\$ (export RAFTLOCK_SOCKET.*\n)(?s:.*?)^\$ (.*second has token.*) &$`).FindSubmatch(readme)
+	steps := regexp.MustCompile(`(?m)^(export RAFTLOCK_SOCKET.*\n)(?s:.*?)^(\./bin/raftlock .*second has token.*)$`).FindSubmatch(readme)
 	if steps == nil {
 		t.Fatal("README.md has no export of RAFTLOCK_SOCKET that is followed by a second job")
 	}
