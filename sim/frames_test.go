@@ -275,6 +275,11 @@ func (s *stage) keeps(f *Frame) bool {
 	case "ask":
 		// While there is no leader, all agents ask each other who leads.
 		return !strings.HasPrefix(f.Kind, "ask/term") || strings.HasPrefix(f.From, "f") || strings.HasPrefix(f.To, "f")
+	case "connect", "connect-reply":
+		// Now and then the voters probe the paths between them. If that fell into a recording, its many
+		// faults would miss their frames in the reruns. A sampled story draws only a few of them, and a new
+		// cluster connects in every run.
+		return s.story.sampled || s.story.anew || strings.HasPrefix(f.From, "f") || strings.HasPrefix(f.To, "f")
 	case "link-up":
 		return s.story.everyLink || strings.HasPrefix(f.From, "f")
 	case "link-down":
