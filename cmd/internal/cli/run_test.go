@@ -412,13 +412,13 @@ func TestRunIsTooLate(t *testing.T) {
 	p := start(t, socket, "run", "--try", "--ttl", "8s", "--stop-timeout", "4s", "a", "--", "echo", "started")
 	await(t, a, "join")
 	await(t, a, "grant a 1")
-	a.Silence()
+	deadline := a.Silence()
 	p.exits(76)
 	if out := p.rest(); out != "" {
 		t.Errorf("started: %q", out)
 	}
 	p.says("not started")
-	if !slices.Contains(a.Events(), "release a 1") {
+	if released := a.When("release a 1"); released == 0 || released >= deadline {
 		t.Errorf("it kept the lock until it was lost: %q", a.Events())
 	}
 }
