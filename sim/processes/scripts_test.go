@@ -252,3 +252,43 @@ func TestScriptsWaitNoLongerForAnOutage(t *testing.T) {
 	}
 	other.types(t, "release", lock, "--owner", "first").exits(0)
 }
+
+// Released scripts get the status 75 if their agent is stopped during a wait, and does not return.
+func TestScriptsAgentStopsForGood(t *testing.T) {
+	needs.Long(t)
+	c := usual(t)
+	r := c.roles()
+	at, other, lock := r.others[0], r.voters[0], t.Name()
+	other.types(t, "acquire", lock, "--owner", "first", "--ttl", "10m").exits(0)
+	script := at.types(t, "acquire", lock, "--owner", "script", "--wait", "5s", "--timeout", "2s")
+	c.waiters(lock, 1)
+	at.leave()
+	script.exits(75)
+	at.start()
+	c.whole(formTime, 5)
+	other.types(t, "release", lock, "--owner", "first").exits(0)
+}
+
+// A grant whose lease has expired during a pause is still reported while its minimum time runs. Nobody else
+// can have the lock, and a retry would queue behind that very grant.
+func TestScriptsKeepAGrantWithAMinimumTime(t *testing.T) {
+	needs.Long(t)
+	c := usual(t)
+	r := c.roles()
+	at, other, lock := r.others[0], r.voters[0], t.Name()
+	other.types(t, "acquire", lock, "--owner", "first", "--ttl", "10m").exits(0)
+	script := at.types(t, "acquire", lock, "--owner", "script", "--wait", "30s", "--ttl", "3s", "--hold-at-least", "10m")
+	c.waiters(lock, 1)
+	resume := suspend(t, script.cmd.Process.Pid)
+	other.types(t, "release", lock, "--owner", "first").exits(0)
+	until(t, formTime, "the lease expires", func() error {
+		info, err := other.get(lock)
+		if err == nil && info.Kept == 0 {
+			err = errors.New("it has not")
+		}
+		return err
+	})
+	resume()
+	script.exits(0)
+	other.types(t, "admin", "force-release", "--now", "--yes", "--admin-socket", other.adminSocket(), lock).exits(0)
+}
