@@ -25,10 +25,21 @@ type deadlineCheck struct {
 	beliefs *beliefs
 	// revoked says when the leader may release each revoked hold.
 	revoked map[request]time.Duration
+	// ahead has the revocations that a follower has applied before the leader. Until the leader applies
+	// one, it goes on renewing the hold, and the hold's time has not begun.
+	ahead   map[request]revocation
+	leaders map[uint64]*Host // by term
 	// forced has the holds that were force-released at once, which is the exception to the promise.
 	forced map[heldBy]bool
 	// off switches it off: clocks are out of bounds, so leases promise nothing.
 	off bool
+}
+
+// revocation is the log entry that revokes a hold.
+type revocation struct {
+	leader *Host
+	index  uint64
+	ttl    time.Duration
 }
 
 // heldBy names a hold as its holder does.
@@ -44,15 +55,27 @@ type limit struct {
 }
 
 func newDeadlineCheck(m *lockmodel.Model, b *beliefs) *deadlineCheck {
-	return &deadlineCheck{model: m, beliefs: b, revoked: map[request]time.Duration{}, forced: map[heldBy]bool{}}
+	return &deadlineCheck{
+		model: m, beliefs: b, revoked: map[request]time.Duration{}, ahead: map[request]revocation{},
+		leaders: map[uint64]*Host{}, forced: map[heldBy]bool{},
+	}
 }
 
 func (c *deadlineCheck) name() string { return "deadlines" }
 
 func (c *deadlineCheck) see(at time.Duration, o any) string {
 	switch o := o.(type) {
+	case leads:
+		c.leaders[o.term] = o.host
 	case *committed:
 		c.follow(at, o)
+	case applied:
+		for hold, r := range c.ahead {
+			if o.host == r.leader && o.index >= r.index {
+				c.revoked[hold] = at + r.ttl
+				delete(c.ahead, hold)
+			}
+		}
 	case deadlines:
 		if !c.off {
 			return c.compare(at, o)
@@ -66,6 +89,7 @@ func (c *deadlineCheck) follow(at time.Duration, o *committed) {
 		return
 	}
 	if o.establishes() { // a new leader counts from now, with the session's present TTL
+		clear(c.ahead)
 		for hold := range c.revoked {
 			ttl, _, _ := c.model.Lease(hold.session)
 			c.revoked[hold] = at + ttl
@@ -75,7 +99,11 @@ func (c *deadlineCheck) follow(at time.Duration, o *committed) {
 		for _, e := range o.outcome.Events[i] {
 			switch {
 			case e.Kind == fsm.EventRevoked:
-				c.revoked[request{e.Session, e.Seq}] = at + time.Duration(e.TTLNanos)
+				hold, ttl := request{e.Session, e.Seq}, time.Duration(e.TTLNanos)
+				c.revoked[hold] = at + ttl
+				if leader := c.leaders[o.term]; leader != nil {
+					c.ahead[hold] = revocation{leader, o.index, ttl}
+				}
 			case e.Kind == fsm.EventGone && (cmd.GetRevoke() != nil || cmd.GetReclaim() != nil):
 				c.forced[heldBy{e.Session, e.Token}] = true
 			}
@@ -108,7 +136,7 @@ func (c *deadlineCheck) compare(at time.Duration, o deadlines) (wrong string) {
 		if c.beliefs.excused[h.token] || c.forced[heldBy{o.session, h.token}] {
 			continue
 		}
-		released, exists := c.released(o.session, h)
+		released, exists := c.released(at, o.session, h)
 		if !exists {
 			return cmp.Or(wrong, fmt.Sprintf("%s: the deadline of %s is %v, and the log has ended its hold with token %d", o.holder, h.lock, h.until, h.token))
 		}
@@ -120,7 +148,7 @@ func (c *deadlineCheck) compare(at time.Duration, o deadlines) (wrong string) {
 
 // released returns when the leader may release a hold because it is revoked, and whether the log has it.
 // If a session shares a lock several times, it is the latest of these times.
-func (c *deadlineCheck) released(session fsm.ID, h heldUntil) (at time.Duration, exists bool) {
+func (c *deadlineCheck) released(now time.Duration, session fsm.ID, h heldUntil) (at time.Duration, exists bool) {
 	holds := slices.DeleteFunc(c.model.Holds(h.lock), func(x lockmodel.Hold) bool {
 		return x.Session != session || x.Token != h.token && x.Former != h.token
 	})
@@ -128,7 +156,11 @@ func (c *deadlineCheck) released(session fsm.ID, h heldUntil) (at time.Duration,
 		if !x.Revoked {
 			return forever, true
 		}
-		at = max(at, c.revoked[request{session, x.Seq}])
+		hold := request{session, x.Seq}
+		at = max(at, c.revoked[hold])
+		if r, ahead := c.ahead[hold]; ahead {
+			at = max(at, now+r.ttl)
+		}
 	}
 	return at, len(holds) > 0
 }

@@ -158,6 +158,22 @@ func TestCheckers(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 			s.surveys(renewedUntil(1400 * time.Millisecond))
 		}, "checker deadlines: ann: the deadline of x is 1.4s, and the leader may release this revoked hold at 1s"},
+		{"a slow leader renews a hold until it has applied the revocation", func(s *teller) {
+			s.w.Leader(1, s.b)
+			s.hold("x", "ann", nil)
+			s.revoke("x", false)
+			time.Sleep(500 * time.Millisecond)
+			s.surveys(renewedUntil(1400 * time.Millisecond))
+		}, ""},
+		{"a slow leader renews a hold after it has applied the revocation", func(s *teller) {
+			s.w.Leader(1, s.b)
+			s.hold("x", "ann", nil)
+			s.revoke("x", false)
+			time.Sleep(200 * time.Millisecond)
+			s.w.checks.deadlines.see(s.w.Now(), applied{host: s.b, index: s.index})
+			time.Sleep(300 * time.Millisecond)
+			s.surveys(renewedUntil(1400 * time.Millisecond))
+		}, "checker deadlines: ann: the deadline of x is 1.4s, and the leader may release this revoked hold at 1.2s"},
 		{"a new leader restarts the time of a revoked hold", func(s *teller) {
 			s.hold("x", "ann", nil)
 			s.revoke("x", false)
