@@ -258,6 +258,10 @@ var faults = []fault{
 		x.on = append(x.on, fmt.Sprintf("%v %s", a.action, a.kind))
 		x.s.aim.Store(a)
 	}},
+	// After a new link alone, a reconcile finds the lost answer. After a resume, the agent repeats the request.
+	{"lose answers, break streams", 3, false, func(x *strike) {
+		x.s.aim.Store(&aim{kind: "link-down/proposed", action: Cut, streams: true, left: 1 + x.rng.IntN(8), again: 5})
+	}},
 }
 
 func (x *strike) crash(m *Member) {
@@ -408,6 +412,8 @@ type aim struct {
 	kind   string // the beginning of the frame's kind, or a pattern for path.Match
 	action Action
 	spares bool // the same as in fault
+	// streams means that the streams of the applications on the receiver's host break too.
+	streams bool
 	// left counts the matching frames until the fault. It then repeats again more times, at every second
 	// matching frame. World.mu guards both.
 	left, again int
@@ -473,6 +479,15 @@ func (s *Schedule) fire(at *atomic.Pointer[aim], f *Frame) Action {
 		at.CompareAndSwap(a, nil)
 	}
 	s.c.Checks.count(fmt.Sprintf("aimed %v", a.action))
+	if a.streams {
+		s.later(0, func() {
+			for _, app := range s.alive(nil) {
+				if app.m.Host.Name == f.To {
+					app.Break()
+				}
+			}
+		})
+	}
 	if !a.spares {
 		s.c.Checks.disturb(0)
 	}
