@@ -66,13 +66,26 @@ run() {
 	124) result="FAILED: out of time, see ${logs#"$PWD"/}/$1.log" ;;
 	*) result="FAILED: see ${logs#"$PWD"/}/$1.log" ;;
 	esac
+	((status == 0)) || failed+=("$1")
 	if ((status == 0)) && [[ -s $left_out ]]; then
 		result="NOT RUN in part: this host lacks $(LC_ALL=C sort -u "$left_out" | paste -s -d ,)"
 	fi
 }
 
-report=() job='' status=0
-print_report() { printf '%s\n' '' "${report[@]}" "$(printf '%-13s %6s' 'all steps' "$(minutes $SECONDS)")"; }
+report=() failed=() job='' status=0
+
+# A CI service may keep only the end of the output, so the report repeats what failed.
+print_report() {
+	local name
+	for name in "${failed[@]}"; do
+		printf '\n==> from the log of %s\n' "$name"
+		{
+			grep -a -m3 -A4 -E '^(--- FAIL|FAIL|panic: |fatal error: |goleak: )' "$logs/$name.log"
+			tail -n 4 "$logs/$name.log"
+		} | cut -c1-240
+	done
+	printf '%s\n' '' "${report[@]}" "$(printf '%-13s %6s' 'all steps' "$(minutes $SECONDS)")"
+}
 
 interrupted() {
 	[[ -z $job ]] || { kill "$job" && wait "$job"; }
