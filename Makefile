@@ -45,8 +45,8 @@ TEST_TIMEOUT ?= 35m
 # until a lease ends or a process gives up. So there are twice as many as cores.
 AT_ONCE ?= $(shell echo $$((2 * $$(nproc))))
 
-# The race detector runs only on packages with goroutines. The core (fsm, lease) has none.
-RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go sim telemetry trust uds
+# The race detector runs only on packages with goroutines: these, and the simulator. The core (fsm, lease) has none.
+RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go telemetry trust uds
 RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
 
 FUZZ_TIME  ?= 20s
@@ -184,17 +184,23 @@ RACE_CPUS ?= 1
 RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 	$(GO) test -race -cpu $(RACE_CPUS) -p $(AT_ONCE) -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
 
+# The simulator changes voters' addresses, and the Raft library then has a harmless race (docs/raft-library.md).
+RACE_SIM = GORACE='suppressions="$(CURDIR)/sim/testdata/races.txt"' $(RACE_TEST)
+
+.PHONY: race-packages
+race-packages: host-race programs $(PYTHON_DEV)/$(MADE)
+	$(RACE_TEST) $(RACE_PACKAGES)
+
 .PHONY: race
-race: host-race programs $(PYTHON_DEV)/$(MADE) ## check: run the tests of packages with goroutines under the race detector, with -short
-	$(RACE_TEST) -skip '^TestSpeedOfAgents$$' $(RACE_PACKAGES) # it measures speed
+race: race-packages ## check: run the tests of packages with goroutines under the race detector, with -short
+	$(RACE_SIM) -skip '^TestSpeedOfAgents$$' ./sim/... # it measures speed
 
 # The simulator's other stories take a quarter of an hour under the race detector.
-RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader)
+RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
 
 .PHONY: race-soon
-race-soon: ## check: make race with only a few of the simulator's stories
-	$(MAKE) race RACE_DIRS='$(filter-out sim,$(RACE_DIRS))'
-	$(RACE_TEST) -run '^($(RACE_STORIES))$$' ./sim
+race-soon: race-packages ## check: make race with only a few of the simulator's stories
+	$(RACE_SIM) -run '^($(RACE_STORIES))$$' ./sim
 
 .PHONY: host-race
 host-race:

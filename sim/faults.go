@@ -234,9 +234,7 @@ var faults = []fault{
 	{"new address", 1, false, func(x *strike) { // the others learn the new address only by gossip
 		m := x.voter()
 		m.Host.Crash()
-		if !raceDetector { // the Raft library then has a harmless race (docs/raft-library.md)
-			x.s.c.W.NewAddr(m.Host)
-		}
+		x.s.c.W.NewAddr(m.Host)
 		x.back(m)
 	}},
 	{"revoke", 2, true, func(x *strike) { x.revoke(x.s.contestedLock(x.rng), false) }},
