@@ -188,7 +188,7 @@ RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURD
 RACE_SIM = GORACE='suppressions="$(CURDIR)/sim/testdata/races.txt"' $(RACE_TEST)
 
 .PHONY: race-packages
-race-packages: host-race programs $(PYTHON_DEV)/$(MADE)
+race-packages: host-race programs python-venv
 	$(RACE_TEST) $(RACE_PACKAGES)
 
 .PHONY: race
