@@ -46,13 +46,18 @@ type sizing struct {
 
 func TestCostGrowsWithTheJob(t *testing.T) {
 	needs.Long(t)
-	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1})
+	// On a fast machine, the waiters of the Go client would exceed the rate limit.
+	unlimited := []string{"RAFTLOCK_LIMIT_RATE=off", "RAFTLOCK_LIMIT_BURST=off"}
+	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1, Env: unlimited})
 	for _, name := range slices.Sorted(maps.Keys(clients)) {
 		t.Run(name, func(t *testing.T) {
 			host := c.Hosts[0]
 			kept, err := host.Client.Lock(t.Context(), "neighbour of "+name)
 			must(t, err)
-			w := startWorker(t, name, clients[name].command(t))
+			// Python gets its usual allocator: with malloc, its garbage collector pauses for most of a TTL.
+			w := startWorker(t, name, slices.DeleteFunc(clients[name].command(t), func(word string) bool {
+				return slices.Contains(countedHeap, word)
+			}))
 			w.patience = 30 * time.Minute // the lock passes to 131,000 waiters, with a log entry for each
 			_, err = w.ask("use", host.Socket, raftlock.DefaultTTL.Milliseconds())
 			must(t, err)
@@ -109,12 +114,23 @@ func (s *sizing) queue(w *worker, prefix string, n int) {
 	must(s.t, err)
 	done := make(chan error, 1)
 	go func() { done <- w.call("queue", prefix, n, 1) }()
-	for tick := time.Tick(moment); len(done) == 0; <-tick {
-		info, err := s.neighbour.Get(s.t.Context(), lock)
-		if must(s.t, err); int(info.Waiters) == n {
-			break
-		}
-	}
+	queued := s.awaitWaiters(lock, n, done)
 	must(s.t, held.Unlock(s.t.Context()))
 	must(s.t, <-done)
+	if queued != n {
+		s.t.Fatalf("at most %d of %d callers waited at once", queued, n)
+	}
+}
+
+// awaitWaiters returns the most waiters that the lock had. It gives up if the queue stops growing,
+// because a worker reports a refusal only when all its callers have ended.
+func (s *sizing) awaitWaiters(lock string, n int, done <-chan error) (most int) {
+	grew := time.Now()
+	for tick := time.Tick(moment); most < n && len(done) == 0 && time.Since(grew) < 2*time.Minute; <-tick {
+		info, err := s.neighbour.Get(s.t.Context(), lock)
+		if must(s.t, err); int(info.Waiters) > most {
+			most, grew = int(info.Waiters), time.Now()
+		}
+	}
+	return most
 }

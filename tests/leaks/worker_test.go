@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,15 +35,16 @@ var clients = map[string]client{
 
 func goCommand(*testing.T) []string { return []string{os.Args[0], asGoWorker} }
 
+// countedHeap lets a Python worker ask malloc for its heap. Free blocks in a thread's cache would count as used.
+var countedHeap = []string{"PYTHONMALLOC=malloc", "GLIBC_TUNABLES=glibc.malloc.tcache_count=0"}
+
 func pythonCommand(file string) func(*testing.T) []string {
 	return func(t *testing.T) []string {
 		python, env := devagent.Python(t, root)
 		if exec.Command(python, "-c", "import ctypes; ctypes.CDLL(None).mallinfo2").Run() != nil {
 			needs.LeaveOut(t, "glibc 2.33")
 		}
-		// The worker asks malloc, which would count the free blocks in each thread's cache as used.
-		malloc := []string{"env", "PYTHONMALLOC=malloc", "GLIBC_TUNABLES=glibc.malloc.tcache_count=0"}
-		return append(append(malloc, env...), python, filepath.Join("testdata", file))
+		return slices.Concat([]string{"env"}, countedHeap, env, []string{python, filepath.Join("testdata", file)})
 	}
 }
 
