@@ -3,6 +3,8 @@
 import resource
 import time
 
+from conftest import outputs, script
+
 from raftlock._clock import SECOND
 from raftlock._core.core import Core
 from raftlock._core.records import Hold
@@ -67,6 +69,36 @@ def test_many_locks_cost_no_more():
 
     few, many = fastest(50), fastest(5000)
     assert many < 10 * few
+
+
+COUNT_OBJECTS = """
+import asyncio, gc, os, sys
+import raftlock
+
+async def objects_of_each(wait, n=2000):
+    gc.collect()
+    before = len(gc.get_objects())
+    tasks = [asyncio.create_task(wait()) for _ in range(n)]
+    await asyncio.sleep(0)
+    gc.collect()
+    return (len(gc.get_objects()) - before) / n, tasks
+
+async def main():
+    client = raftlock.AsyncClient(sys.argv[1])
+    bare, _ = await objects_of_each(lambda: asyncio.sleep(3600))
+    waiting, _ = await objects_of_each(lambda: client.lock("many/objects", timeout=3600))
+    print(waiting - bare, flush=True)
+    os._exit(0)
+
+asyncio.run(main())
+"""
+
+
+def test_a_waiting_task_leaves_the_garbage_collector_few_objects(tmp_path):
+    """A collection stops the heartbeats, for a time that grows with the number of objects."""
+    out, err = outputs(script(COUNT_OBJECTS, str(tmp_path / "absent.sock")))
+    assert out, err
+    assert float(out) < 45
 
 
 def main() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 from collections.abc import Callable, Coroutine, Generator
 from datetime import timedelta
 from types import TracebackType
@@ -257,17 +258,21 @@ class AsyncEvent:
         return True
 
 
-def _for_any_thread(call: Callable[[], object]) -> Callable[[], None]:
+def _for_any_thread(call: Callable[..., object], *args: object) -> Callable[[], None]:
     """Return a thread-safe callback that schedules `call` on the current event loop."""
-    loop = asyncio.get_running_loop()
+    return functools.partial(_call_soon, asyncio.get_running_loop(), call, *args)
 
-    def callback() -> None:
-        try:
-            loop.call_soon_threadsafe(call)
-        except RuntimeError:
-            pass  # the loop is closed, so no task waits
 
-    return callback
+def _call_soon(loop: asyncio.AbstractEventLoop, call: Callable[..., object], *args: object) -> None:
+    try:
+        loop.call_soon_threadsafe(call, *args)
+    except RuntimeError:
+        pass  # the loop is closed, so no task waits
+
+
+def _wake(woken: asyncio.Future[None]) -> None:
+    if not woken.done():
+        woken.set_result(None)
 
 
 async def _wait(event: Event, timeout: float | None) -> bool:
@@ -277,13 +282,8 @@ async def _wait(event: Event, timeout: float | None) -> bool:
     """
     loop = asyncio.get_running_loop()
     woken: asyncio.Future[None] = loop.create_future()
-
-    def wake() -> None:
-        if not woken.done():
-            woken.set_result(None)
-
-    timer = None if timeout is None else loop.call_later(timeout, wake)
-    callback = _for_any_thread(wake)
+    timer = None if timeout is None else loop.call_later(timeout, _wake, woken)
+    callback = _for_any_thread(_wake, woken)
     event.tell(callback)
     try:
         await woken

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import threading
 from collections.abc import Callable, Iterator
 
@@ -19,8 +20,7 @@ class Event(threading.Event):
     def __init__(self) -> None:
         # The base class would only add a Condition, which is unused here and slow to make.
         self._flag = False
-        self._waiters: list[threading.Lock] = []  # each is taken until the event is set
-        self._calls: list[Callable[[], None]] = []
+        self._calls: list[Callable[[], None]] = []  # also those that wake the threads in wait
 
     def is_set(self) -> bool:
         """Whether the event is set."""
@@ -36,20 +36,16 @@ class Event(threading.Event):
             return self._flag
         waiter = threading.Lock()
         waiter.acquire()
-        self._waiters.append(waiter)
+        wake = functools.partial(_release, waiter)
+        self._calls.append(wake)
         try:
             return self._flag or waiter.acquire(True, -1 if timeout is None else timeout) or self._flag
         finally:
-            self._waiters.remove(waiter)
+            self._calls.remove(wake)
 
     def set(self) -> None:
         """Set the event and call the registered functions."""
         self._flag = True
-        for waiter in tuple(self._waiters):
-            try:
-                waiter.release()
-            except RuntimeError:
-                pass  # another call has released it
         for call in tuple(self._calls):
             call()
 
@@ -71,3 +67,10 @@ class Event(threading.Event):
             yield
         finally:
             self.forget(call)
+
+
+def _release(waiter: threading.Lock) -> None:
+    try:
+        waiter.release()
+    except RuntimeError:
+        pass  # another call of set has released it

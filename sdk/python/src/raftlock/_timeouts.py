@@ -43,10 +43,17 @@ def is_timeout(timeout: float | timedelta | None) -> bool:
 def time_left(timeout: float | timedelta | None, clock: Clock) -> Callable[[], float | None]:
     """Return a function that says how much of a timeout is left, for a call with several steps."""
     limit = time_limit(timeout)
-    if limit is None:
-        return lambda: None
-    end = clock() + round(limit * SECOND)
-    return lambda: max(0.0, (end - clock()) / SECOND)
+    return _Countdown(None if limit is None else clock() + round(limit * SECOND), clock)
+
+
+class _Countdown:
+    """Every waiting call has two. As closures, each would be four objects for the garbage collector."""
+
+    def __init__(self, end: int | None, clock: Clock) -> None:
+        self._end, self._clock = end, clock
+
+    def __call__(self) -> float | None:
+        return None if self._end is None else max(0.0, (self._end - self._clock()) / SECOND)
 
 
 def end_time(timeout: float | timedelta | None) -> float:

@@ -6,6 +6,8 @@ abort the sequence at any point.
 
 from __future__ import annotations
 
+import functools
+
 from raftlock._clock import Clock
 from raftlock._core.holds import Holds
 from raftlock._core.records import Hold, Request, State
@@ -35,6 +37,23 @@ _GONE_BEFORE = (
 
 # An acquire that fails with one of these reasons may have been granted, and ended before its answer arrived.
 _ENDS_HOLDS = (pb.REASON_LOST, pb.REASON_REVOKED, pb.REASON_RELEASED, pb.REASON_CANCELLED)
+
+
+def _acquire_message(
+    name: str,
+    try_: bool,
+    priority: int,
+    metadata: dict[str, str] | None,
+    terms: pb.Terms | None,
+    trace: pb.Trace | None,
+    seq: int,
+) -> pb.SessionRequest:
+    acquire = pb.Acquire(seq=seq, lock=name, priority=priority, metadata=metadata or None)
+    setattr(acquire, "try", try_)  # "try" is a keyword, so acquire.try is not possible
+    if terms is None:
+        return pb.SessionRequest(acquire=acquire, trace=trace)
+    acquire.terms.CopyFrom(terms)
+    return pb.SessionRequest(take=pb.Take(acquire=acquire), trace=trace)
 
 
 class Locking:
@@ -73,15 +92,7 @@ class Locking:
                 f"this session has {UNANSWERED_MAX} unanswered requests, which is the limit:"
                 " try again later, or call lock, which waits"
             )
-
-        def make_message(seq: int) -> pb.SessionRequest:
-            acquire = pb.Acquire(seq=seq, lock=hold.name, priority=priority, metadata=metadata or None)
-            setattr(acquire, "try", try_)  # "try" is a keyword, so acquire.try is not possible
-            if terms is None:
-                return pb.SessionRequest(acquire=acquire, trace=trace)
-            acquire.terms.CopyFrom(terms)
-            return pb.SessionRequest(take=pb.Take(acquire=acquire), trace=trace)
-
+        make_message = functools.partial(_acquire_message, hold.name, try_, priority, metadata, terms, trace)
         hold.has_minimum_time = terms is not None and terms.least_nanos > 0
         hold.at_most = at_most
         if self._stream.phase is Phase.READY and self._stream.reach in CLUSTER_UNAVAILABLE:
