@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 
 import pytest
+from conftest import eventually, outputs, script
 from fake import FakeAgent, FakeClient, pb, story, want_lost
 
 import raftlock
@@ -166,3 +168,19 @@ def test_a_late_grant_of_a_try_is_reported():
 def test_a_maximum_time_that_ends_at_once_is_reported(client):
     with pytest.raises(raftlock.LostError, match="hold_at_most"):
         client.lock("requeue/tiny", hold_at_most=1e-9, timeout=30)
+
+
+def test_a_stall_that_ends_a_wait_is_logged(agent, client):
+    waits = "import raftlock, sys; raftlock.Client(sys.argv[1], ttl=2).lock('requeue/stall').release()"
+    with client.lock("requeue/stall"):
+        process = script(waits, agent.socket)
+        eventually(lambda: client.get("requeue/stall").waiters)
+        process.send_signal(signal.SIGSTOP)
+        try:
+            eventually(lambda: not client.get("requeue/stall").waiters)
+        finally:
+            process.send_signal(signal.SIGCONT)
+    _, err = outputs(process)
+    assert process.returncode == 0
+    assert "1 waiting call(s) lost their place in the queue" in err
+    assert "this process stalled" in err

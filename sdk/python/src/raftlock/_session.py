@@ -256,6 +256,8 @@ class Session:
             for hold in lost:
                 log.warning("lock %r lost: %s", hold.name, hold.err)
             if over:
+                if waits := self.core.ended_waits:  # if they queue again, no error reports the cause
+                    log.warning("%d waiting call(s) lost their place in the queue: %s", waits, self.core.err)
                 return
             self._warn_of_outage()
             self._warn_of_dropped_handles()

@@ -8,7 +8,7 @@ from raftlock._clock import SECOND, Clock
 from raftlock._core.converting import Converting
 from raftlock._core.holds import Holds
 from raftlock._core.locking import Locking
-from raftlock._core.records import Hold, Request
+from raftlock._core.records import Hold, Request, State
 from raftlock._core.requests import Requests
 from raftlock._core.stream import CLUSTER_UNAVAILABLE, Phase, Stream
 from raftlock._core.ttls import TTLs, holders_share
@@ -75,6 +75,7 @@ class Core:
         self.opened = Event()  # set when the agent first accepts an Open or Resume
         self.ended = Event()  # set when the session has ended, after err is assigned
         self.err: BaseException | None = None  # why the session has ended
+        self.ended_waits = 0  # how many acquires were in a lock's queue then
         self.attach_seq = 0  # the sequence of the last Open or Resume
         self.last_heartbeat = 0  # when the last heartbeat was sent
 
@@ -253,6 +254,7 @@ class Core:
             return
         err = session_ended(cause) if self.opened.is_set() else cause
         self.requests.refusal = err
+        self.ended_waits = sum(hold.state is State.WAITING for hold in self.requests.holds.values())
         self.holds.lose_all(err)
         self.requests.give_backs.clear()
         self.err = err
