@@ -77,5 +77,5 @@ func TooMany(what, limits string, later time.Duration) string {
 	if limits != "" {
 		text += ": " + limits
 	}
-	return fmt.Sprintf("%s; retry in %v", text, later.Round(time.Millisecond))
+	return fmt.Sprintf("%s; retry in %v", text, max(later.Round(time.Millisecond), time.Millisecond))
 }

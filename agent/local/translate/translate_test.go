@@ -1,7 +1,9 @@
 package translate
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -42,5 +44,11 @@ func TestEveryLimitIsExplained(t *testing.T) {
 		if want := n == 0 || command.Limit(n) == command.Limit_LIMIT_TENANT_MEMORY; (text == "the leader's") != want {
 			t.Errorf("%s has the text %q", name, text)
 		}
+	}
+}
+
+func TestTooManyNeverSaysToRetryAtOnce(t *testing.T) {
+	if got := TooMany("requests", "", 50*time.Microsecond); !strings.HasSuffix(got, "retry in 1ms") {
+		t.Error(got)
 	}
 }
