@@ -34,12 +34,12 @@ func TestLeaderDiesWhileItRemovesAVoter(t *testing.T) {
 // A removed server hears of its removal. It starts no election, also when the voters have lost their leader.
 func TestRemovedVoterStaysQuiet(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newCluster(t, 4, 0, nil)
+		c := newCluster(t, 4, 0, seldomIdle)
 		defer c.close()
 		lead, l := c.leader()
 		f := c.followers(lead)
 		removed, change := f[0], members(t, l)
-		time.Sleep(time.Second) // the library gives up if an append is in flight
+		time.Sleep(time.Second) // the library sends no removal while an append is in flight, even an idle one
 		if err := change.Remove(t.Context(), removed.id); err != nil {
 			t.Fatal(err)
 		}
