@@ -7,11 +7,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// The library sends no removal while an append is in flight, even an idle one. So the first two tests use seldomIdle.
+
 // A leader reaches only the voter that it removes, and then dies. Another voter has missed that one's
 // promotion. The three elect a leader.
 func TestLeaderDiesWhileItRemovesAVoter(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newCluster(t, 3, 1, nil)
+		c := newCluster(t, 3, 1, seldomIdle)
 		defer c.close()
 		lead, l := c.leader()
 		away, other, removed := c.followers(lead)[0], c.followers(lead)[1], c.members[3]
@@ -39,7 +41,7 @@ func TestRemovedVoterStaysQuiet(t *testing.T) {
 		lead, l := c.leader()
 		f := c.followers(lead)
 		removed, change := f[0], members(t, l)
-		time.Sleep(time.Second) // the library sends no removal while an append is in flight, even an idle one
+		time.Sleep(time.Second)
 		if err := change.Remove(t.Context(), removed.id); err != nil {
 			t.Fatal(err)
 		}
