@@ -8,6 +8,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -144,8 +145,17 @@ func (p *Page) read(from *os.File) {
 	}
 }
 
+// errNavigated means that another page was loaded while a command ran.
+var errNavigated = errors.New("the browser has left the page")
+
 // do sends a command, and reads its result into a struct.
 func (p *Page) do(method string, parameters fields, result any) {
+	p.t.Helper()
+	must(p.t, p.try(method, parameters, result))
+}
+
+// try is like do, but returns errNavigated instead of failing with it.
+func (p *Page) try(method string, parameters fields, result any) error {
 	p.t.Helper()
 	done := make(chan answer, 1)
 	p.mu.Lock()
@@ -166,6 +176,8 @@ func (p *Page) do(method string, parameters fields, result any) {
 		switch {
 		case !ok:
 			p.t.Fatalf("%s: chromium has ended", method)
+		case a.Error != nil && strings.Contains(a.Error.Message, "target navigated"):
+			return errNavigated
 		case a.Error != nil:
 			p.t.Fatalf("%s: %s", method, a.Error.Message)
 		case result != nil:
@@ -174,31 +186,39 @@ func (p *Page) do(method string, parameters fields, result any) {
 	case <-time.After(waitTimeout):
 		p.t.Fatalf("%s: chromium does not answer", method)
 	}
+	return nil
 }
 
 // Read evaluates a JavaScript expression, and reads its value into a variable.
 func (p *Page) Read(expression string, into any) {
 	p.t.Helper()
+	must(p.t, p.tryRead(expression, into))
+}
+
+func (p *Page) tryRead(expression string, into any) error {
+	p.t.Helper()
 	var a struct {
 		Result           struct{ Value json.RawMessage }
 		ExceptionDetails json.RawMessage
 	}
-	p.do("Runtime.evaluate", fields{"expression": expression, "returnByValue": true, "awaitPromise": true}, &a)
+	if err := p.try("Runtime.evaluate", fields{"expression": expression, "returnByValue": true, "awaitPromise": true}, &a); err != nil {
+		return err
+	}
 	if a.ExceptionDetails != nil {
 		p.t.Fatalf("%s: %s", expression, a.ExceptionDetails)
 	}
 	if a.Result.Value != nil {
 		must(p.t, json.Unmarshal(a.Result.Value, into))
 	}
+	return nil
 }
 
-// Until waits until an expression is true.
+// Until waits until an expression is true, also while a click loads another page.
 func (p *Page) Until(expression string) {
 	p.t.Helper()
 	for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		var is bool
-		p.Read("Boolean("+expression+")", &is)
-		if is {
+		if err := p.tryRead("Boolean("+expression+")", &is); err == nil && is {
 			return
 		}
 		if time.Now().After(end) {
