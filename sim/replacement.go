@@ -67,7 +67,7 @@ var hostFaults = []fault{
 	{"new addresses", 6, false, func(x *strike) {
 		all, n := x.s.c.present(), 1+x.rng.IntN(3)
 		x.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		x.move(all[:n])
+		x.move(all[:min(n, len(all))])
 	}},
 	{"new addresses for all", 3, false, func(x *strike) { x.move(x.s.c.present()) }},
 	{"exchange addresses", 4, false, func(x *strike) {
