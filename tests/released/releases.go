@@ -68,6 +68,25 @@ func Only(t testing.TB, version string) Release {
 	return r
 }
 
+// Compared returns the release that RAFTLOCK_COMPARE names, if any. The tables of behaviour then run that
+// release instead of this tree, and fail for each cell that differs without a reason.
+func Compared(t testing.TB) (r Release, ok bool) {
+	t.Helper()
+	const oldest = "0.6.0"
+	version := os.Getenv("RAFTLOCK_COMPARE")
+	if version == "" {
+		return Release{}, false
+	}
+	all := All()
+	for _, r := range all[slices.IndexFunc(all, func(r Release) bool { return r.Version == oldest }):] {
+		if r.Version == version {
+			return r, true
+		}
+	}
+	t.Fatalf("RAFTLOCK_COMPARE is %q, but must be a release from %s to %s", version, oldest, Previous().Version)
+	return Release{}, false
+}
+
 func forTest(t testing.TB, version string) Release {
 	t.Helper()
 	needs.Long(t)
