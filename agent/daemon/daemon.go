@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -150,6 +151,9 @@ func (d *Daemon) advise(err error) error {
 	if errors.Is(err, membership.ErrLater) {
 		return err // this error already includes advice
 	}
+	if errors.Is(err, fs.ErrPermission) {
+		return err // a file that the agent may not read is not lost
+	}
 	for _, lost := range []error{ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
 		if errors.Is(err, lost) {
 			return fmt.Errorf("%w\nnothing was deleted. If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
@@ -274,6 +278,7 @@ func (d *Daemon) transport(raft.ServerID) raft.Transport {
 }
 
 func (d *Daemon) openSockets() (err error) {
+	d.opt.warnOfIgnoredSocketSettings()
 	if d.app, err = uds.Listen(uds.Config{
 		Path: unlessActivated(d.opt.Socket, d.opt.AppListener), Listener: d.opt.AppListener,
 		Mode: 0o660, Group: d.opt.SocketGroup, Kernel: d.kernel.Kernel, Log: d.log,

@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
 // token runs an agent, acquires and releases a lock, and returns the lock's fencing
@@ -112,5 +114,15 @@ func TestDamagedDirectory(t *testing.T) {
 				t.Error("the files were changed")
 			}
 		})
+	}
+}
+
+// A snapshot that belongs to root counts as damage, but moving the data away would be the wrong cure.
+func TestForbiddenDataIsNotCalledLost(t *testing.T) {
+	for cause, lost := range map[error]bool{fs.ErrPermission: false, fs.ErrNotExist: true} {
+		got := new(Daemon).advise(errors.Join(hraft.ErrDamaged, cause))
+		if strings.Contains(got.Error(), "start with an empty directory") != lost {
+			t.Errorf("%v: %v", cause, got)
+		}
 	}
 }

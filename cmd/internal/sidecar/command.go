@@ -245,7 +245,8 @@ func (f *flags) run(cmd *cobra.Command) error {
 	case errors.Is(err, daemon.ErrNewAddress) && !underSystemd(opt):
 		return failure{errors.Join(err, errRestartInPlace)}
 	default:
-		return failure{errors.New(f.origins.addOriginsInBrackets(err.Error()) + whatToDo(err))}
+		in := installation{uid: os.Geteuid(), systemd: underSystemd(opt), dataDir: opt.DataDir, auditLog: f.auditLog}
+		return failure{errors.New(f.origins.addOriginsInBrackets(err.Error()) + in.whatToDo(err))}
 	}
 }
 

@@ -5,11 +5,8 @@ package sidecar
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"net"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -60,19 +57,4 @@ func explainFlag(cmd *cobra.Command, err error) error {
 		return fmt.Errorf("%w: did you mean --%s?", err, near)
 	}
 	return err
-}
-
-// whatToDo returns advice to append to a startup error, or "".
-func whatToDo(err error) string {
-	var network *net.OpError
-	switch {
-	case errors.As(err, &network) && strings.HasPrefix(network.Net, "tcp") && errors.Is(err, fs.ErrPermission):
-		return "\nports below 1024 need root: give a higher one"
-	case errors.Is(err, fs.ErrPermission):
-		return "\nthis user may not write there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock) or as root." +
-			"\nOtherwise choose places that this user may write to, with --data-dir, --socket and --admin-socket"
-	case errors.Is(err, syscall.EROFS):
-		return "\nthis file system is read-only: mount a writable directory there, or name one with --data-dir, --socket and --admin-socket"
-	}
-	return ""
 }

@@ -1,11 +1,7 @@
 package sidecar
 
 import (
-	"io/fs"
-	"net"
-	"os"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -40,27 +36,5 @@ func TestHints(t *testing.T) {
 	}
 	if got := values(t, nil, "--Data_Dir", "/x")["data-dir"]; got != "/x" {
 		t.Errorf("a flag in another spelling: %q", got)
-	}
-}
-
-// If an ordinary user cannot start an agent, the error lists the ways to start one.
-func TestWhatToDo(t *testing.T) {
-	for _, c := range []struct {
-		err  error
-		want []string
-	}{
-		{&fs.PathError{Op: "mkdir", Path: "/var/lib/raftlock", Err: syscall.EACCES}, []string{"--dev", "systemctl start raftlock", "as root", "--data-dir", "--socket"}},
-		{&net.OpError{Op: "listen", Net: "unix", Err: os.NewSyscallError("bind", syscall.EACCES)}, []string{"--socket"}},
-		{&net.OpError{Op: "listen", Net: "tcp", Err: os.NewSyscallError("bind", syscall.EACCES)}, []string{"below 1024"}},
-		{&fs.PathError{Op: "mkdir", Path: "/var/lib/raftlock", Err: syscall.EROFS}, []string{"read-only", "mount"}},
-	} {
-		for _, want := range c.want {
-			if got := whatToDo(c.err); !strings.Contains(got, want) {
-				t.Errorf("%v: %q lacks %q", c.err, got, want)
-			}
-		}
-	}
-	if got := whatToDo(os.ErrNotExist); got != "" {
-		t.Error(got)
 	}
 }

@@ -1,0 +1,115 @@
+//go:build linux || darwin
+
+package sidecar
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// installation describes how the agent was started, which decides the cure for a startup error.
+type installation struct {
+	uid               int
+	systemd           bool
+	dataDir, auditLog string
+}
+
+// whatToDo returns advice to append to a startup error, or "".
+func (in installation) whatToDo(err error) string {
+	var path string
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		path = failed.Path
+	}
+	var network *net.OpError
+	switch {
+	case errors.As(err, &network) && strings.HasPrefix(network.Net, "tcp") && errors.Is(err, fs.ErrPermission):
+		return "\nports below 1024 need root: give a higher one"
+	case errors.Is(err, fs.ErrPermission):
+		return in.permissionAdvice(path)
+	case errors.Is(err, syscall.EROFS):
+		return in.readOnlyAdvice(path)
+	}
+	return ""
+}
+
+func (in installation) readOnlyAdvice(path string) string {
+	if !in.systemd {
+		return "\nthis file system is read-only: mount a writable directory there, or name one with --data-dir, --socket and --admin-socket." +
+			" In a systemd unit, list the directory in ReadWritePaths="
+	}
+	dir := "DIRECTORY"
+	if within(in.dataDir, path) || within(path, in.dataDir) { // the second is a parent that could not be created
+		dir = quoted(in.dataDir)
+	}
+	advice := "\nunless the disk itself is read-only, the cause is the unit's ProtectSystem=strict." +
+		fmt.Sprintf(" Create a directory that belongs to %s, run sudo systemctl edit raftlock, and add under [Service]: ReadWritePaths=%s", userName(in.uid), dir)
+	if path != "" && path == in.auditLog {
+		advice += "\nAn audit log in /var/log/raftlock needs no change of the unit"
+	}
+	return advice
+}
+
+func (in installation) permissionAdvice(path string) string {
+	if advice := in.ownerAdvice(path); advice != "" {
+		return advice
+	}
+	if in.systemd {
+		return fmt.Sprintf("\nthe agent runs as %s: check the owner and the mode of this path, and of the directories above it."+
+			" The unit also hides /home and /root (ProtectHome=yes)", userName(in.uid))
+	}
+	return "\nthis user may not write there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock) or as root." +
+		"\nOtherwise choose places that this user may write to, with --data-dir, --socket and --admin-socket"
+}
+
+// ownerAdvice returns a chown command if another user owns the agent's data or audit log, and otherwise "".
+func (in installation) ownerAdvice(path string) string {
+	me := userName(in.uid)
+	var top, command string
+	switch {
+	case within(in.dataDir, path):
+		// With the slash, chown follows a data directory that is a symbolic link.
+		top, command = in.dataDir, fmt.Sprintf("chown -R %s %s", me, quoted(filepath.Clean(in.dataDir)+"/"))
+	case path == in.auditLog:
+		top, command = path, fmt.Sprintf("chown %s %s", me, quoted(path))
+	default:
+		return ""
+	}
+	file, owner, found := visibleOwner(top, path)
+	// Somebody who starts an agent by hand must not be told to take the files of the service's user.
+	if !found || owner == in.uid || owner != 0 && !in.systemd {
+		return ""
+	}
+	return fmt.Sprintf("\n%s belongs to %s, but the agent runs as %s. If only this agent uses %s, run: sudo %s", file, userName(owner), me, top, command)
+}
+
+// visibleOwner returns path and its owner. If path is missing or hidden, it tries the directories above it, up to top.
+func visibleOwner(top, path string) (file string, uid int, found bool) {
+	for ; within(top, path) && path != filepath.Dir(path); path = filepath.Dir(path) {
+		if info, err := os.Stat(path); err == nil {
+			return path, int(info.Sys().(*syscall.Stat_t).Uid), true
+		}
+	}
+	return "", 0, false
+}
+
+// within reports whether path is dir or lies below it.
+func within(dir, path string) bool {
+	relative, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(relative)
+}
+
+// userName returns the name of a user, or the number if it has none.
+func userName(uid int) string {
+	if account, err := user.LookupId(strconv.Itoa(uid)); err == nil {
+		return account.Username
+	}
+	return strconv.Itoa(uid)
+}

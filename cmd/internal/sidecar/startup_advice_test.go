@@ -1,0 +1,75 @@
+package sidecar
+
+import (
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func pathError(path string, errno syscall.Errno) error {
+	return fmt.Errorf("start: %w", &fs.PathError{Op: "open", Path: path, Err: errno})
+}
+
+func TestWhatToDo(t *testing.T) {
+	const stranger = 54321 // has no name, and owns no file
+	dir, audit, key := t.TempDir(), written(t, ""), written(t, "")
+	raft := filepath.Join(dir, "raft")
+	if err := os.Mkdir(raft, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	owner := os.Geteuid()
+	if owner == 0 { // root's files get other advice
+		owner = stranger + 1
+		for _, path := range []string{dir, raft, audit} {
+			if err := os.Chown(path, owner, -1); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	belongs := " belongs to " + userName(owner) + ", but the agent runs as 54321"
+	byHand := installation{uid: stranger, dataDir: dir}
+	unit := installation{uid: stranger, systemd: true, dataDir: dir, auditLog: audit}
+	bind := os.NewSyscallError("bind", syscall.EACCES)
+
+	for _, c := range []struct {
+		name     string
+		in       installation
+		err      error
+		want     []string
+		unwanted string
+	}{
+		{"an ordinary user", byHand, pathError("/var/lib/raftlock", syscall.EACCES), []string{"--dev", "systemctl start raftlock", "as root", "--data-dir", "--socket"}, "chown"},
+		{"the service's data, by hand", byHand, pathError(dir, syscall.EPERM), []string{"systemctl start raftlock"}, "chown"},
+		{"root's data, by hand", installation{uid: stranger, dataDir: "/usr"}, pathError("/usr", syscall.EPERM), []string{"belongs to root", "If only this agent uses", "chown"}, "as root"},
+		{"a socket", byHand, &net.OpError{Op: "listen", Net: "unix", Err: bind}, []string{"--socket"}, "chown"},
+		{"a low port", unit, &net.OpError{Op: "listen", Net: "tcp", Err: bind}, []string{"below 1024"}, "owner"},
+		{"a read-only mount", byHand, pathError(dir, syscall.EROFS), []string{"read-only", "mount"}, "systemctl"},
+		{"read-only data", unit, pathError(raft, syscall.EROFS), []string{"ProtectSystem", "ReadWritePaths=" + dir}, "mount"},
+		{"a read-only parent", unit, pathError(filepath.Dir(dir), syscall.EROFS), []string{"ReadWritePaths=" + dir}, "audit"},
+		{"a read-only audit log", unit, pathError(audit, syscall.EROFS), []string{"ReadWritePaths=", "/var/log/raftlock"}, dir},
+		{"another user's data", unit, pathError(raft, syscall.EPERM), []string{raft + belongs, "chown -R 54321 " + dir + "/"}, "systemctl start"},
+		{"a file in another user's directory", unit, pathError(raft+"/a/b", syscall.EACCES), []string{raft + belongs}, "systemctl start"},
+		{"another user's audit log", unit, pathError(audit, syscall.EACCES), []string{audit + belongs, "chown 54321 " + audit}, "-R"},
+		{"a key, which others may need", unit, pathError(key, syscall.EACCES), []string{"runs as 54321", "ProtectHome"}, "chown"},
+		{"a missing data directory", installation{uid: stranger, systemd: true, dataDir: dir + "/new"}, pathError(dir+"/new", syscall.EACCES), []string{"directories above"}, "chown"},
+		{"a wrong mode", installation{uid: owner, systemd: true, dataDir: dir}, pathError(raft, syscall.EACCES), []string{"mode"}, "chown"},
+	} {
+		got := c.in.whatToDo(c.err)
+		for _, want := range c.want {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s: %q lacks %q", c.name, got, want)
+			}
+		}
+		if strings.Contains(got, c.unwanted) {
+			t.Errorf("%s: %q has %q", c.name, got, c.unwanted)
+		}
+	}
+	if got := unit.whatToDo(os.ErrNotExist); got != "" {
+		t.Error(got)
+	}
+}

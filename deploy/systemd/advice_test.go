@@ -1,0 +1,39 @@
+package systemd
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// An administrator moves the data and sets the socket. The agent starts once its advice has been followed.
+func TestStartupAdviceWorks(t *testing.T) {
+	needs.Long(t)
+	if !needs.Root(t, "no systemd tries the advice in startup errors") {
+		return
+	}
+	needs.Programs(t, needs.Systemd...)
+	h := boot(t)
+	advice := func(pattern string) string {
+		t.Helper()
+		if _, err := h.run("systemctl", "restart", "raftlock"); err == nil {
+			t.Fatal("the agent started")
+		}
+		h.must("systemctl", "stop", "raftlock") // or its next attempt would race with the cure
+		return regexp.MustCompile(pattern).FindStringSubmatch(h.await(pattern, "cat", "/run/agent.log"))[1]
+	}
+	h.must("raftlock", "acquire", "kept", "--owner", "before", "--ttl", "10m", "--timeout", "1m")
+	h.must("systemctl", "stop", "raftlock")
+	h.must(shell(`mv /var/lib/raftlock /var/moved
+		chown root /var/moved/raft/raft.db
+		printf 'data-dir: /var/moved\nsocket: /run/other.sock\n' >>/etc/raftlock/sidecar.yaml`)...)
+
+	h.write("/run/units/raftlock.service.d/data.conf", "[Service]\n"+advice(`(ReadWritePaths=.*)`)+"\n")
+	h.must("systemctl", "daemon-reload")
+	h.must(shell(advice(`/var/moved/raft/raft.db belongs to root, but the agent runs as raftlock.* sudo (chown .*)`))...)
+	h.must("systemctl", "restart", "raftlock")
+
+	h.await(`before`, "raftlock", "get", "kept")
+	h.await(`WARN.*is ignored.*value=/run/other.sock socket=/run/raftlock.sock`, "cat", "/run/agent.log")
+}
