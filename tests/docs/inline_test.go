@@ -14,7 +14,7 @@ import (
 // make target must exist.
 func TestInlineCommandsExist(t *testing.T) {
 	makefile, verbs := read(t, "Makefile"), make(map[string]bool)
-	for _, page := range append(pages(t), "ARCHITECTURE.md", "CONTRIBUTING.md") {
+	for _, page := range append(pages(t), "ARCHITECTURE.md", "CONTRIBUTING.md", "MAINTAINING.md", "tests/README.md") {
 		for i, line := range strings.Split(withoutBlocks(read(t, page)), "\n") {
 			for _, m := range marked.FindAllStringSubmatch(line, -1) {
 				if what := wrong(m[1], makefile, verbs); what != "" {

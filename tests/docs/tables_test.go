@@ -133,7 +133,7 @@ func TestFlagsExist(t *testing.T) {
 	if len(known) < 30 {
 		t.Fatalf("only %d flags found", len(known))
 	}
-	for _, page := range append(pages(t), "ARCHITECTURE.md", "CONTRIBUTING.md") {
+	for _, page := range append(pages(t), "ARCHITECTURE.md", "CONTRIBUTING.md", "MAINTAINING.md", "tests/README.md") {
 		for i, line := range strings.Split(read(t, page), "\n") {
 			for _, m := range flagName.FindAllStringSubmatch(line, -1) {
 				if !known[m[1]] && !strings.Contains(line, "<!-- run by:") {

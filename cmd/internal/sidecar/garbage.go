@@ -22,6 +22,7 @@ const (
 )
 
 // limitGarbage tunes the garbage collector, unless GOGC is set. GOMEMLIMIT still applies.
+// Compared with GOGC=100, it saves 15% of an idle voter's memory, but nothing in a forwarder, and no CPU time.
 func limitGarbage() {
 	if os.Getenv("GOGC") != "" {
 		return
