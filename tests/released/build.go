@@ -26,6 +26,16 @@ func (r Release) Programs(t testing.TB, root string) (bin string) {
 	return bin
 }
 
+// Source is Unpack for a test. It returns a temporary directory.
+func (r Release) Source(t testing.TB, root string) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	if err := r.Unpack(root, dir); err != nil {
+		t.Fatalf("unpack release %s: %v", r.Version, err)
+	}
+	return dir
+}
+
 // Build returns the directory with the release's raftlock-sidecar and raftlock. The first call compiles them,
 // and keeps them under .cache. root is this module's directory.
 func (r Release) Build(root string) (bin string, err error) {

@@ -4,7 +4,7 @@
 //
 //   - COMMIT.txt: its API, as a listing. The Node.js client has none: a program in TypeScript uses all that it exports.
 //   - COMMIT/source.tar.gz: its source without tests, because a clone may lack old commits. Tests build it with
-//     today's versions of raft, serf, memberlist and go-metrics (see Release.Unpack).
+//     today's versions of raft, serf, memberlist and go-metrics (see Release.Unpack). From 0.6.0 on, it has the Python client.
 //   - COMMIT/*.tar.gz and backup.snap: data that it stored. A JSON file of the same name lists the locks.
 //   - Programs that were written for it. The tests run them unchanged against today's agent.
 //

@@ -20,8 +20,8 @@ import (
 
 const root = "."
 
-// sources are what the programs and the Go SDK are built from.
-var sources = strings.Fields(`agent api cmd consensus fsm gossip internal lease link sdk/go telemetry trust uds go.mod go.sum
+// sources are what the programs and the Go and Python clients are built from.
+var sources = strings.Fields(`agent api cmd consensus fsm gossip internal lease link sdk/go sdk/python/src telemetry trust uds go.mod go.sum
 	:!*_test.go :!*/testdata/*`)
 
 func main() {
