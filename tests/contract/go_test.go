@@ -6,13 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
 	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 // goWorkerVariable makes the test program run as the worker or the waiter, which saves linking another program.
@@ -27,12 +29,45 @@ func goProgram(t *testing.T, role string) program {
 	return program{args: []string{self}, env: []string{goWorkerVariable + "=" + role}}
 }
 
+// goWaiterOf compiles the waiter with a release's client.
+func goWaiterOf(t *testing.T, r released.Release) program {
+	waiter, err := os.ReadFile("go_waiter_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := r.Source(t, root)
+	main := strings.Replace(string(waiter), "package contract", "package main", 1) + "func main() { goWaiter(fromMillis(os.Args[1])) }\n"
+	if err := os.WriteFile(filepath.Join(source, "waiter.go"), []byte(main), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "waiter.go")
+	build.Dir = source
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("compile the waiter with %s: %v\n%s", r.Version, err, out)
+	}
+	return program{args: []string{filepath.Join(source, "waiter")}, release: r}
+}
+
 func TestGoWaits(t *testing.T) {
-	checkWaits(t, goProgram(t, "waiter"), calls{
+	p := goProgram(t, "waiter")
+	if r, ok := released.Compared(t); ok {
+		p = goWaiterOf(t, r)
+	}
+	ownSession := []string{"Session.Lock", "RunInSession"}
+	outcomes := table{
+		{scenarios: outages, calls: ownSession, outcome: "session ended", why: "the caller's own session is not replaced"},
+		{scenarios: lateGrant, calls: ownSession, outcome: "lost or session ended", why: "the caller's own session is not replaced"},
+		{
+			releases: v060, scenarios: lateGrant, outcome: "lost or ok",
+			calls: []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Named", "Lock-in-lock", "Lock-in-other", "LockAll-in-lock", "Campaign-in-lock"},
+			why:   "since 0.7.0, a call whose grant has expired queues again, as it did if its session had ended",
+		},
+	}
+	checkWaits(t, p, outcomes, calls{
 		waits:     []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Run", "Named"},
 		unlimited: []string{"Locker"},
 		tries:     []string{"TryLock"},
-		ending:    []string{"Session.Lock", "RunInSession"},
+		fragile:   append([]string{"Lock-in-lock", "Lock-in-other", "LockAll-in-lock", "Campaign-in-lock", "Run-in-lock"}, ownSession...),
 	})
 }
 
@@ -115,12 +150,4 @@ func goWorker(args []string) {
 			go call(context.Background(), line)
 		}
 	}
-}
-
-func fromMillis(text string) time.Duration {
-	d, err := time.ParseDuration(text + "ms")
-	if err != nil {
-		panic(err)
-	}
-	return d
 }

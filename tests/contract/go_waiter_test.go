@@ -15,6 +15,7 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/locker"
 )
 
+// goWaiter is also compiled with the clients of releases, so this file uses no other file of the package.
 func goWaiter(ttl time.Duration) {
 	clients, returning := map[string]*raftlock.Client{}, make(chan struct{})
 	letReturn := sync.OnceFunc(func() { close(returning) })
@@ -35,7 +36,7 @@ func goWaiter(ttl time.Duration) {
 				ctx, cancel = context.WithTimeout(ctx, fromMillis(limit))
 				defer cancel()
 			}
-			fmt.Println("ended", name, goOutcome(goCall(ctx, client, name, func() {
+			fmt.Println("ended", name, goOutcome(goCall(ctx, client, ttl, name, func() {
 				fmt.Println("start", name)
 				<-returning
 			})))
@@ -51,11 +52,23 @@ func goOutcome(err error) any {
 		return "timeout"
 	case errors.Is(err, raftlock.ErrSessionEnded), errors.Is(err, raftlock.ErrExpired):
 		return "session ended"
+	case errors.Is(err, raftlock.ErrLost):
+		return "lost"
 	}
 	return err
 }
 
-func goCall(ctx context.Context, client *raftlock.Client, name string, work func()) error {
+func goCall(ctx context.Context, client *raftlock.Client, ttl time.Duration, name string, work func()) error {
+	call, outer, nested := strings.Cut(name, "-in-")
+	if nested {
+		holder := client
+		if outer == "other" {
+			holder, _ = raftlock.NewClient(raftlock.WithTTL(ttl))
+		}
+		if _, err := holder.Lock(ctx, "outer/"+name); err != nil {
+			return err
+		}
+	}
 	under := func(lock interface{ Unlock(context.Context) error }, err error) error {
 		if err != nil {
 			return err
@@ -77,7 +90,7 @@ func goCall(ctx context.Context, client *raftlock.Client, name string, work func
 		}
 		return err
 	}
-	switch name {
+	switch call {
 	case "Lock":
 		return under(client.Lock(ctx, name))
 	case "RLock":
@@ -116,8 +129,16 @@ func goCall(ctx context.Context, client *raftlock.Client, name string, work func
 	if err != nil {
 		return err
 	}
-	if name == "RunInSession" {
+	if call == "RunInSession" {
 		return lead(session)
 	}
 	return under(session.Lock(ctx, name))
+}
+
+func fromMillis(text string) time.Duration {
+	d, err := time.ParseDuration(text + "ms")
+	if err != nil {
+		panic(err)
+	}
+	return d
 }

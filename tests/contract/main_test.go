@@ -2,6 +2,7 @@ package contract
 
 import (
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 var (
@@ -32,6 +34,8 @@ func TestMain(m *testing.M) {
 type program struct {
 	args []string
 	env  []string // added to the test's environment
+
+	release released.Release // whose client it uses; zero for today's
 }
 
 // kind is a kind of managed work.
@@ -62,19 +66,32 @@ func check(t *testing.T, p program, kinds ...kind) {
 			}
 		}
 	}
-	runAll(t, tests)
+	runAll(t, p, tests)
 }
 
-// checkWaits runs the scenarios for waits, each with all these calls at once.
-func checkWaits(t *testing.T, p program, c calls) {
+// checkWaits runs the scenarios for waits. Each group of calls has its own waiter, which makes them all at once.
+func checkWaits(t *testing.T, p program, outcomes table, groups ...calls) {
+	outcomes.validate(t, groups)
 	tests := map[string]func(*testing.T){}
-	for name, story := range waitScenarios {
-		tests[name] = func(t *testing.T) { story(&waitTrial{trial: &trial{T: t, program: p}, calls: c}) }
+	for _, c := range groups {
+		for name, story := range waitScenarios {
+			if c.only == nil || slices.Contains(c.only, name) {
+				tests[path.Join(c.group, name)] = func(t *testing.T) {
+					story(&waitTrial{trial: &trial{T: t, program: p}, scenario: name, calls: c, table: outcomes})
+				}
+			}
+		}
 	}
-	runAll(t, tests)
+	runAll(t, p, tests)
 }
 
-func runAll(t *testing.T, tests map[string]func(*testing.T)) {
+func runAll(t *testing.T, p program, tests map[string]func(*testing.T)) {
+	if r, ok := released.Compared(t); ok {
+		if p.release != r {
+			t.Skip("only the waits of Go and Python are compared with a release")
+		}
+		bin = r.Programs(t, root) // no scenario runs before t.Parallel has returned
+	}
 	t.Parallel()
 	if err := os.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar")); err != nil {
 		t.Fatal(err)

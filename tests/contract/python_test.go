@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 func pythonProgram(t *testing.T, script string) program {
@@ -19,24 +20,20 @@ func pythonProgram(t *testing.T, script string) program {
 }
 
 func TestPythonWaits(t *testing.T) {
-	withAsync := func(names ...string) (both []string) {
-		for _, name := range names {
-			both = append(both, name, "async-"+name)
-		}
-		return both
-	}
 	p := pythonProgram(t, "testdata/waiter.py")
+	if r, ok := released.Compared(t); ok {
+		client := filepath.Join(r.Source(t, root), "sdk", "python", "src")
+		if _, err := os.Stat(client); err != nil { // Python would import today's client instead
+			t.Fatalf("the source of %s has no Python client: %v", r.Version, err)
+		}
+		p.env, p.release = append(p.env, "PYTHONPATH="+client), r
+	}
 	fillCache := exec.Command(p.args[0], p.args[1], "1000") // or all scenarios would compile at once
 	fillCache.Env = append(os.Environ(), p.env...)
 	if out, err := fillCache.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	checkWaits(t, p, calls{
-		waits:     append(withAsync("lock", "shared", "permit", "lock_all", "campaign", "redis", "redis-timeout"), "tooz"),
-		unlimited: withAsync("run"),
-		tries:     withAsync("try_lock"),
-		ending:    withAsync("holding"),
-	})
+	checkWaits(t, p, pythonTable, pythonCalls, nestedCalls("nested", ""), nestedCalls("async-nested", "async-"))
 }
 
 func TestPython(t *testing.T) {

@@ -28,10 +28,11 @@ func TestNode(t *testing.T) {
 
 func TestNodeWaits(t *testing.T) {
 	needsDriver(t, "node", "Node.js (make node-driver)")
-	checkWaits(t, program{args: []string{"node", "testdata/waiter.mjs"}}, calls{
+	checkWaits(t, program{args: []string{"node", "testdata/waiter.mjs"}}, nil, calls{
 		waits:     []string{"lock", "shared", "permit", "withLock"},
 		unlimited: []string{"lead"},
 		tries:     []string{"tryLock"},
+		fragile:   []string{"lock-in-lock", "lock-in-other"},
 	})
 }
 
@@ -47,10 +48,11 @@ func javaProgram(t *testing.T, class string) program {
 }
 
 func TestJavaWaits(t *testing.T) {
-	checkWaits(t, javaProgram(t, "Waiter"), calls{
+	checkWaits(t, javaProgram(t, "Waiter"), nil, calls{
 		waits:     []string{"lock", "shared", "permit", "Mutex.tryLock"},
 		unlimited: []string{"Mutex.lock", "executeLocked", "lead"},
 		tries:     []string{"tryLock"},
+		fragile:   []string{"lock-in-lock", "lock-in-other"},
 	})
 }
 

@@ -18,19 +18,28 @@ type calls struct {
 	waits     []string // they take a limit
 	unlimited []string // they take none
 	tries     []string // they do not wait for a holder
-	ending    []string // they wait, but fail when their session ends
+	fragile   []string // they wait in their own session or under an outer lock, so the end of a lease may end them
+	lasting   []string // they wait under an outer lock, with a lease that outlasts every fault
+
+	group string   // names the subtests, if a client has several groups of calls
+	only  []string // their scenarios; nil for all
 }
 
 // patient returns the calls that must outlast every fault.
 func (c calls) patient() []string { return slices.Concat(c.waits, c.unlimited) }
 
-func (c calls) waiting() []string { return slices.Concat(c.patient(), c.ending) }
+// expiring returns the calls that wait with the waiter's TTL.
+func (c calls) expiring() []string { return slices.Concat(c.patient(), c.fragile) }
+
+func (c calls) waiting() []string { return slices.Concat(c.expiring(), c.lasting) }
 
 // A waitTrial is one scenario for all calls of one waiter. The rival holds their locks.
 type waitTrial struct {
 	*trial
-	calls calls
-	held  []*raftlock.Lock
+	scenario string
+	calls    calls
+	table    table
+	held     []*raftlock.Lock
 }
 
 var waitScenarios = map[string]func(*waitTrial){
@@ -42,22 +51,15 @@ var waitScenarios = map[string]func(*waitTrial){
 		t.keepsItsPlace(leader.Kill)
 	},
 
-	"agent-down": func(t *waitTrial) {
-		leader, local, _ := t.startVoters()
-		t.connect(leader.Socket, local.Socket, short)
-		t.queue(t.calls.waiting())
-		local.Kill()
-		t.awaitWaiters(t.calls.waiting(), 0)
-		local.Restart(t)
-		t.expectQueuedAgain()
-	},
+	"agent-down":    func(t *waitTrial) { t.agentAway(syscall.SIGKILL) },
+	"agent-stopped": func(t *waitTrial) { t.agentAway(syscall.SIGTERM) },
 	"cut-off": func(t *waitTrial) {
 		t.startAlone()
 		t.queue(t.calls.waiting())
 		t.agent.Disconnect()
-		time.Sleep(pastTheLease)
+		time.Sleep(pastAllLeases)
 		t.agent.Reconnect()
-		t.expectQueuedAgain()
+		t.expectQueuedAgain(t.calls.waiting())
 	},
 	// The sessions may last, because no leader runs that could end them.
 	"no-quorum": func(t *waitTrial) {
@@ -76,21 +78,19 @@ var waitScenarios = map[string]func(*waitTrial){
 		t.startAlone()
 		t.queue(t.calls.waiting())
 		t.pause()
-		time.Sleep(pastTheLease)
+		time.Sleep(pastAllLeases)
 		t.worker.Signal(syscall.SIGCONT)
-		t.expectQueuedAgain()
+		t.expectQueuedAgain(t.calls.waiting())
 	},
 	"grant-in-a-pause": func(t *waitTrial) {
 		t.startAlone()
-		t.queue(t.calls.patient())
+		t.queue(t.calls.expiring())
 		t.pause()
 		t.release()
-		t.hold(t.calls.patient()) // the grants have expired
+		time.Sleep(pastAllLeases)
+		t.hold(t.calls.expiring()) // the grants have expired
 		t.worker.Signal(syscall.SIGCONT)
-		t.awaitWaiters(t.calls.patient(), 1)
-		t.expectCount("start", t.calls.patient(), 0)
-		t.release()
-		t.expectOutcome(t.calls.patient(), "ok")
+		t.expectQueuedAgain(t.calls.expiring())
 	},
 	"idle-in-a-pause": func(t *waitTrial) {
 		t.startAlone()
@@ -138,6 +138,9 @@ var waitScenarios = map[string]func(*waitTrial){
 // pastTheLease is how long a process is out of reach until its short lease has ended.
 const pastTheLease = short * 3 / 2
 
+// pastAllLeases also outlasts the lease of a scheduled job, whose TTL is at least 10 s.
+const pastAllLeases = 11 * time.Second
+
 // startAlone starts one agent, and a waiter with a short TTL.
 func (t *waitTrial) startAlone() {
 	t.startAgent()
@@ -174,6 +177,18 @@ func (t *waitTrial) restart(signal syscall.Signal) {
 		agent.Stop(signal)
 		agent.Restart(t)
 	})
+}
+
+// agentAway ends the waiter's agent for longer than the leases last. SIGTERM lets it answer the plain waits first.
+func (t *waitTrial) agentAway(signal syscall.Signal) {
+	leader, local, _ := t.startVoters()
+	t.connect(leader.Socket, local.Socket, short)
+	t.queue(t.calls.waiting())
+	local.Stop(signal)
+	time.Sleep(pastAllLeases)
+	t.awaitWaiters(t.calls.expiring(), 0)
+	local.Restart(t)
+	t.expectQueuedAgain(t.calls.waiting())
 }
 
 // keepsItsPlace checks that after the fault, each call is served before a request that came later.
@@ -218,13 +233,33 @@ func (t *waitTrial) queue(names []string) {
 	t.awaitWaiters(names, 1)
 }
 
-// expectQueuedAgain checks what follows the end of the waiter's sessions.
-func (t *waitTrial) expectQueuedAgain() {
-	t.expectOutcome(t.calls.ending, "session ended")
-	t.awaitWaiters(t.calls.patient(), 1)
+// expectQueuedAgain checks what follows the end of the waiter's sessions. A call waits for the rival again,
+// unless the table says that it fails. It must then fail while the rival still holds its lock.
+func (t *waitTrial) expectQueuedAgain(names []string) {
+	t.awaitWaiters(names, 1)
+	failing := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(t.allowed(name, "ok"), "ok") })
+	for began := time.Now(); !t.allEnded(failing); time.Sleep(50 * time.Millisecond) {
+		if time.Since(began) > patience/3 {
+			t.Errorf("%q still wait, but must fail", slices.DeleteFunc(failing, t.hasEnded))
+			break
+		}
+	}
+	early := map[string]bool{}
+	for _, name := range names {
+		early[name] = len(t.printed("start "+name)) > 0
+	}
 	t.release()
-	t.expectOutcome(t.calls.patient(), "ok")
-	t.expectCount("start", t.calls.patient(), 1)
+	t.awaitEach(names, "ends", t.hasEnded)
+	for _, name := range names {
+		got, starts := t.nextOutcome(name), len(t.printed("start "+name))
+		switch {
+		case early[name]:
+			got = "started beside the rival"
+		case got == "ok" && starts != 1, got != "ok" && starts != 0:
+			got = fmt.Sprintf("%s after %d starts", got, starts)
+		}
+		t.expectCell(name, got, "ok")
+	}
 }
 
 func (t *waitTrial) hasEnded(name string) bool { return len(t.printed("ended "+name)) > t.seen[name] }
@@ -249,14 +284,36 @@ func (t *waitTrial) awaitWaiters(names []string, want uint64) {
 	})
 }
 
-func (t *waitTrial) expectOutcome(names []string, want string) {
+// expectOutcome waits until the calls have ended with the usual outcome, or with the table's.
+func (t *waitTrial) expectOutcome(names []string, usual string) {
 	t.Helper()
 	t.awaitEach(names, "ends", t.hasEnded)
 	for _, name := range names {
-		if got := strings.TrimPrefix(t.printed("ended " + name)[t.seen[name]], "ended "+name+" "); got != want {
-			t.Errorf("%s has ended with %q, want %q", name, got, want)
+		t.expectCell(name, t.nextOutcome(name), usual)
+	}
+}
+
+func (t *waitTrial) nextOutcome(name string) string {
+	t.seen[name]++
+	return strings.TrimPrefix(t.printed("ended " + name)[t.seen[name]-1], "ended "+name+" ")
+}
+
+func (t *waitTrial) allowed(name, usual string) []string {
+	return t.table.outcomes(t.program.release.Version, t.scenario, name, usual)
+}
+
+func (t *waitTrial) expectCell(name, got, usual string) {
+	t.Helper()
+	release, today := t.program.release.Version, t.table.outcomes("", t.scenario, name, usual)
+	switch want := t.allowed(name, usual); {
+	case slices.Contains(want, got):
+		if !slices.Contains(today, got) {
+			t.Logf("%s: %q in %s and %q today, as the table says", name, got, release, today)
 		}
-		t.seen[name]++
+	case release != "" && slices.Equal(want, today):
+		t.Errorf("%s: %q in %s and %q today, and the table gives no reason", name, got, release, today)
+	default:
+		t.Errorf("%s: %q, but the table says %q", name, got, want)
 	}
 }
 

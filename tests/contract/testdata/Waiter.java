@@ -7,6 +7,7 @@ import com.github.raftlock.spring.RaftLockRegistry;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.lang.ref.Reference;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -30,17 +31,22 @@ public final class Waiter {
       long limitMs = Long.parseLong(line.split(" ")[1]);
       Duration limit = limitMs > 0 ? Duration.ofMillis(limitMs) : Duration.ofHours(1);
       Client client = clients.computeIfAbsent(name, none -> new Client(null, ttl));
-      new Thread(() -> System.out.println("ended " + name + " " + outcome(client, name, limit))).start();
+      new Thread(() -> System.out.println("ended " + name + " " + outcome(client, ttl, name, limit))).start();
     }
     System.exit(0);
   }
 
-  private static Object outcome(Client client, String name, Duration limit) {
+  private static Object outcome(Client client, Duration ttl, String name, Duration limit) {
     LockOptions options = new LockOptions().timeout(limit);
     Mutex mutex = client.mutex(name);
     try {
       switch (name) {
         case "lock" -> under(client.lock(name, options), name);
+        case "lock-in-lock", "lock-in-other" -> {
+          Lock outer = (name.endsWith("other") ? new Client(null, ttl) : client).lock("outer/" + name, options);
+          under(client.lock(name, options), name);
+          Reference.reachabilityFence(outer);
+        }
         case "shared" -> under(client.lock(name, options.shared()), name);
         case "permit" -> under(client.lock(name, options.permits(2)), name);
         case "tryLock" -> under(client.tryLock(name, options).orElseThrow(), name);

@@ -3,11 +3,15 @@ import { createInterface } from 'node:readline';
 import { Client } from '../../../sdk/node/dist/index.js';
 
 const clients = {};
+const newClient = () => new Client({ ttlMs: Number(process.argv[2]) });
+const outerLocks = [];
 let letReturn;
 const returning = new Promise((resolve) => (letReturn = resolve));
 
 async function call(name, timeoutMs) {
-  const client = (clients[name] ??= new Client({ ttlMs: Number(process.argv[2]) }));
+  const client = (clients[name] ??= newClient());
+  const [, outer] = name.split('-in-');
+  if (outer) outerLocks.push(await (outer === 'other' ? newClient() : client).lock(`outer/${name}`));
   const work = () => {
     console.log('start', name);
     return returning;

@@ -1,4 +1,13 @@
-"""The waiter for Python, with threads and with asyncio. The package's comment has the protocol."""
+"""The waiter for Python, with threads and with asyncio. The package's comment has the protocol.
+
+Besides "lock" and "other", the outer lock of a call can be:
+
+    scheduled      that of a scheduled job
+    lasting        a second client's, whose lease outlasts every fault
+    neighbour      a second client's, which another thread or task holds
+    redis          the lock for redis-py, in the call's session
+    redis-timeout  the same with a timeout, so without a session
+"""
 
 import asyncio
 import contextlib
@@ -15,6 +24,9 @@ from raftlock import redis_lock, redis_lock_asyncio
 from raftlock.tooz_driver import Driver
 
 ttl = int(sys.argv[1]) / 1000
+HOUR = 3600
+# Where leases must last, so must that of a scheduled job.
+JOB_AT_MOST = HOUR if ttl >= HOUR else None
 returning = threading.Event()
 OPTIONS: dict[str, dict[str, Any]] = {"shared": {"shared": True}, "permit": {"permits": 2}}
 
@@ -32,21 +44,47 @@ def reporting(name: str) -> Iterator[None]:
         outcome = "timeout"
     except (raftlock.SessionEndedError, raftlock.ExpiredError):
         outcome = "session ended"
+    except raftlock.LostError:
+        outcome = "lost"
+    except asyncio.CancelledError:
+        outcome = "cancelled"
     except Exception as err:
-        outcome = "timeout" if isinstance(err.__cause__, TimeoutError) else repr(err)
+        print(name, repr(err), file=sys.stderr)
+        outcome = "timeout" if isinstance(err.__cause__, TimeoutError) else type(err).__name__
     say("ended", name, outcome)
+
+
+def kinds(name: str) -> tuple[str, str]:
+    """Return the kind of a call, and that of its outer lock or ""."""
+    kind, _, outer = name.removeprefix("async-").partition("-in-")
+    return kind, outer
+
+
+def ttl_of(kind: str) -> float:
+    return HOUR if kind == "lasting" else ttl
+
+
+def redis_timeout(kind: str) -> float | None:
+    return ttl if kind == "redis-timeout" else None
 
 
 @functools.cache
 def client_for(name: str) -> Any:
     if name == "tooz":
         return Driver(b"waiter", netutils.urlsplit("raftlock://"), {"ttl": [str(ttl)]})
-    return (raftlock.AsyncClient if name.startswith("async-") else raftlock.Client)(ttl=ttl)
+    return (raftlock.AsyncClient if name.startswith("async-") else raftlock.Client)(
+        ttl=ttl_of(kinds(name)[0])
+    )
+
+
+# The second clients only hold locks, so the calls share them.
+second = {seconds: raftlock.Client(ttl=seconds) for seconds in (ttl, HOUR)}
+second_async = {seconds: raftlock.AsyncClient(ttl=seconds) for seconds in (ttl, HOUR)}
 
 
 def taking(client: Any, name: str, limit: float | None) -> Any:
     """Call the client. A with block, or an async one, releases the result."""
-    kind = name.removeprefix("async-")
+    kind, _ = kinds(name)
     if kind == "lock_all":
         return client.lock_all([f"1/{name}", name], timeout=limit)
     if kind == "try_lock":
@@ -63,22 +101,20 @@ def call(client: Any, name: str, limit: float | None) -> None:
         work()
         election.stop()
 
+    kind, _ = kinds(name)
     with reporting(name):
-        if name == "run":
+        if kind == "run":
             election = raftlock.Election(client, name)
             election.run(lead)
-        elif name == "campaign":
+        elif kind == "campaign":
             with raftlock.Election(client, name).campaign(timeout=limit):
-                work()
-        elif name == "holding":
-            with client.lock(f"1/{name}"), client.lock(name):
                 work()
         elif name == "tooz" or name.startswith("redis"):
             if name == "tooz":
                 lock = client.get_lock(name.encode())
                 acquired = lock.acquire(timeout=limit)
             else:
-                lock = redis_lock.Lock(client, name, timeout=ttl if name.endswith("timeout") else None)
+                lock = redis_lock.Lock(client, name, timeout=redis_timeout(kind))
                 acquired = lock.acquire(blocking_timeout=limit)
             if not acquired:
                 raise TimeoutError
@@ -101,20 +137,17 @@ async def call_async(client: Any, name: str, limit: float | None) -> None:
         finally:
             running.cancel()
 
+    kind, _ = kinds(name)
     with reporting(name):
-        if name == "async-run":
+        if kind == "run":
             running = asyncio.create_task(raftlock.AsyncElection(client, name).run(lead))
             with contextlib.suppress(asyncio.CancelledError):
                 await running
-        elif name == "async-campaign":
+        elif kind == "campaign":
             async with await raftlock.AsyncElection(client, name).campaign(timeout=limit):
                 await work()
-        elif name == "async-holding":
-            await client.lock(f"1/{name}")  # in a block, its loss would cancel the wait
-            async with client.lock(name):
-                await work()
         elif name.startswith("async-redis"):
-            lock = redis_lock_asyncio.Lock(client, name, timeout=ttl if name.endswith("timeout") else None)
+            lock = redis_lock_asyncio.Lock(client, name, timeout=redis_timeout(kind))
             if not await lock.acquire(blocking_timeout=limit):
                 raise TimeoutError
             await work()
@@ -124,6 +157,52 @@ async def call_async(client: Any, name: str, limit: float | None) -> None:
                 await work()
 
 
+def nest(client: Any, name: str, limit: float | None) -> None:
+    """Make the call under its outer lock, if it has one."""
+    outer, lock = kinds(name)[1], f"outer/{name}"
+    inner = functools.partial(call, client, name, limit)
+    if not outer:
+        inner()
+    elif outer == "scheduled":
+        raftlock.scheduled(lock, at_least=0, at_most=JOB_AT_MOST, timeout=None)(inner)()
+    elif outer.startswith("redis"):
+        with redis_lock.Lock(client, lock, timeout=redis_timeout(outer)):
+            inner()
+    else:
+        with (client if outer == "lock" else second[ttl_of(outer)]).lock(lock):
+            if outer == "neighbour":
+                thread = threading.Thread(target=inner)
+                thread.start()
+                thread.join()
+            else:
+                inner()
+
+
+async def nest_async(client: Any, name: str, limit: float | None) -> None:
+    outer, lock = kinds(name)[1], f"outer/{name}"
+
+    async def inner() -> None:
+        await call_async(client, name, limit)
+
+    async def take() -> raftlock.AsyncLock:
+        holder: raftlock.AsyncClient = client if outer == "lock" else second_async[ttl_of(outer)]
+        return await holder.lock(lock)  # in a block, its loss would cancel the wait
+
+    if not outer:
+        await inner()
+    elif outer == "scheduled":
+        await raftlock.scheduled(lock, at_least=0, at_most=JOB_AT_MOST, timeout=None)(inner)()
+    elif outer.startswith("redis"):
+        async with redis_lock_asyncio.Lock(client, lock, timeout=redis_timeout(outer)):
+            await inner()
+    else:
+        held = await (asyncio.create_task(take()) if outer == "neighbour" else take())
+        await inner()
+        await held.release()
+
+
+# The block of a lost outer lock raises. One line is enough for that.
+threading.excepthook = lambda failure: print(repr(failure.exc_value), file=sys.stderr)
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever).start()
 for line in sys.stdin:
@@ -133,7 +212,7 @@ for line in sys.stdin:
     called, millis = line.split()
     arguments = client_for(called), called, int(millis) / 1000 or None
     if called.startswith("async-"):
-        asyncio.run_coroutine_threadsafe(call_async(*arguments), loop)
+        asyncio.run_coroutine_threadsafe(nest_async(*arguments), loop)
     else:
-        threading.Thread(target=call, args=arguments).start()
+        threading.Thread(target=nest, args=arguments).start()
 os._exit(0)

@@ -1,0 +1,74 @@
+package contract
+
+import "slices"
+
+func withAsync(names ...string) (both []string) {
+	for _, name := range names {
+		both = append(both, name, "async-"+name)
+	}
+	return both
+}
+
+// Groups of calls with the same outcomes. testdata/waiter.py explains the outer locks.
+var (
+	sessionWaits = withAsync("lock", "shared", "permit", "lock_all", "campaign", "redis")
+	plainWaits   = withAsync("redis-timeout")
+
+	// An outage costs the caller of these a session's lock.
+	inSameSession  = withAsync("lock-in-lock", "redis-in-redis", "campaign-in-lock")
+	plainInSession = withAsync("redis-timeout-in-redis")
+	inAsyncJob     = []string{"async-lock-in-scheduled"}
+
+	// It costs the caller of these no session's lock.
+	noOwnLoss = withAsync("lock-in-lasting", "lock-in-neighbour", "lock-in-redis-timeout")
+)
+
+var pythonCalls = calls{
+	waits:     slices.Concat(sessionWaits, plainWaits, []string{"tooz"}),
+	unlimited: withAsync("run"),
+	tries:     withAsync("try_lock"),
+	fragile:   withAsync("lock-in-lock"),
+}
+
+// nestedCalls returns the calls under an outer lock, with a prefix. They need waiters of their own: on a
+// busy host, the threads of fifty clients in one interpreter would keep each other from the GIL.
+func nestedCalls(group, prefix string) calls {
+	c := calls{group: group, only: []string{"restart", "agent-stopped", "pause", "grant-in-a-pause"}, lasting: []string{prefix + "lasting-in-other"}}
+	for _, name := range []string{
+		"lock-in-other", "lock-in-scheduled", "lock-in-lasting", "lock-in-neighbour", "lock-in-redis-timeout", "lock_all-in-other",
+		"redis-in-redis", "redis-timeout-in-redis", "campaign-in-lock", "campaign-in-other", "run-in-lock",
+	} {
+		c.fragile = append(c.fragile, prefix+name)
+	}
+	return c
+}
+
+const (
+	outerIsLost = "the caller must not go on without its outer lock"
+	queuesAgain = "since 0.7.0, a call queues again after its lease has ended"
+	waitsOn     = "since 0.7.0, the lock for redis-py waits on when its agent stops"
+)
+
+var pythonTable = table{
+	{scenarios: outages, calls: inSameSession, outcome: "session ended", why: outerIsLost},
+	{scenarios: lateGrant, calls: inSameSession, outcome: "lost or session ended", why: outerIsLost},
+	{scenarios: leaseEnds, calls: inAsyncJob, outcome: "cancelled", why: "the loss of its lock cancels an async job"},
+
+	{releases: v060, scenarios: outages, calls: slices.Concat(sessionWaits, noOwnLoss), outcome: "session ended", why: queuesAgain},
+	{releases: v060, scenarios: lateGrant, calls: slices.Concat(sessionWaits, noOwnLoss), outcome: "lost or session ended", why: queuesAgain},
+	{releases: v060, scenarios: leaseEnds, calls: []string{"tooz"}, outcome: "ToozError", why: queuesAgain},
+	{releases: v060, scenarios: []string{"limit"}, calls: sessionWaits, outcome: "lost or session ended", why: queuesAgain},
+	{releases: v060, scenarios: []string{"limit"}, calls: []string{"tooz"}, outcome: "ToozError", why: queuesAgain},
+	{
+		releases: v060, scenarios: []string{"idle-in-a-pause", "no-quorum"}, calls: slices.Concat(sessionWaits, pythonCalls.tries),
+		outcome: "ok or lost or session ended", why: queuesAgain,
+	},
+	{releases: v060, scenarios: []string{"idle-in-a-pause", "no-quorum"}, calls: []string{"tooz"}, outcome: "ok or ToozError", why: queuesAgain},
+	{releases: v060, scenarios: []string{"restart", "agent-stopped"}, calls: plainWaits, outcome: "timeout", why: waitsOn},
+	{releases: v060, scenarios: []string{"restart"}, calls: plainInSession, outcome: "timeout", why: waitsOn},
+	{
+		releases: v060, scenarios: lateGrant, calls: slices.Concat(plainWaits, plainInSession),
+		outcome: "started beside the rival", why: "0.6.0 returned a plain lock that had expired",
+	},
+	{releases: v060, scenarios: leaseEnds, calls: inAsyncJob, outcome: "cancelled or lost or session ended", why: "the wait could fail before the job was cancelled"},
+}

@@ -1,0 +1,76 @@
+package contract
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/released"
+)
+
+// A table has the outcomes of one client's waits, by scenario and call. It lists only the cells that do not
+// have their scenario's usual outcome, and those in which a release differs from today.
+type table []cells
+
+// cells gives these calls one outcome in these scenarios.
+type cells struct {
+	releases         []string // empty for today
+	scenarios, calls []string
+	outcome          string // "A or B" if a race decides
+	why              string
+}
+
+// The scenarios in which the lease of a wait ends: in the queue, after its grant, or either.
+var (
+	outages   = []string{"agent-down", "agent-stopped", "cut-off", "pause"}
+	lateGrant = []string{"grant-in-a-pause"}
+	leaseEnds = slices.Concat(outages, lateGrant)
+)
+
+var v060 = []string{"0.6.0"}
+
+// outcomes returns what a cell allows in a release, or today for "".
+func (tb table) outcomes(release, scenario, call, usual string) []string {
+	outcome := usual
+	for _, c := range tb {
+		if !slices.Contains(c.scenarios, scenario) || !slices.Contains(c.calls, call) {
+			continue
+		}
+		if slices.Contains(c.releases, release) {
+			outcome = c.outcome
+			break
+		}
+		if len(c.releases) == 0 {
+			outcome = c.outcome
+		}
+	}
+	return strings.Split(outcome, " or ")
+}
+
+// validate fails for an entry without a reason, and for one that names something unknown.
+func (tb table) validate(t *testing.T, groups []calls) {
+	var known []string
+	for _, c := range groups {
+		known = slices.Concat(known, c.waiting(), c.tries)
+	}
+	for _, c := range tb {
+		if c.why == "" {
+			t.Errorf("the table gives no reason for %q in %q", c.calls, c.scenarios)
+		}
+		for _, version := range c.releases {
+			if _, err := released.Find(version); err != nil {
+				t.Error(err)
+			}
+		}
+		for _, name := range c.scenarios {
+			if waitScenarios[name] == nil {
+				t.Errorf("the table names %q, which is no scenario", name)
+			}
+		}
+		for _, name := range c.calls {
+			if !slices.Contains(known, name) {
+				t.Errorf("the table names %q, which is no call of this waiter", name)
+			}
+		}
+	}
+}
