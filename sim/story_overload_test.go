@@ -19,8 +19,8 @@ type caller func(ctx context.Context, lock string, n int) bool
 
 func (c *Cluster) sessionCallers(m *Member, sessions int) caller {
 	var apps []*App
-	for i := range sessions {
-		apps = append(apps, c.open(m, fmt.Sprint(m.name, "-", i), 10*time.Second))
+	for range sessions {
+		apps = append(apps, c.open(m, fmt.Sprint(m.name, "-", len(c.Apps())), 10*time.Second))
 	}
 	return func(ctx context.Context, lock string, n int) bool {
 		h, err := apps[n%sessions].Lock(ctx, lock)
@@ -59,8 +59,10 @@ func (c *Cluster) plainCallers(m *Member) caller {
 }
 
 // inTime makes a call with a timeout of a second.
-func (call caller) inTime(lock string, n int) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+func (call caller) inTime(lock string, n int) bool { return call.within(time.Second, lock, n) }
+
+func (call caller) within(timeout time.Duration, lock string, n int) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return call(ctx, lock, n)
 }
