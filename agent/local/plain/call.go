@@ -11,7 +11,6 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/backlog"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -47,25 +46,22 @@ var (
 // call is one request to the leader: a proposal or a query. The Client's mutex guards it
 // until done is closed.
 type call struct {
-	cmd    *command.Command
-	query  *linkpb.Query // nil: it is a proposal
-	sent   int           // number of sends, on all links; not counted: a new wait that found the queue full
-	first  time.Duration // when a proposal was first sent
-	since  uint64        // the log index that a release carries
-	by     Releaser
-	retry  bool // Retry sends it again
-	result *command.Result
-	whole  *linkpb.Proposed // the message that had the result
-	answer *linkpb.QueryAnswer
-	err    error
-	done   chan struct{}
-	spans  *uplink.Spans
+	cmd      *command.Command
+	query    *linkpb.Query // nil: it is a proposal
+	delivery uplink.Delivery[*call]
+	first    time.Duration // when a proposal was first sent
+	since    uint64        // the log index that a release carries
+	by       Releaser
+	result   *command.Result
+	whole    *linkpb.Proposed // the message that had the result
+	answer   *linkpb.QueryAnswer
+	err      error
+	done     chan struct{}
+	spans    *uplink.Spans
 
 	// isNew is true for the first proposal of an acquire, which may have to wait in the backlog. asked is when it arrived.
-	isNew      bool
-	asked      time.Duration
-	place      *backlog.Place[*call]   // nil: it is not in the backlog
-	inWindowOf *uplink.Requests[*call] // the link in whose window it counts, or nil
+	isNew bool
+	asked time.Duration
 	// answersBefore is Client.answers when the call began.
 	answersBefore uint64
 }
@@ -123,7 +119,7 @@ func (c *Client) propose(ctx context.Context, x *call) (Reply, error) {
 }
 
 func (x *call) reply() Reply {
-	return Reply{Result: x.result, Sent: x.first, Repeated: x.sent > 1, whole: x.whole}
+	return Reply{Result: x.result, Sent: x.first, Repeated: x.delivery.Repeated(), whole: x.whole}
 }
 
 // invalid returns an INVALID result if the command fails validation, and nil otherwise.
@@ -187,7 +183,7 @@ func (c *Client) start(calls ...*call) error {
 	for _, x := range calls {
 		x.done, x.answersBefore = make(chan struct{}), c.answers
 		c.calls[x] = struct{}{}
-		c.sendFirst(x)
+		c.submit(x)
 	}
 	return nil
 }
@@ -228,8 +224,11 @@ func (c *Client) withdraw(x *call) (sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.calls, x)
-	c.gaveUp(x)
-	return x.sent > 0
+	x.delivery.Withdraw()
+	if x.isNew {
+		c.pacer.GaveUp(c.cfg.Clock() - x.asked)
+	}
+	return x.delivery.MaybeApplied()
 }
 
 // load returns the number of requests that count against callsMax. A wait counts twice while its
@@ -258,81 +257,4 @@ func Unreached(reach api.Reason) error {
 		return ErrNoQuorum
 	}
 	return nil
-}
-
-// send sends a call over the current link, if there is one. The caller holds mu.
-func (c *Client) send(x *call) {
-	if c.up == nil {
-		return
-	}
-	if x.sent > 0 && len(x.cmd.GetReclaim().GetHolder()) > 0 {
-		x.err = ErrUnknown
-		c.finish(x)
-		return
-	}
-	if x.cmd.GetPlainRelease() != nil && !c.stampRelease(x) {
-		c.abandon(x)
-		return
-	}
-	x.sent, x.retry = x.sent+1, false
-	if x.query != nil {
-		c.up.Query(x.query, x)
-		return
-	}
-	if x.sent == 1 {
-		x.first = c.cfg.Clock()
-	}
-	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.up.Link)}
-	if x.cmd.GetPlainRelease() != nil {
-		p.Since, p.Again = proto.Uint64(x.since), x.sent > 1
-	}
-	c.up.Propose(p, x)
-}
-
-// proposed handles the answer to a proposal.
-func (c *Client) proposed(x *call, f *linkpb.Proposed) {
-	c.leaveWindow(x, f)
-	switch f.Outcome {
-	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
-		if x.isNew && command.PlainAcquireOf(x.cmd).RequestId != "" { // it may wait, and this attempt applied nothing
-			x.sent, x.retry = x.sent-1, true
-			return
-		}
-		// An earlier attempt may have been applied, and a cancel has no caller to repeat it.
-		if x.sent > 1 || x.cmd.GetPlainCancel() != nil {
-			x.retry = true
-			return
-		}
-		x.err = ErrQueueFull
-	case linkpb.Proposed_OUTCOME_APPLIED:
-		if f.Result.GetCode() == command.Code_CODE_RATE_LIMITED && (x.sent > 1 || x.cmd.GetPlainCancel() != nil || x.limit() > callsMax) {
-			x.retry = true // as above; and a rate limit must not cost a holder its lock
-			return
-		}
-		if x.cmd.GetPlainRelease() != nil && f.Result.GetCode() == command.Code_CODE_SUPERSEDED {
-			c.releaseSuperseded(x)
-			return
-		}
-		x.result, x.whole = f.Result, f
-	default:
-		return // the call is sent again over the next link
-	}
-	c.finish(x)
-}
-
-// queried handles the answer to a query.
-func (c *Client) queried(x *call, f *linkpb.QueryAnswer) {
-	if !f.Ok && (f.Refusal == 0 || f.Refusal == command.Code_CODE_RATE_LIMITED && (x.query.Upkeep || x.query.GetWatch() != nil)) {
-		x.retry = true // the leader could not confirm that it still leads, or a holder or watcher can wait
-		return
-	}
-	x.answer = f
-	c.finish(x)
-}
-
-func (c *Client) finish(x *call) {
-	if _, open := c.calls[x]; open {
-		delete(c.calls, x)
-		close(x.done)
-	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/internal/backlog"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/measure"
@@ -51,8 +50,7 @@ type Client struct {
 	names map[requestKey]*waitName // wait ids that a retried request can reuse
 	// waitsOf has the same as waits, by plain session.
 	waitsOf map[fsm.ID][]*wait
-	backlog backlog.Queue[*call]
-	window  uplink.Window
+	pacer   uplink.Pacer[*call]
 	answers uint64 // how many proposals of any part the leaders have answered
 	// lastName is the counter from which waitName ids are made.
 	lastName   uint64
@@ -105,11 +103,11 @@ func (c *Client) LinkUp(l *uplink.Link) {
 		w.askSoon() // a new leader notifies only waits that were resent to it
 	}
 	for x := range c.calls {
-		if x.place == nil {
+		if x.delivery.Stage() != uplink.InBacklog {
 			c.send(x)
 		}
 	}
-	c.window = uplink.Window{}
+	c.pacer.LinkUp()
 	c.sendBacklog()
 }
 
@@ -118,6 +116,17 @@ func (c *Client) LinkDown() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.up = nil
+	c.pacer.LinkDown()
+	for x := range c.calls {
+		x.delivery.LinkLost()
+	}
+}
+
+// Backlog returns how many acquires wait in this agent, because the leader is busy.
+func (c *Client) Backlog() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.pacer.Backlog()
 }
 
 // Receive implements uplink.Part.
@@ -172,7 +181,7 @@ func (c *Client) Retry() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for x := range c.calls {
-		if x.retry {
+		if x.delivery.Stage() == uplink.Parked {
 			c.send(x)
 		}
 	}

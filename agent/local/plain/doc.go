@@ -4,8 +4,7 @@
 // A [Client] resends each request on every new link until it is answered. These requests have no
 // sequence number for deduplication, so their commands must be idempotent.
 //
-//   - call.go sends, answers and limits requests.
-//   - backlog.go holds new acquires back while the leader is busy.
+//   - call.go begins, limits and ends requests. send.go sends and resends them, and handles their answers.
 //   - acquire.go has acquires, which may wait. Each wait has a short lease, which the agent renews
 //     until the lock is granted or the caller gives up (design section 6 and decision 0015).
 //   - names.go gives each wait its id in the Raft log, and cancel.go cancels waits.

@@ -51,11 +51,11 @@ func (c *Client) stampRelease(x *call) bool {
 	after, gone := x.by.departure()
 	switch {
 	case !gone:
-		if x.sent == 0 {
+		if !x.delivery.MaybeApplied() {
 			x.since = c.applied
 		}
 		return true
-	case x.sent > 0, after <= c.appliedBeforeLink:
+	case x.delivery.MaybeApplied(), after <= c.appliedBeforeLink:
 		return false // a new leader does not know what was renewed before its time
 	case x.by.NoToken && !c.heldBefore(x.cmd.GetPlainRelease(), after):
 		return false // the token may be that of the owner's next grant
@@ -78,8 +78,8 @@ func (c *Client) releaseSuperseded(x *call) {
 	switch _, gone := x.by.departure(); {
 	case gone:
 		c.abandon(x)
-	case x.sent == 1 && waits:
-		x.sent = 0
+	case !x.delivery.Repeated() && waits:
+		x.delivery.NotApplied()
 		c.send(x)
 	default:
 		x.err = ErrUnknown

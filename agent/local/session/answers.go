@@ -15,9 +15,7 @@ func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 		return
 	}
 	delete(h.up.deciding, sending{p.session, p.attachment, p.repeated})
-	if p.inWindow {
-		h.up.acquireAnswered(f, now-p.sentAt)
-	}
+	h.pacer.Answered(f, now)
 	if p.what == proposeReconcile {
 		h.up.waves.answered(h.beatNo)
 	}
@@ -30,8 +28,8 @@ func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 		}
 		return
 	}
-	if e := s.entries[p.seq]; e != nil && p.what == proposeRequest {
-		e.sentOn = nil
+	if e := p.request(); e != nil {
+		e.delivery.Answered()
 		e.spans.SetHolder(f)
 	}
 	switch f.Outcome {
@@ -55,7 +53,7 @@ func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 	case proposeReconcile:
 		s.reconcileAnswered(p, f, now)
 	case proposeRequest:
-		if e := s.entries[p.seq]; e != nil {
+		if e := p.request(); e != nil {
 			s.requestAnswered(e, r, now)
 		}
 	case proposeRepeated:

@@ -189,7 +189,7 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: out}})
 	}
-	s.parked = nil
+	s.unpark()
 	for _, seq := range s.sequences() {
 		// The reconcile after a resume finds out about the waits that are in their queues already.
 		if e := s.entries[seq]; !e.held() && (!e.answered || a.GetOpen() != nil) {

@@ -5,18 +5,14 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/backlog"
 )
 
 // entry is an unanswered request, a wait or a hold, identified by its sequence number.
 type entry struct {
 	seq      uint64
 	cmd      *command.Command // nil: known only from the application's list
-	sent     int              // how many times it was sent, on any link; not counted: an acquire that found the queue full
-	sentOn   *linkState       // the link it was sent on; nil: answered, or not sent
-	answered bool             // the application was sent an Answer since it last sent the request
-	// place is its place in the backlog, or nil.
-	place *backlog.Place[unsent]
+	delivery uplink.Delivery[unsent]
+	answered bool // the application was sent an Answer since it last sent the request
 
 	acquire  bool
 	lock     string
@@ -63,6 +59,12 @@ const (
 	grantReported              // this agent has told the application
 	grantListed                // the application was told before this agent restarted, and has listed it
 )
+
+// ready reports whether e has a command that may be sent.
+func (e *entry) ready() bool { return e.cmd != nil && !e.awaitsRecount }
+
+// inFlight reports whether the leader's answer to e is due on the current link.
+func (e *entry) inFlight() bool { return e.delivery.Stage() == uplink.InFlight }
 
 // mayWait reports whether e is an acquire whose caller waits for the lock.
 func (e *entry) mayWait() bool {

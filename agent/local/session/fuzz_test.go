@@ -2,12 +2,14 @@ package session
 
 import (
 	"encoding/binary"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
@@ -22,6 +24,8 @@ const (
 	stepDown          // a frame from the leader
 	stepPass          // time passes: the first byte is the number of tenths of a second
 	stepRelink
+	stepFill // more acquires than the window has room for
+	stepFull // the leader's queue refuses each proposal that was sent
 	steps
 )
 
@@ -54,6 +58,8 @@ func FuzzStream(f *testing.F) {
 	pass := append(step(stepPass, nil)[:1], 0, 1, 40)
 	for _, story := range [][][]byte{
 		{open, attached, acquire, step(stepAnswer, granted), release, pass, step(stepRelink, nil), pass},
+		{open, attached, step(stepFill, nil), step(stepRelink, nil), acquire, attached, step(stepFill, nil), list},
+		{open, attached, step(stepFill, nil), step(stepFull, nil), acquire, pass, attached, resume, resume, attached},
 		{resume, attached, list, step(stepAnswer, &command.Result{Code: command.Code_CODE_OK}), acquire, step(stepRelink, nil)},
 		{open, attached, ask(&api.SessionRequest{Request: &api.SessionRequest_SetTtl{SetTtl: &api.SetTTL{Seq: 5, TtlNanos: 1}}}), pass,
 			ask(&api.SessionRequest{Request: &api.SessionRequest_Cancel{Cancel: &api.Cancel{Target: 2}}}),
@@ -103,15 +109,57 @@ func FuzzStream(f *testing.F) {
 						s.pass(time.Duration(with[0]) * 100 * time.Millisecond)
 					}
 					s.h.Tick()
+				case stepFill:
+					for i := uint64(0); i < 300 && a != nil && !isClosed(a.closed); i++ {
+						a.acquire(100+i, fmt.Sprint(i%100))
+					}
+				case stepFull:
+					for _, p := range judged(t, s) {
+						s.down(&link.Down{Frame: &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_QUEUE_FULL}}})
+					}
 				case stepRelink:
 					judged(t, s)
 					s.relink()
 				}
 				synctest.Wait()
+				checkDeliveries(t, s.h)
 			}
 			judged(t, s)
 		})
 	})
+}
+
+// checkDeliveries fails unless the link, the pacer and each session's counts agree with where the requests are.
+func checkDeliveries(t *testing.T, h *Host) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	onLink, requests := map[*entry]bool{}, 0
+	for p := range h.up.All() {
+		if p.what == proposeRequest {
+			onLink[p.request()] = true
+			requests++
+		}
+	}
+	backlog, acquires := 0, 0
+	for _, s := range h.sessions {
+		inBacklog, parked := len(s.entriesAt(uplink.InBacklog)), len(s.entriesAt(uplink.Parked))
+		if inBacklog != s.waiting.InBacklog() || parked != s.waiting.Parked() || parked > 0 && !s.parking {
+			t.Fatalf("%d acquires are in the backlog and %d parked, but the session counts %+v", inBacklog, parked, s.waiting)
+		}
+		backlog += inBacklog
+		for _, e := range s.entriesAt(uplink.InFlight) {
+			if !onLink[e] || !e.delivery.MaybeApplied() {
+				t.Fatalf("request %d is in flight after %d attempts; on the link: %v", e.seq, e.delivery.Attempts(), onLink[e])
+			}
+			if command.AcquireOf(e.cmd) != nil {
+				acquires++
+			}
+		}
+	}
+	// The window also has the acquires whose callers have left.
+	if n := h.pacer.InFlight(); backlog != h.pacer.Backlog() || n < acquires || n > requests {
+		t.Fatalf("the pacer has %d in the backlog and %d in flight, want %d and %d to %d", h.pacer.Backlog(), n, backlog, acquires, requests)
+	}
 }
 
 // judged takes the frames that were sent, and fails if the link or the state machine

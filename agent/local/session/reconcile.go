@@ -161,7 +161,9 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 		s.retry = true
 	}
 	s.lease.reconciled(now)
-	s.unpark()
+	for _, e := range s.unpark() {
+		s.sendRequest(e)
+	}
 	if x.list != s.lists || s.reconcile == nil {
 		return // this reconcile did not include the application's latest list
 	}
@@ -207,7 +209,7 @@ func (s *session) updateNamed(st *command.Standing, out *api.Reconciled, now tim
 		if e.cmd != nil {
 			// It may have been sent after this reconcile. A refusal at a limit is not remembered, so
 			// a second copy could be applied after the first was refused.
-			if e.sentOn != s.host.up {
+			if !e.inFlight() {
 				s.sendRequest(e)
 			}
 			return

@@ -36,8 +36,8 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 			s.sendAnswer(&api.Answer{Seq: old.seq, Reason: api.Reason_REASON_OK, Standing: st})
 			return
 		}
-		if old.sentOn == nil || old.sentOn != s.host.up {
-			s.sendRequest(old) // otherwise its answer is in flight
+		if !old.inFlight() {
+			s.sendRequest(old)
 		}
 		return
 	}
@@ -55,7 +55,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 
 // sendRequest sends an entry's command, if it has one and the session is attached.
 func (s *session) sendRequest(e *entry) {
-	if e.cmd == nil || e.awaitsRecount || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
+	if !e.ready() || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
 		return
 	}
 	if command.AcquireOf(e.cmd) != nil {
@@ -67,19 +67,16 @@ func (s *session) sendRequest(e *entry) {
 }
 
 func (s *session) sendNow(e *entry) {
-	e.sent++
-	e.sentOn = s.host.up
-	p := pending{what: proposeRequest, seq: e.seq, trace: e.spans.Sent(s.host.up.Link)}
+	e.delivery.Sent()
+	id := s.propose(e.cmd, pending{what: proposeRequest, seq: e.seq, trace: e.spans.Sent(s.host.up.Link)})
 	if command.AcquireOf(e.cmd) != nil {
-		p.inWindow, p.sentAt = true, s.host.now
-		s.host.up.window.Sent()
+		s.host.pacer.Sent(id, s.host.now)
 	}
-	s.propose(e.cmd, p)
 }
 
 // propose adds the session's id, attachment and acknowledgements to a command, and sends it to the
 // leader. p is stored for handling the answer. The Host must have a link.
-func (s *session) propose(c *command.Command, p pending) {
+func (s *session) propose(c *command.Command, p pending) (id uint64) {
 	// Copy c, because the link may still be encoding it from an earlier send. Kind is never modified.
 	out := &command.Command{Session: s.id[:], Attachment: s.attachment, Seq: c.Seq, Kind: c.Kind}
 	if c.GetOpen() != nil || c.GetResume() != nil {
@@ -87,7 +84,7 @@ func (s *session) propose(c *command.Command, p pending) {
 	}
 	out.AckMark, out.AckAbove = s.acks.forCommand(p.what)
 	p.session, p.attachment = s, s.attachment
-	s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
+	return s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
 }
 
 // setTTL proposes a new TTL. A smaller TTL lowers the holder deadline before the proposal is sent.
@@ -134,7 +131,7 @@ const attemptsAtAnswersLimit = 4
 
 // requestAnswered handles the result of a request that the application made.
 func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration) {
-	if r.Limit == command.Limit_LIMIT_ANSWERS && e.acquire && e.sent < attemptsAtAnswersLimit {
+	if r.Limit == command.Limit_LIMIT_ANSWERS && e.acquire && e.delivery.Attempts() < attemptsAtAnswersLimit {
 		s.park()
 		return
 	}
@@ -178,14 +175,14 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 // leaderQueueFull handles the outcome QUEUE_FULL, which applied nothing. A request that was sent only once
 // is refused, unless it is an acquire that may wait. Everything else is resent at the next tick.
 func (s *session) leaderQueueFull(p pending) {
-	e := s.entries[p.seq]
-	if p.what == proposeRequest && e != nil && e.mayWait() && e.position == 0 {
-		e.sent--
+	e := p.request()
+	if e != nil && e.mayWait() && e.position == 0 {
+		e.delivery.NotApplied()
 		s.park()
 		s.retrySoon()
 		return
 	}
-	if p.what != proposeRequest || e == nil || e.sent > 1 {
+	if e == nil || e.delivery.Repeated() {
 		// An earlier attempt may have been applied. A reconcile finds out.
 		s.retry = true
 		s.retrySoon()

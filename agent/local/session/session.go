@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -50,11 +51,10 @@ type session struct {
 	endDeferred bool
 	next        uint64 // the highest sequence number seen, plus 1
 	// newFrom is the lowest sequence number that the application cannot have sent to another agent.
-	newFrom   uint64
-	acks      acks
-	inBacklog int // how many of its acquires are in the link's backlog
-	// parked is not nil while acquires wait for a reconcile, and has the sequence numbers of those to send then.
-	parked map[uint64]struct{}
+	newFrom uint64
+	acks    acks
+	waiting uplink.Source // counts its acquires that wait in this agent
+	parking bool          // acquires wait for a reconcile
 	// reconcile has the sequence numbers in the application's list of holds and waits until the
 	// cluster has answered that list, and is nil otherwise. lists counts the lists received.
 	reconcile map[uint64]struct{}
@@ -112,8 +112,7 @@ func (s *session) remove(seq uint64, outcome string, why api.Reason) {
 func (s *session) drop(e *entry) {
 	delete(s.entries, e.seq)
 	delete(s.unreported, e.seq)
-	delete(s.parked, e.seq)
-	s.leaveBacklog(e)
+	e.delivery.Withdraw()
 	s.lease.forget(e)
 	e.claim.End()
 }
@@ -128,7 +127,7 @@ func (s *session) forgetSession(why api.Reason) {
 	s.host.uncount(s.opener.peer.Identity())
 	close(s.gone)
 	for _, e := range s.entries {
-		s.leaveBacklog(e)
+		e.delivery.Withdraw()
 		e.claim.End()
 	}
 	s.measureDropped(why)

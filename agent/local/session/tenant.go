@@ -84,15 +84,15 @@ func (s *session) retriesRefused(p pending, r *command.Result) bool {
 		return false
 	}
 	passes, retries := r.Code == command.Code_CODE_RATE_LIMITED, true
-	switch e := s.entries[p.seq]; {
+	switch e := p.request(); {
 	case p.what == proposeAttach:
 		retries = !s.opening()
 	case p.what == proposeRepeated && (r.Code == command.Code_CODE_LIMIT || p.repeated.kind == repeatConvert || p.repeated.kind == repeatJoin):
 		retries = passes // repeatedAnswered knows which commands wait for a limit
-	case p.what == proposeRequest && e != nil && e.cmd.GetRelease() == nil:
+	case e != nil && e.cmd.GetRelease() == nil:
 		// An earlier attempt may have been applied. The reconcile finds that out, or undoes it.
-		s.retry = s.retry || e.sent > 1
-		retries = passes && e.sent > 1
+		s.retry = s.retry || e.delivery.Repeated()
+		retries = passes && e.delivery.Repeated()
 	}
 	s.retry = s.retry || retries
 	return retries

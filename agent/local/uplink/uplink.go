@@ -3,7 +3,8 @@
 // for requests without a session.
 //
 // Package uplink numbers the requests, to route each answer to the part that asked. It never
-// resends: after a reconnect, each part decides what to resend.
+// resends: after a reconnect, each part decides what to resend. A [Delivery] says where one request
+// is, and a [Pacer] holds a part's acquires back while the leader is busy.
 //
 // Locks: each part has a mutex of its own, and guards its [Requests] with it. A part may send while
 // it holds its mutex. Sending locks the link's queue, which is last in the lock order. No part
@@ -11,6 +12,8 @@
 package uplink
 
 import (
+	"iter"
+	"maps"
 	"sync/atomic"
 
 	"github.com/raftlock/raftlock/link"
@@ -84,9 +87,11 @@ func RequestsOn[T any](l *Link) *Requests[T] {
 }
 
 // Propose gives a proposal its request id, and sends it to the leader.
-func (r *Requests[T]) Propose(p *linkpb.Propose, note T) {
-	p.Id = r.add(note)
+func (r *Requests[T]) Propose(p *linkpb.Propose, note T) (id uint64) {
+	id = r.add(note)
+	p.Id = id
 	r.Send(&link.Up{Frame: &linkpb.Up_Propose{Propose: p}})
+	return id
 }
 
 // Query sends a read.
@@ -108,6 +113,9 @@ func (r *Requests[T]) Answered(id uint64) (note T, ok bool) {
 	delete(r.unanswered, id)
 	return note, ok
 }
+
+// All returns the values stored with the unanswered requests, in no order.
+func (r *Requests[T]) All() iter.Seq[T] { return maps.Values(r.unanswered) }
 
 // Unanswered returns how many requests were not answered yet.
 func (r *Requests[T]) Unanswered() int { return len(r.unanswered) }

@@ -17,12 +17,12 @@ const (
 	delayMax   = 2500 * time.Millisecond
 )
 
-// Window limits the acquires that one part has in flight, so that the others wait in this agent. There it
+// window limits the acquires that one part has in flight, so that the others wait in this agent. There it
 // costs nothing if their callers give up. In the leader's queue, it would cost two commands, and delay every host.
 //
 // The window grows while answers come nearly as fast as the fastest did, and shrinks while they are slower.
 // The zero value is the window of a new link.
-type Window struct {
+type window struct {
 	inFlight int
 	size     float64       // 0: no answer has come yet
 	fastest  time.Duration // of the acquires that were committed
@@ -34,9 +34,9 @@ type Window struct {
 }
 
 // HasRoom reports whether another acquire may be sent.
-func (w *Window) HasRoom() bool { return w.inFlight < int(w.limit()) }
+func (w *window) HasRoom() bool { return w.inFlight < int(w.limit()) }
 
-func (w *Window) limit() float64 {
+func (w *window) limit() float64 {
 	if w.size == 0 {
 		return windowFirst
 	}
@@ -44,16 +44,16 @@ func (w *Window) limit() float64 {
 }
 
 // Sent counts an acquire that was sent.
-func (w *Window) Sent() { w.inFlight++ }
+func (w *window) Sent() { w.inFlight++ }
 
 // GaveUp notes that a caller has given up on an unanswered acquire after this time.
-func (w *Window) GaveUp(waited time.Duration) { w.patience = max(waited, w.patience-w.patience/8) }
+func (w *window) GaveUp(waited time.Duration) { w.patience = max(waited, w.patience-w.patience/8) }
 
 // Refused counts the answer to an acquire that was not committed, whose speed says nothing.
-func (w *Window) Refused() { w.inFlight-- }
+func (w *window) Refused() { w.inFlight-- }
 
 // Committed counts the answer to an acquire that came after took. backlog is true if others wait for room.
-func (w *Window) Committed(took time.Duration, backlog bool) {
+func (w *window) Committed(took time.Duration, backlog bool) {
 	if w.size == 0 || took < w.fastest {
 		w.fastest = took
 	}
@@ -81,7 +81,7 @@ func (w *Window) Committed(took time.Duration, backlog bool) {
 }
 
 // longestDelay returns the most delay to allow: half of the callers' timeout, up to delayMax.
-func (w *Window) longestDelay() time.Duration {
+func (w *window) longestDelay() time.Duration {
 	if w.patience == 0 {
 		return delayMax
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // fill sends what the window allows, and returns how many that are.
-func fill(w *Window) (n int) {
+func fill(w *window) (n int) {
 	for ; w.HasRoom(); n++ {
 		w.Sent()
 	}
@@ -15,7 +15,7 @@ func fill(w *Window) (n int) {
 
 // rounds keeps the window full. The acquires of a round are answered together, after the time that took
 // returns for their number. It returns the number of the last round.
-func rounds(w *Window, count int, took func(n int) time.Duration) (n int) {
+func rounds(w *window, count int, took func(n int) time.Duration) (n int) {
 	for range count {
 		n = fill(w)
 		for range n {
@@ -27,8 +27,8 @@ func rounds(w *Window, count int, took func(n int) time.Duration) (n int) {
 
 func always(d time.Duration) func(int) time.Duration { return func(int) time.Duration { return d } }
 
-func near() *Window {
-	var w Window
+func near() *window {
+	var w window
 	w.Sent()
 	w.Committed(2*time.Millisecond, false)
 	return &w
@@ -46,7 +46,7 @@ func TestWindowFollowsWhatTheLeaderCanDo(t *testing.T) {
 }
 
 func TestWindowIsLargeFarFromTheLeader(t *testing.T) {
-	var w Window
+	var w window
 	if n := rounds(&w, 3, always(600*time.Millisecond)); n < 1024 {
 		t.Errorf("the third round has %d acquires", n)
 	}

@@ -1,0 +1,109 @@
+package plain
+
+// The Client's mutex guards everything in this file.
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// submit sends a call. A new acquire may first have to wait in the backlog, and all other calls overtake it.
+func (c *Client) submit(x *call) {
+	if !x.isNew || c.pacer.Submit(x, &x.delivery, command.PlainAcquireOf(x.cmd).Lock, nil) {
+		c.send(x)
+	}
+}
+
+// sendBacklog sends acquires while the window has room.
+func (c *Client) sendBacklog() {
+	for x := range c.pacer.Due() {
+		c.send(x)
+	}
+}
+
+// send sends a call over the current link, if there is one.
+func (c *Client) send(x *call) {
+	if c.up == nil {
+		return
+	}
+	if x.delivery.MaybeApplied() && len(x.cmd.GetReclaim().GetHolder()) > 0 {
+		x.err = ErrUnknown
+		c.finish(x)
+		return
+	}
+	if x.cmd.GetPlainRelease() != nil && !c.stampRelease(x) {
+		c.abandon(x)
+		return
+	}
+	paced := x.isNew && x.first == 0
+	x.delivery.Sent()
+	if x.query != nil {
+		c.up.Query(x.query, x)
+		return
+	}
+	if !x.delivery.Repeated() {
+		x.first = c.cfg.Clock()
+	}
+	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.up.Link)}
+	if x.cmd.GetPlainRelease() != nil {
+		p.Since, p.Again = proto.Uint64(x.since), x.delivery.Repeated()
+	}
+	if id := c.up.Propose(p, x); paced {
+		c.pacer.Sent(id, x.first)
+	}
+}
+
+// proposed handles the answer to a proposal.
+func (c *Client) proposed(x *call, f *linkpb.Proposed) {
+	x.delivery.Answered()
+	if x.isNew {
+		c.pacer.Answered(f, c.cfg.Clock())
+	}
+	switch f.Outcome {
+	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
+		if x.isNew && command.PlainAcquireOf(x.cmd).RequestId != "" { // it may wait, and this attempt applied nothing
+			x.delivery.NotApplied()
+			x.delivery.Park(nil)
+			return
+		}
+		// An earlier attempt may have been applied, and a cancel has no caller to repeat it.
+		if x.delivery.Repeated() || x.cmd.GetPlainCancel() != nil {
+			x.delivery.Park(nil)
+			return
+		}
+		x.err = ErrQueueFull
+	case linkpb.Proposed_OUTCOME_APPLIED:
+		if f.Result.GetCode() == command.Code_CODE_RATE_LIMITED && (x.delivery.Repeated() || x.cmd.GetPlainCancel() != nil || x.limit() > callsMax) {
+			x.delivery.Park(nil) // as above; and a rate limit must not cost a holder its lock
+			return
+		}
+		if x.cmd.GetPlainRelease() != nil && f.Result.GetCode() == command.Code_CODE_SUPERSEDED {
+			c.releaseSuperseded(x)
+			return
+		}
+		x.result, x.whole = f.Result, f
+	default:
+		return // the call is sent again over the next link
+	}
+	c.finish(x)
+}
+
+// queried handles the answer to a query.
+func (c *Client) queried(x *call, f *linkpb.QueryAnswer) {
+	x.delivery.Answered()
+	if !f.Ok && (f.Refusal == 0 || f.Refusal == command.Code_CODE_RATE_LIMITED && (x.query.Upkeep || x.query.GetWatch() != nil)) {
+		x.delivery.Park(nil) // the leader could not confirm that it still leads, or a holder or watcher can wait
+		return
+	}
+	x.answer = f
+	c.finish(x)
+}
+
+func (c *Client) finish(x *call) {
+	if _, open := c.calls[x]; open {
+		delete(c.calls, x)
+		close(x.done)
+	}
+}

@@ -1,0 +1,108 @@
+package uplink
+
+import (
+	"iter"
+	"time"
+
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/backlog"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// Pacer decides when one part's acquires are sent (design section 7). It owns the window, and the backlog of
+// those that do not fit. The part's mutex guards it. The zero value has no link, and lets nothing through.
+type Pacer[T any] struct {
+	// MayOvertake can forbid an acquire to overtake older ones. It may be nil.
+	MayOvertake func(T) bool
+
+	window  *window // nil: there is no link
+	backlog backlog.Queue[waiting[T]]
+	// sentAt has the acquires in the window, by request id. One whose caller has left stays until it is answered.
+	sentAt map[uint64]time.Duration
+}
+
+// waiting is an acquire in the backlog.
+type waiting[T any] struct {
+	request  T
+	delivery *Delivery[T]
+}
+
+// LinkUp begins a new window. The backlog stays.
+func (p *Pacer[T]) LinkUp() { p.window, p.sentAt = &window{}, make(map[uint64]time.Duration) }
+
+// LinkDown closes the window. The backlog stays.
+func (p *Pacer[T]) LinkDown() { p.window, p.sentAt = nil, nil }
+
+// Backlog returns how many acquires wait because the leader is busy. Without a link, none does.
+func (p *Pacer[T]) Backlog() int {
+	if p.window == nil {
+		return 0
+	}
+	return p.backlog.Len()
+}
+
+// InFlight returns how many acquires are in the window.
+func (p *Pacer[T]) InFlight() int { return len(p.sentAt) }
+
+func (p *Pacer[T]) hasRoom() bool { return p.window != nil && p.window.HasRoom() }
+
+// Submit reports whether an acquire may be sent now. If not, it goes into the backlog. from may be nil.
+func (p *Pacer[T]) Submit(request T, d *Delivery[T], lock string, from *Source) (sendNow bool) {
+	if p.backlog.Len() == 0 && p.hasRoom() {
+		return true
+	}
+	d.moveTo(InBacklog, from)
+	d.queue, d.place = &p.backlog, p.backlog.Push(lock, waiting[T]{request, d})
+	return false
+}
+
+// Due takes acquires out of the backlog while the window has room. The caller sends each before it gets the next.
+func (p *Pacer[T]) Due() iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for p.backlog.Len() > 0 && p.hasRoom() && yield(p.pop()) {
+		}
+	}
+}
+
+// Clear empties the backlog, and returns its acquires.
+func (p *Pacer[T]) Clear() (requests []T) {
+	for p.backlog.Len() > 0 {
+		requests = append(requests, p.pop())
+	}
+	return requests
+}
+
+func (p *Pacer[T]) pop() T {
+	next := p.backlog.Pop(func(w waiting[T]) bool { return p.MayOvertake == nil || p.MayOvertake(w.request) })
+	next.delivery.place = nil // Pop has removed it
+	next.delivery.Withdraw()
+	return next.request
+}
+
+// Sent puts the acquire with this request id into the window, even if that is full. There must be a link.
+func (p *Pacer[T]) Sent(id uint64, now time.Duration) {
+	p.sentAt[id] = now
+	p.window.Sent()
+}
+
+// Answered takes an acquire out of the window. It ignores the answers to other requests.
+func (p *Pacer[T]) Answered(f *linkpb.Proposed, now time.Duration) {
+	sentAt, ok := p.sentAt[f.Id]
+	if !ok {
+		return
+	}
+	delete(p.sentAt, f.Id)
+	if len(f.Result.GetStandings()) == 0 && f.Result.GetCode() != command.Code_CODE_HELD {
+		p.window.Refused()
+		return
+	}
+	p.window.Committed(now-sentAt, p.backlog.Len() > 0)
+}
+
+// GaveUp notes that a caller has given up on an acquire that had no answer yet, whether it was sent or not.
+func (p *Pacer[T]) GaveUp(waited time.Duration) {
+	p.backlog.GaveUp()
+	if p.window != nil {
+		p.window.GaveUp(waited)
+	}
+}
