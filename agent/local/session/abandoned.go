@@ -56,7 +56,7 @@ func (s *session) cancelling() bool {
 			return true
 		}
 	}
-	return s.reconcile != nil
+	return s.resync.unansweredList() != 0
 }
 
 // sendDeferredEnd sends the commands that have waited for cancels, once the last of these is applied.

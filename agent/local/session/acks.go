@@ -74,7 +74,7 @@ func (s *session) acknowledge() {
 	a := &s.acks
 	maps.DeleteFunc(a.neverSent, func(seq uint64, _ struct{}) bool { return seq <= a.mark })
 	grown := a.mark - a.toldMark + uint64(max(0, len(a.above)-len(a.toldAbove)))
-	if grown < acksMany || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
+	if grown < acksMany || !s.attached() {
 		return
 	}
 	s.propose(&command.Command{Kind: &command.Command_Acknowledge{Acknowledge: &command.Acknowledge{}}},

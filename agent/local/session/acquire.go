@@ -127,7 +127,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 		return
 	}
 	s.unreported[e.seq] = e
-	if s.attaching != nil || s.unbound {
+	if s.attachment.pending() || s.unbound {
 		return
 	}
 	if !s.lease.hasTimeForGrant(now) {

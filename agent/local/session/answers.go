@@ -77,7 +77,7 @@ func (h *Host) noticeReceived(n *linkpb.Notice, now time.Duration) {
 		return
 	}
 	s := h.sessions[ID(n.Session)]
-	if s == nil || n.Attachment != s.attachment {
+	if s == nil || n.Attachment != s.attachment.number {
 		return
 	}
 	switch x := n.Notice.(type) {
@@ -86,21 +86,21 @@ func (h *Host) noticeReceived(n *linkpb.Notice, now time.Duration) {
 			s.updateAcquire(e, x.Standing, now)
 		}
 	case *linkpb.Notice_Ended:
-		if s.attaching != nil {
+		if s.attachment.pending() {
 			s.lease.suspend()
 			return // the answer to the pending open or resume decides the outcome
 		}
 		s.forgetSession(s.endedReason(x.Ended))
 	case *linkpb.Notice_Moved:
 		s.lease.suspend()
-		if s.attaching == nil {
+		if !s.attachment.pending() {
 			s.forgetSession(api.Reason_REASON_SUPERSEDED)
 		}
 	case *linkpb.Notice_Ending:
 		// The leader has begun to end the session, but that may not be committed. Reconcile until
 		// the outcome is known.
 		s.lease.suspend()
-		s.retry = true
+		s.resync.schedule()
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/translate"
@@ -57,14 +56,14 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 	s.acks.note(r)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
-	if s.attachment == 0 {
+	if !s.attachment.wasAccepted() {
 		s.lease.open(bounded(q.TtlNanos))
-		s.listed = true
+		s.resync.opened()
 	}
-	s.attaching = &command.Command{Seq: q.Seq, Kind: &command.Command_Open{Open: &command.Open{
+	s.attachment.begin(&command.Command{Seq: q.Seq, Kind: &command.Command_Open{Open: &command.Open{
 		SecretHash: s.secretHash[:], Agent: h.agent(), TtlNanos: q.TtlNanos, Process: s.opener.command(),
 		LeaseOnExit: q.LeaseOnExit, Identity: h.IdentityInLog(s.opener.peer.Identity()),
-	}}}
+	}}})
 	s.sync()
 	return &streamOwner{s: s, p: s.opener}, nil
 }
@@ -81,11 +80,11 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 	s.acks.note(r)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
-	s.newFrom = math.MaxUint64 // until the application's list says which numbers it has used
+	s.resync.resumed()
 	s.lease.resume(bounded(q.TtlNanos), time.Duration(min(q.DeadlineNanos, 1<<62)), now)
-	s.attaching = &command.Command{Seq: q.Seq, Kind: &command.Command_Resume{Resume: &command.Resume{
+	s.attachment.begin(&command.Command{Seq: q.Seq, Kind: &command.Command_Resume{Resume: &command.Resume{
 		SecretHash: s.secretHash[:], Agent: h.agent(), Process: s.opener.command(),
-	}}}
+	}}})
 	s.sync()
 	return &streamOwner{s: s, p: s.opener}, nil
 }
@@ -124,7 +123,7 @@ func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (
 		switch {
 		case subtle.ConstantTimeCompare(s.secretHash[:], hash[:]) != 1:
 			return nil, str.refuse(seq, api.Reason_REASON_DENIED, "wrong secret for this session")
-		case !s.opener.is(peer, key) && s.attachment == 0 && !s.opener.exited:
+		case !s.opener.is(peer, key) && !s.attachment.wasAccepted() && !s.opener.exited:
 			// Refuse with a retryable reason: until the cluster answers, it is unknown which
 			// process opened the session, and it may be this caller.
 			return nil, str.refuse(seq, api.Reason_REASON_RATE_LIMITED, "another process is still opening or resuming this session; applied: no; try again")
@@ -145,18 +144,18 @@ func (h *Host) admit(q attachRequest, str *stream, peer Peer, limitFactor int) (
 
 // attachAnswered handles the answer to an open or resume.
 func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duration) {
-	r, a := f.Result, s.attaching
+	r, a := f.Result, s.attachment.request
 	if a == nil || a.Seq != p.seq {
 		// This answer is for a replaced or duplicate request. If the leader confirmed a different
 		// attachment than the current one, stop extending the deadline and sync again.
-		if f.Confirmed && (a != nil || r.Attachment != s.attachment) {
+		if f.Confirmed && (a != nil || r.Attachment != s.attachment.number) {
 			s.lease.suspend()
-			s.retry = true
+			s.resync.schedule()
 		}
 		return
 	}
 	out := &api.Attached{Seq: p.seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r), ClockNanos: uint64(now)}
-	if r.Code == command.Code_CODE_OK && (r.Incarnation != s.host.cfg.Incarnation || r.Attachment < s.attachment) {
+	if r.Code == command.Code_CODE_OK && (r.Incarnation != s.host.cfg.Incarnation || r.Attachment < s.attachment.number) {
 		// The cluster replayed a stored answer that is stale: it was for another host or an earlier
 		// run of this agent, or predates the current attachment. The client must resume.
 		out.Reason = api.Reason_REASON_SUPERSEDED
@@ -169,8 +168,8 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 		s.attachRefused(out)
 		return
 	}
-	s.attaching = nil
-	s.attachment, s.holdsAtResume = r.Attachment, int(f.Holds)
+	s.attachment.accepted(r.Attachment)
+	s.holdsAtResume = int(f.Holds)
 	s.noteListedProcesses(r.Processes)
 	s.lease.attached(time.Duration(r.TtlNanos), f.Confirmed, s.host.beatNo)
 	s.logAttached(a.GetOpen() != nil)
@@ -182,7 +181,11 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	}
 	// A resumed session stays unconfirmed until the next reconcile shows which holds are revoked.
 	// Heartbeats must not extend the holder deadline before that.
-	s.retry = !s.lease.confirmed
+	if s.lease.confirmed {
+		s.resync.unschedule()
+	} else {
+		s.resync.schedule()
+	}
 	s.host.cfg.Wake() // this session's TTL may shorten the heartbeat interval
 	out.DeadlineNanos, out.TtlNanos = uint64(s.lease.deadline), uint64(s.lease.ttl)
 	out.StreamBound, out.LongLists = s.opener.bound(), true
@@ -246,7 +249,7 @@ func (h *Host) agent() *command.Agent {
 func (s *session) endedByAnswer(p pending, code command.Code) bool {
 	switch code {
 	case command.Code_CODE_NO_SESSION:
-		if s.attaching == nil {
+		if !s.attachment.pending() {
 			s.forgetSession(s.endReason())
 		}
 		return true
@@ -254,7 +257,7 @@ func (s *session) endedByAnswer(p pending, code command.Code) bool {
 		// The session has moved to another agent, unless this agent itself has resumed it since the
 		// command was sent, or is doing so. In that case the command is resent under the new
 		// attachment.
-		if s.attaching == nil && p.attachment == s.attachment {
+		if s.attachment.isCurrent(p.attachment) {
 			s.forgetSession(api.Reason_REASON_SUPERSEDED)
 		}
 		return true

@@ -29,7 +29,7 @@ func (h *Host) Backlog() int {
 func (s *session) sendAcquire(e *entry) {
 	switch {
 	case e.delivery.Stage() == uplink.InBacklog:
-	case s.parking:
+	case s.resync.parking:
 		e.delivery.Park(&s.waiting)
 	case s.host.pacer.Submit(unsent{s, e}, &e.delivery, e.lock, &s.waiting):
 		s.sendNow(e)
@@ -40,8 +40,8 @@ func (s *session) sendAcquire(e *entry) {
 func (h *Host) sendBacklog() {
 	for next := range h.pacer.Due() {
 		switch s := next.s; {
-		case s.attaching != nil: // attachAnswered sends it
-		case s.parking:
+		case s.attachment.pending(): // attachAnswered sends it
+		case s.resync.parking:
 			next.e.delivery.Park(&s.waiting)
 		default:
 			s.sendNow(next.e)
@@ -60,27 +60,21 @@ func (s *session) entriesAt(stage uplink.Stage) (found []*entry) {
 	return found
 }
 
-// park holds back all acquires of s until its next reconcile is answered, so that they do not overtake one that
-// waits for it.
-func (s *session) park() {
-	s.retry, s.parking = true, true
-}
-
 // retryPause is the time between two pairs of early ticks while the leader's queue is full.
 const retryPause = 100 * time.Millisecond
 
 // retrySoon asks for a tick now and one after retryPause, if acquires of s are parked. A large session waits for
 // the usual tick, because its reconcile would add much to the leader's load.
 func (s *session) retrySoon() {
-	if h := s.host; s.parking && len(s.entries) <= command.PageNamedMax && h.now >= h.retryAt {
+	if h := s.host; s.resync.parking && len(s.entries) <= command.PageNamedMax && h.now >= h.retryAt {
 		h.retryAt = h.now + retryPause
 		h.cfg.Wake()
 	}
 }
 
-// unpark ends park, and returns the acquires that were held back, oldest first.
+// unpark stops parking, and returns the acquires that were held back, oldest first.
 func (s *session) unpark() []*entry {
-	s.parking = false
+	s.resync.stopParking()
 	parked := s.entriesAt(uplink.Parked)
 	for _, e := range parked {
 		e.delivery.Withdraw()
@@ -132,7 +126,7 @@ func (s *session) gaveUp(e *entry) {
 
 // cancelUnsent ends an acquire without a command, and returns true, if no agent has ever sent it.
 func (s *session) cancelUnsent(e *entry) bool {
-	maybeSentEarlier := e.seq < s.newFrom
+	maybeSentEarlier := e.seq < s.resync.newFrom
 	if !e.acquire || e.delivery.MaybeApplied() || maybeSentEarlier || len(s.acks.neverSent) >= s.entriesMax() {
 		return false
 	}

@@ -27,7 +27,7 @@ func (s *session) holdsLost(lost []*entry) {
 
 // deadlineExtended sends the new deadline, and the grants that were waiting for it.
 func (s *session) deadlineExtended(now time.Duration) {
-	if s.stream != nil && s.attaching == nil {
+	if s.stream != nil && !s.attachment.pending() {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Lease{Lease: &api.Lease{
 			DeadlineNanos: uint64(s.lease.deadline), ClockNanos: uint64(now),
 		}}})

@@ -25,7 +25,7 @@
 //   - deadline.go decides the holder deadline and finds lost holds. heartbeats.go renews leases.
 //   - exit.go handles the death of a process.
 //   - host.go has the session table, link events and the tick. reconcile.go runs after a reconnect,
-//     at the pace of waves.go.
+//     at the pace of waves.go. attachment.go has a session's phase, and resync.go what it still has to settle.
 //
 // A wait has no timeout here: the application cancels it. For a request without a session,
 // agent/local/service decides the timeout.

@@ -51,7 +51,7 @@ func (s *session) processExited(p *process) {
 	}
 	// A pending open or resume may still change the id of the process that opened the session, so
 	// attachAnswered removes that process once the id is known.
-	if p != s.opener || s.attaching == nil {
+	if p != s.opener || !s.attachment.pending() {
 		s.removeProcess(p.id)
 	}
 }

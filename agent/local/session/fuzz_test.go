@@ -143,7 +143,7 @@ func checkDeliveries(t *testing.T, h *Host) {
 	backlog, acquires := 0, 0
 	for _, s := range h.sessions {
 		inBacklog, parked := len(s.entriesAt(uplink.InBacklog)), len(s.entriesAt(uplink.Parked))
-		if inBacklog != s.waiting.InBacklog() || parked != s.waiting.Parked() || parked > 0 && !s.parking {
+		if inBacklog != s.waiting.InBacklog() || parked != s.waiting.Parked() || parked > 0 && !s.resync.parking {
 			t.Fatalf("%d acquires are in the backlog and %d parked, but the session counts %+v", inBacklog, parked, s.waiting)
 		}
 		backlog += inBacklog

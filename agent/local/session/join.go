@@ -67,7 +67,7 @@ func (s *session) processOf(peer Peer, key []byte) *process {
 // tellJoined answers a join once it is committed. Only from then on does the process keep the
 // session alive. If the process that opened the session dies first, the session ends.
 func (s *session) tellJoined(p *process) {
-	if p.stream == nil || p.answered || s.attachment == 0 || s.joining(p.id) {
+	if p.stream == nil || p.answered || !s.attachment.wasAccepted() || s.joining(p.id) {
 		return
 	}
 	p.answered = true

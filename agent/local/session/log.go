@@ -28,12 +28,12 @@ func (s *session) logAttached(opened bool) {
 		message = "session opened"
 	}
 	peer := s.opener.peer
-	s.host.log(slog.LevelInfo, message, key.Session, s.name(), key.Attachment, s.attachment,
+	s.host.log(slog.LevelInfo, message, key.Session, s.name(), key.Attachment, s.attachment.number,
 		"user", peer.Identity(), "pid", peer.Process().GetPid(), "command", peer.Command())
 }
 
 func (s *session) logEnded(why api.Reason) {
-	s.host.log(slog.LevelInfo, "session ended", key.Session, s.name(), key.Attachment, s.attachment, key.Reason, reasons.Name(why))
+	s.host.log(slog.LevelInfo, "session ended", key.Session, s.name(), key.Attachment, s.attachment.number, key.Reason, reasons.Name(why))
 }
 
 func (s *session) logLost(holds int) {

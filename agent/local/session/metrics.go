@@ -107,7 +107,7 @@ func (t meter) ended(e *entry, how, outcome string) {
 // leader does not count them, because the session was resumed before it expired there. Like the leader's
 // count, this one includes a grant that the application never saw, and a release that it could not send.
 func (t meter) lostWhileDown(named []*api.Belief) {
-	if t.s.listed || t.s.host.now < t.s.lease.earlierDeadline {
+	if t.s.resync.listed || t.s.host.now < t.s.lease.earlierDeadline {
 		return
 	}
 	lost := t.s.holdsAtResume
@@ -129,7 +129,7 @@ func (t meter) lostWhileDown(named []*api.Belief) {
 // the open is answered, so an open that is abandoned for lack of a leader counts as a failed
 // acquire.
 func (t meter) hungUp() {
-	if s := t.s; s.attaching.GetOpen() != nil && len(s.entries) == 0 && s.host.reach != api.Reason_REASON_OK {
+	if s := t.s; s.attachment.request.GetOpen() != nil && len(s.entries) == 0 && s.host.reach != api.Reason_REASON_OK {
 		t.cfg.Metrics.Acquired(measure.Failed)
 	}
 }
@@ -194,7 +194,7 @@ func (h *Host) Census() Census {
 	var c Census
 	now := h.cfg.Clock()
 	for _, s := range h.sessions {
-		if s.attachment != 0 {
+		if s.attachment.wasAccepted() {
 			c.Sessions++
 		}
 		for _, e := range s.entries {

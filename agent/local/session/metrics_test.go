@@ -292,7 +292,7 @@ func BenchmarkCensus(b *testing.B) {
 	h := New(Config{Clock: func() time.Duration { return 0 }, Log: slog.New(slog.DiscardHandler), Wake: func() {}})
 	for n := range sessions {
 		s := newSession(h, ID{byte(n), byte(n >> 8)}, nil)
-		s.attachment, s.lease.deadline = 1, time.Second
+		s.attachment.number, s.lease.deadline = 1, time.Second
 		for seq := range uint64(each) {
 			s.entries[seq] = &entry{seq: seq, acquire: true, grant: grantReported}
 		}

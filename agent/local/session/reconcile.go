@@ -18,19 +18,19 @@ import (
 // that. Otherwise it sends a reconcile and all commands that are still being retried.
 func (s *session) sync() {
 	if s.host.up == nil {
-		s.retry = true
+		s.resync.schedule()
 		return
 	}
-	s.retry = false
-	if a := s.attaching; a != nil {
+	s.resync.unschedule()
+	if a := s.attachment.request; a != nil {
 		s.lease.attachSent(a.Seq, s.host.cfg.Clock())
 		s.propose(a, pending{what: proposeAttach, seq: a.Seq})
 		return
 	}
-	if s.attachment == 0 || !s.linkHasRoom() {
+	if !s.attachment.wasAccepted() || !s.linkHasRoom() {
 		return
 	}
-	if !s.listed {
+	if !s.resync.listed {
 		// Do not reconcile until the application has listed its holds: an empty list would make the
 		// cluster release them.
 		s.sendRepeated(s.repeatedKeys())
@@ -58,10 +58,7 @@ func (s *session) sync() {
 	if len(named) > command.PageNamedMax && !s.host.up.noPages {
 		commands = pages(s.next, named)
 	}
-	x := &comparison{left: len(commands), out: &api.Reconciled{}}
-	if s.reconcile != nil {
-		x.list = s.lists
-	}
+	x := &comparison{left: len(commands), list: s.resync.unansweredList(), out: &api.Reconciled{}}
 	s.host.up.waves.sent(len(named), len(commands))
 	for _, c := range commands {
 		s.propose(c, pending{what: proposeReconcile, comparison: x})
@@ -91,7 +88,7 @@ func (s *session) beliefs(cancels []repeatedKey) (named []*command.Belief) {
 // comparison is a reconcile in progress. A session with many locks needs several commands for it.
 type comparison struct {
 	left int             // number of unanswered commands
-	list int             // session.lists if it includes the application's list, else 0
+	list int             // the number of the application's list that it includes, or 0
 	out  *api.Reconciled // what to tell the application
 }
 
@@ -114,26 +111,28 @@ func (s *session) linkHasRoom() bool {
 	if s.host.up.Unanswered() < inFlightMax {
 		return true
 	}
-	s.retry, s.host.up.full = true, true
+	s.host.up.full = true
+	s.resync.schedule()
 	return false
 }
 
 // reconcileAnswered handles the answer to a reconcile. The cluster's status replaces the agent's
 // for every listed request.
 func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Duration) {
-	if p.attachment != s.attachment || s.attaching != nil {
+	if !s.attachment.isCurrent(p.attachment) {
 		return
 	}
 	r, x := f.Result, p.comparison
 	if r.Code == command.Code_CODE_UNKNOWN_KIND {
 		// The cluster version predates paged reconciles. Retry with a single command, which fits
 		// all the locks that such a cluster allows a session.
-		s.host.up.noPages, s.retry = true, true
+		s.host.up.noPages = true
+		s.resync.schedule()
 		return
 	}
 	if r.Limit == command.Limit_LIMIT_ENDED {
 		// One command frees only a limited number of locks. Reconcile again for the rest.
-		s.retry = true
+		s.resync.schedule()
 		s.host.cfg.Wake()
 		return
 	}
@@ -158,22 +157,22 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 		s.host.beatSoon = true
 		s.host.cfg.Wake()
 	} else {
-		s.retry = true
+		s.resync.schedule()
 	}
 	s.lease.reconciled(now)
 	for _, e := range s.unpark() {
 		s.sendRequest(e)
 	}
-	if x.list != s.lists || s.reconcile == nil {
+	if x.list == 0 || x.list != s.resync.unansweredList() {
 		return // this reconcile did not include the application's latest list
 	}
-	for seq := range s.reconcile {
+	for seq := range s.resync.list {
 		if e := s.entries[seq]; e != nil && e.lost { // the reconcile omits most lost holds
 			x.out.Standings = append(x.out.Standings, statusOf(s, e, &command.Standing{Seq: seq}))
 		}
 	}
 	s.sendReconciled(x.out)
-	s.reconcile = nil
+	s.resync.listAnswered()
 	s.endDeniedWaits() // waits from before a restart may violate the current policy
 	s.sendDeferredEnd()
 }
@@ -218,7 +217,7 @@ func (s *session) updateNamed(st *command.Standing, out *api.Reconciled, now tim
 		s.remove(st.Seq, tracing.OutcomeUnknown, api.Reason_REASON_UNSPECIFIED)
 		return
 	}
-	_, listed := s.reconcile[st.Seq]
+	_, listed := s.resync.list[st.Seq]
 	s.updateAcquire(e, st, now)
 	if listed {
 		if as := statusOf(s, e, st); as != nil {
@@ -280,8 +279,7 @@ func (s *session) takeList(q *api.Reconcile) bool {
 		}
 	}
 	s.next = max(s.next, q.Next)
-	s.reconcile, s.listed, s.newFrom = named, true, s.next
-	s.lists++
+	s.resync.listReceived(named, s.next)
 	s.sync()
 	return true
 }

@@ -33,7 +33,7 @@ func (s *session) repeatUntilApplied(k repeatedKey, c *command.Command) {
 		return
 	}
 	s.repeated[k] = c
-	if s.host.up != nil && s.attaching == nil && s.attachment != 0 {
+	if s.attached() {
 		s.sendRepeated([]repeatedKey{k})
 	}
 }
@@ -67,7 +67,7 @@ type sending struct {
 // told of it. Copies on earlier links are applied before this one, or never.
 func (s *session) proposeRepeated(k repeatedKey) {
 	if k.kind == repeatConvert || k.kind == repeatJoin {
-		this := sending{s, s.attachment, k}
+		this := sending{s, s.attachment.number, k}
 		if _, inFlight := s.host.up.deciding[this]; inFlight {
 			return
 		}
@@ -94,13 +94,13 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 	// A cancel is over the limit only if the cluster has never seen its acquire, so it need not delay the end.
 	final := k.kind == repeatJoin || k.kind == repeatConvert && r.Limit == command.Limit_LIMIT_TENANT_MEMORY || c.GetDescribe() != nil || k.kind == repeatCancel && s.endDeferred
 	if r.Code == command.Code_CODE_LIMIT && !final {
-		s.retry = true
+		s.resync.schedule()
 		return
 	}
 	if k.kind == repeatLeave && r.Code == command.Code_CODE_NO_PROCESS && s.joining(k.seq) {
 		// The process's join was refused because of load and will be retried, so retry this removal
 		// after the join.
-		s.retry = true
+		s.resync.schedule()
 		return
 	}
 	delete(s.repeated, k)

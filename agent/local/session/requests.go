@@ -55,7 +55,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 
 // sendRequest sends an entry's command, if it has one and the session is attached.
 func (s *session) sendRequest(e *entry) {
-	if !e.ready() || s.host.up == nil || s.attaching != nil || s.attachment == 0 {
+	if !e.ready() || !s.attached() {
 		return
 	}
 	if command.AcquireOf(e.cmd) != nil {
@@ -78,12 +78,12 @@ func (s *session) sendNow(e *entry) {
 // leader. p is stored for handling the answer. The Host must have a link.
 func (s *session) propose(c *command.Command, p pending) (id uint64) {
 	// Copy c, because the link may still be encoding it from an earlier send. Kind is never modified.
-	out := &command.Command{Session: s.id[:], Attachment: s.attachment, Seq: c.Seq, Kind: c.Kind}
+	out := &command.Command{Session: s.id[:], Attachment: s.attachment.number, Seq: c.Seq, Kind: c.Kind}
 	if c.GetOpen() != nil || c.GetResume() != nil {
 		out.Attachment = c.Attachment
 	}
 	out.AckMark, out.AckAbove = s.acks.forCommand(p.what)
-	p.session, p.attachment = s, s.attachment
+	p.session, p.attachment = s, s.attachment.number
 	return s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
 }
 
@@ -132,7 +132,7 @@ const attemptsAtAnswersLimit = 4
 // requestAnswered handles the result of a request that the application made.
 func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration) {
 	if r.Limit == command.Limit_LIMIT_ANSWERS && e.acquire && e.delivery.Attempts() < attemptsAtAnswersLimit {
-		s.park()
+		s.resync.park()
 		return
 	}
 	if len(r.Standings) == 1 && e.acquire && r.Code == command.Code_CODE_HELD {
@@ -178,13 +178,13 @@ func (s *session) leaderQueueFull(p pending) {
 	e := p.request()
 	if e != nil && e.mayWait() && e.position == 0 {
 		e.delivery.NotApplied()
-		s.park()
+		s.resync.park()
 		s.retrySoon()
 		return
 	}
 	if e == nil || e.delivery.Repeated() {
 		// An earlier attempt may have been applied. A reconcile finds out.
-		s.retry = true
+		s.resync.schedule()
 		s.retrySoon()
 		return
 	}

@@ -20,14 +20,8 @@ type session struct {
 	joined    []*process
 	unwatched []*command.Process
 
-	// attachment is the cluster's number for the latest open or resume of the session, or 0 until
-	// the first is answered.
-	attachment uint64
-	attaching  *command.Command // an open or resume not yet answered
-	// listed is true if this agent knows all of the application's holds and waits. After an agent
-	// restart it is false until the application sends its list.
-	listed bool
-	retry  bool // sync again at the next tick
+	attachment attachment
+	resync     resync
 	// holdsAtResume is how many holds the cluster had when it answered the latest resume.
 	holdsAtResume int
 
@@ -50,15 +44,8 @@ type session struct {
 	abandoned   map[uint64]struct{}
 	endDeferred bool
 	next        uint64 // the highest sequence number seen, plus 1
-	// newFrom is the lowest sequence number that the application cannot have sent to another agent.
-	newFrom uint64
-	acks    acks
-	waiting uplink.Source // counts its acquires that wait in this agent
-	parking bool          // acquires wait for a reconcile
-	// reconcile has the sequence numbers in the application's list of holds and waits until the
-	// cluster has answered that list, and is nil otherwise. lists counts the lists received.
-	reconcile map[uint64]struct{}
-	lists     int
+	acks        acks
+	waiting     uplink.Source // counts its acquires that wait in this agent
 	// longLists is true if the application supports lists that span several messages. listPart
 	// collects such a list.
 	longLists bool

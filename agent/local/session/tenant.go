@@ -18,9 +18,9 @@ func (h *Host) SetAgent(name string) {
 	defer h.mu.Unlock()
 	h.cfg.Agent = name
 	for _, s := range h.sessions {
-		if c := s.attaching.GetOpen(); c != nil {
+		if c := s.attachment.request.GetOpen(); c != nil {
 			c.Agent, c.Identity = h.agent(), h.IdentityInLog(s.opener.peer.Identity())
-		} else if c := s.attaching.GetResume(); c != nil {
+		} else if c := s.attachment.request.GetResume(); c != nil {
 			c.Agent = h.agent()
 		}
 	}
@@ -47,8 +47,8 @@ func (h *Host) SetRefusal(why api.Reason, detail string) {
 	h.refused = &refusal{why, detail}
 	now := h.readClock()
 	for _, s := range h.sessions {
-		if s.opening() {
-			s.attachRefused(&api.Attached{Seq: s.attaching.Seq, Reason: why, Detail: detail, ClockNanos: uint64(now)})
+		if s.attachment.opening() {
+			s.attachRefused(&api.Attached{Seq: s.attachment.request.Seq, Reason: why, Detail: detail, ClockNanos: uint64(now)})
 		}
 	}
 }
@@ -73,9 +73,6 @@ func (h *Host) whyNot(lock string) *refusal {
 	return h.refused
 }
 
-// opening reports whether s has never been attached, and so has nothing to lose.
-func (s *session) opening() bool { return s.attaching.GetOpen() != nil && s.attachment == 0 }
-
 // retriesRefused handles a command that the leader refused without logging it. It returns true if
 // the command is retried at the next tick, and false if the answer is handled like any other. Such a
 // refusal never ends a session or a hold.
@@ -86,14 +83,18 @@ func (s *session) retriesRefused(p pending, r *command.Result) bool {
 	passes, retries := r.Code == command.Code_CODE_RATE_LIMITED, true
 	switch e := p.request(); {
 	case p.what == proposeAttach:
-		retries = !s.opening()
+		retries = !s.attachment.opening()
 	case p.what == proposeRepeated && (r.Code == command.Code_CODE_LIMIT || p.repeated.kind == repeatConvert || p.repeated.kind == repeatJoin):
 		retries = passes // repeatedAnswered knows which commands wait for a limit
 	case e != nil && e.cmd.GetRelease() == nil:
 		// An earlier attempt may have been applied. The reconcile finds that out, or undoes it.
-		s.retry = s.retry || e.delivery.Repeated()
+		if e.delivery.Repeated() {
+			s.resync.schedule()
+		}
 		retries = passes && e.delivery.Repeated()
 	}
-	s.retry = s.retry || retries
+	if retries {
+		s.resync.schedule()
+	}
 	return retries
 }

@@ -34,7 +34,7 @@ func (s *session) waitsForWave() bool {
 	if len(h.sessions) == 1 || !w.begun || w.named+len(s.entries) <= waveFirst || w.later && w.named < waveLater {
 		return false
 	}
-	s.park()
+	s.resync.park()
 	w.waiting = true
 	if w.endsWith > h.beatNo {
 		h.beatSoon = true
