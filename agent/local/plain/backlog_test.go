@@ -81,3 +81,37 @@ func TestTheRateLimitRefusesAWaitThatFoundTheQueueFullBefore(t *testing.T) {
 		}
 	})
 }
+
+func TestAcquiresAreResentInOrderAndWithinTheWindow(t *testing.T) {
+	for name, interrupt := range map[string]func(*cluster, []*linkpb.Propose){
+		"new link": func(s *cluster, _ []*linkpb.Propose) { s.relink() },
+		"full queue": func(s *cluster, sent []*linkpb.Propose) {
+			for ; len(sent) > 0; sent = s.proposals() {
+				for _, p := range sent {
+					s.full(p)
+				}
+			}
+			s.c.Retry()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(t *testing.T, s *cluster) {
+				for i := 0; s.c.Backlog() < 5; i++ {
+					go s.c.Acquire(t.Context(), &command.PlainAcquire{Lock: "l", Owner: fmt.Sprint(i), TtlNanos: uint64(time.Minute), Identity: "u", RequestId: "r"}, nil, 0)
+					synctest.Wait()
+				}
+				first := s.proposals()
+				interrupt(s, first)
+				again := s.proposals()
+				if len(again) != len(first) || s.c.Backlog() != 5 {
+					t.Fatalf("%d acquires were sent at first, then %d, and %d wait", len(first), len(again), s.c.Backlog())
+				}
+				for i, p := range again {
+					if owner := p.Command.GetPlainAcquire().Owner; owner != fmt.Sprint(i) {
+						t.Fatalf("acquire %s was resent as number %d", owner, i)
+					}
+				}
+			})
+		})
+	}
+}

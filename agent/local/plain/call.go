@@ -46,6 +46,7 @@ var (
 // call is one request to the leader: a proposal or a query. The Client's mutex guards it
 // until done is closed.
 type call struct {
+	number   uint64 // calls are numbered in the order of their arrival
 	cmd      *command.Command
 	query    *linkpb.Query // nil: it is a proposal
 	delivery uplink.Delivery[*call]
@@ -181,9 +182,7 @@ func (c *Client) start(calls ...*call) error {
 		return ErrTooMany
 	}
 	for _, x := range calls {
-		x.done, x.answersBefore = make(chan struct{}), c.answers
-		c.calls[x] = struct{}{}
-		c.submit(x)
+		c.add(x)
 	}
 	return nil
 }

@@ -105,13 +105,12 @@ func (c *Client) cancelWait(w *wait) *cancel {
 	}
 	ctx, stop := context.WithTimeout(context.Background(), 2*n.ttl)
 	x := &cancel{name: n, stop: stop, done: make(chan struct{})}
-	x.call = &call{done: make(chan struct{}), cmd: &command.Command{Kind: &command.Command_PlainCancel{PlainCancel: &command.PlainCancel{
+	x.call = &call{cmd: &command.Command{Kind: &command.Command_PlainCancel{PlainCancel: &command.PlainCancel{
 		Owner: w.want.Owner, Lock: w.want.Lock, RequestId: n.id,
 	}}}}
 	n.cancel = x
 	c.cancelling++
-	c.calls[x.call] = struct{}{}
-	c.send(x.call)
+	c.add(x.call)
 	c.cancels.Go(func() {
 		select {
 		case <-x.call.done:

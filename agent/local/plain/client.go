@@ -49,9 +49,10 @@ type Client struct {
 	waits map[*wait]struct{}       // acquires whose caller waits for the lock
 	names map[requestKey]*waitName // wait ids that a retried request can reuse
 	// waitsOf has the same as waits, by plain session.
-	waitsOf map[fsm.ID][]*wait
-	pacer   uplink.Pacer[*call]
-	answers uint64 // how many proposals of any part the leaders have answered
+	waitsOf  map[fsm.ID][]*wait
+	pacer    uplink.Pacer[*call]
+	answers  uint64 // how many proposals of any part the leaders have answered
+	lastCall uint64 // the number of the newest call
 	// lastName is the counter from which waitName ids are made.
 	lastName   uint64
 	cancelling int    // number of calls that cancel an abandoned wait
@@ -102,13 +103,8 @@ func (c *Client) LinkUp(l *uplink.Link) {
 	for w := range c.waits {
 		w.askSoon() // a new leader notifies only waits that were resent to it
 	}
-	for x := range c.calls {
-		if x.delivery.Stage() != uplink.InBacklog {
-			c.send(x)
-		}
-	}
 	c.pacer.LinkUp()
-	c.sendBacklog()
+	c.resend(uplink.Unsent, uplink.Parked, uplink.InFlight, uplink.Answered)
 }
 
 // LinkDown implements uplink.Part.
@@ -180,11 +176,7 @@ func (c *Client) forgetWait(w *wait) {
 func (c *Client) Retry() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for x := range c.calls {
-		if x.delivery.Stage() == uplink.Parked {
-			c.send(x)
-		}
-	}
+	c.resend(uplink.Parked)
 	if now := c.cfg.Clock(); c.cfg.Audit != nil && now >= c.holds.sweptAt+time.Second {
 		c.holds.count(now)
 	}

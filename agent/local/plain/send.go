@@ -3,11 +3,42 @@ package plain
 // The Client's mutex guards everything in this file.
 
 import (
+	"cmp"
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
+
+// add registers a call, and submits it.
+func (c *Client) add(x *call) {
+	c.lastCall++
+	x.number, x.answersBefore, x.done = c.lastCall, c.answers, make(chan struct{})
+	c.calls[x] = struct{}{}
+	c.submit(x)
+}
+
+// resend submits the calls at these stages again, oldest first. The backlog is rebuilt with them, so that an acquire
+// stays ahead of later ones.
+func (c *Client) resend(stages ...uplink.Stage) {
+	var calls []*call
+	for x := range c.calls {
+		if slices.Contains(stages, x.delivery.Stage()) {
+			calls = append(calls, x)
+		}
+	}
+	if slices.ContainsFunc(calls, func(x *call) bool { return x.isNew }) {
+		calls = append(calls, c.pacer.Clear()...)
+	}
+	slices.SortFunc(calls, func(a, b *call) int { return cmp.Compare(a.number, b.number) })
+	for _, x := range calls {
+		c.submit(x)
+	}
+	c.sendBacklog()
+}
 
 // submit sends a call. A new acquire may first have to wait in the backlog, and all other calls overtake it.
 func (c *Client) submit(x *call) {
@@ -37,21 +68,21 @@ func (c *Client) send(x *call) {
 		c.abandon(x)
 		return
 	}
-	paced := x.isNew && x.first == 0
 	x.delivery.Sent()
 	if x.query != nil {
 		c.up.Query(x.query, x)
 		return
 	}
+	now := c.cfg.Clock()
 	if !x.delivery.Repeated() {
-		x.first = c.cfg.Clock()
+		x.first = now
 	}
 	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.up.Link)}
 	if x.cmd.GetPlainRelease() != nil {
 		p.Since, p.Again = proto.Uint64(x.since), x.delivery.Repeated()
 	}
-	if id := c.up.Propose(p, x); paced {
-		c.pacer.Sent(id, x.first)
+	if id := c.up.Propose(p, x); x.isNew {
+		c.pacer.Sent(id, now)
 	}
 }
 
