@@ -24,9 +24,10 @@ type Leadership struct {
 	term uint64
 
 	// Only the proposer uses these.
-	leader     Leader
-	flights    []*round      // the rounds in flight, oldest first
-	commitTime time.Duration // how long the last round took
+	leader      Leader
+	flights     []*round         // the rounds in flight, oldest first
+	commitTime  time.Duration    // how long the last round took
+	replication [2]time.Duration // how long each of the last two rounds waited for disks and other voters
 	// replicate is throughRaft, except in the search of sim/promise.
 	replicate func(*round, []*command.Command)
 
@@ -88,6 +89,10 @@ func (l *Leadership) Node() *Node { return l.node }
 // Done returns a channel that is closed as soon as this node knows that the leadership
 // has ended. Leader.Deposed is called after that.
 func (l *Leadership) Done() <-chan struct{} { return l.ctx.Done() }
+
+// ReplicationTime returns how long a proposal may have had to wait for disks and other voters, however idle this node
+// is: for its own round, and for the one before. Only Proposal.Done may call it, if it has got a result.
+func (l *Leadership) ReplicationTime() time.Duration { return l.replication[0] + l.replication[1] }
 
 // Propose puts p into the queue for the next round. It never blocks. If it returns an
 // error (ErrNotLeading, ErrQueueFull or ErrTooLarge), nothing was proposed, and p.Done is

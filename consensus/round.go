@@ -57,6 +57,7 @@ func (l *Leadership) finish() error {
 	r := l.awaitOldest()
 	if r.err == nil {
 		l.commitTime = time.Since(r.times.begun)
+		l.replication = [2]time.Duration{l.replication[1], r.times.replication()}
 		l.answer(r)
 	} else if errors.Is(r.err, ErrUnknown) {
 		r.fail(ErrUnknown)

@@ -25,6 +25,13 @@ func newEntryTimes() *entryTimes {
 	return &entryTimes{begun: time.Now(), written: make(chan struct{})}
 }
 
+// replication returns how long it took until the entry could be applied.
+func (s *entryTimes) replication() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(s.applying.Sub(s.begun), 0)
+}
+
 // timedEntries has the entries in flight. The times are taken on raft's goroutines, which recognize an
 // entry by the address of its first byte: raft does not copy the data.
 type timedEntries struct {

@@ -2791,9 +2791,13 @@ type Proposed struct {
 	// For a plain acquire or release: the leader's applied index. Older leaders send 0.
 	Applied uint64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
 	// For a resume: how many holds the session has. It is only for metrics. Leaders before 0.5.0 send 0.
-	Holds         uint64 `protobuf:"varint,8,opt,name=holds,proto3" json:"holds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Holds uint64 `protobuf:"varint,8,opt,name=holds,proto3" json:"holds,omitempty"`
+	// For an acquire: how long it waited for disks and other voters, and the rest of its time at the leader.
+	// Leaders before 0.8.0 send 0.
+	ReplicationNanos uint64 `protobuf:"varint,9,opt,name=replication_nanos,json=replicationNanos,proto3" json:"replication_nanos,omitempty"`
+	QueuedNanos      uint64 `protobuf:"varint,10,opt,name=queued_nanos,json=queuedNanos,proto3" json:"queued_nanos,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Proposed) Reset() {
@@ -2878,6 +2882,20 @@ func (x *Proposed) GetApplied() uint64 {
 func (x *Proposed) GetHolds() uint64 {
 	if x != nil {
 		return x.Holds
+	}
+	return 0
+}
+
+func (x *Proposed) GetReplicationNanos() uint64 {
+	if x != nil {
+		return x.ReplicationNanos
+	}
+	return 0
+}
+
+func (x *Proposed) GetQueuedNanos() uint64 {
+	if x != nil {
+		return x.QueuedNanos
 	}
 	return 0
 }
@@ -6118,7 +6136,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06awaits\x18\x05 \x01(\tR\x06awaits\x12\x14\n" +
 	"\x05links\x18\x06 \x01(\rR\x05links\x12\x1b\n" +
 	"\x06behind\x18\x1e \x01(\x04H\x00R\x06behind\x88\x01\x01B\t\n" +
-	"\a_behind\"\xa8\x03\n" +
+	"\a_behind\"\xf8\x03\n" +
 	"\bProposed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12<\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\".raftlock.link.v1.Proposed.OutcomeR\aoutcome\x123\n" +
@@ -6127,7 +6145,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06holder\x18\x05 \x01(\v2\x17.raftlock.link.v1.TraceR\x06holder\x124\n" +
 	"\aheld_by\x18\x06 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06heldBy\x12\x18\n" +
 	"\aapplied\x18\a \x01(\x04R\aapplied\x12\x14\n" +
-	"\x05holds\x18\b \x01(\x04R\x05holds\"d\n" +
+	"\x05holds\x18\b \x01(\x04R\x05holds\x12+\n" +
+	"\x11replication_nanos\x18\t \x01(\x04R\x10replicationNanos\x12!\n" +
+	"\fqueued_nanos\x18\n" +
+	" \x01(\x04R\vqueuedNanos\"d\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_APPLIED\x10\x01\x12\x16\n" +

@@ -136,9 +136,10 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		return true
 	}
 	var t *traced
+	arrived := time.Now()
 	proposal, undo, ok := d.filter.Reserve(consensus.Proposal{
 		Command: c, Vital: kind.Vital,
-		Done: func(r *command.Result, err error) { t.end(r, err); d.answer(p.Id, c, r, err, t) },
+		Done: func(r *command.Result, err error) { t.end(r, err); d.answer(p.Id, c, r, err, t, time.Since(arrived)) },
 	}, p)
 	if !ok {
 		return false
@@ -190,7 +191,7 @@ var errReplaced = errors.New("the agent has replaced this link with a newer one"
 // answer sends the result of a proposal. For an open, a resume or a reconcile, the answer also says
 // whether the heartbeats on this link renew the session from now on (Confirmed). answer runs on the
 // proposer's goroutine.
-func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err error, t *traced) {
+func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err error, t *traced, took time.Duration) {
 	l := d.leader
 	var holder *command.Holder
 	var resumed fsm.SessionInfo
@@ -207,6 +208,10 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 		return
 	}
 	f := &linkpb.Proposed{Id: id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r, Holds: uint64(resumed.Holds)}
+	if command.AcquireOf(c) != nil || command.PlainAcquireOf(c) != nil {
+		replication := min(took, l.leadership.ReplicationTime())
+		f.ReplicationNanos, f.QueuedNanos = uint64(replication), uint64(took-replication)
+	}
 	l.traces.remember(c, r, t)
 	if holder != nil {
 		f.HeldBy, f.Holder = holder, l.traces.of(lockOf(c), holder.Token)

@@ -46,7 +46,7 @@ var decisions = []struct{ why, fields string }{
 	{"hidden, with all that it contains", "BeatAnswer: applied membership mark awaits behind; QueryAnswer: counts"},
 	{"hidden if the lock is foreign", "LockHolder: waits_for waits_for_owner"},
 	{"hidden if the holder or waiter is foreign", "LockHolder: pid; LockWaiter: pid command"},
-	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied; QueryAnswer: index next_session; LockChanges: position missed applied; Position: index number; LockWaiter: arrival"},
+	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied replication_nanos queued_nanos; QueryAnswer: index next_session; LockChanges: position missed applied; Position: index number; LockWaiter: arrival"},
 	{"about the tenant's own request or session",
 		"Down: beat proposed notice query; BeatAnswer: number; Proposed: id outcome result confirmed holds; Answered: seq result;" +
 			"Result: code detail attachment incarnation ttl_nanos standings answered renewed processes limit;" +

@@ -110,7 +110,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	}
 	for ; ; isNew = false {
 		ask := c.nextRequest(inQueue, w)
-		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew, asked: w.asked})
+		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew})
 		if err == nil && r.Code == command.Code_CODE_RATE_LIMITED && (w.queues || w.granted) {
 			err = ErrQueueFull // the wait keeps its place
 		}

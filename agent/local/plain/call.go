@@ -60,9 +60,8 @@ type call struct {
 	done     chan struct{}
 	spans    *uplink.Spans
 
-	// isNew is true for the first proposal of an acquire, which may have to wait in the backlog. asked is when it arrived.
+	// isNew is true for the first proposal of an acquire, which may have to wait in the backlog.
 	isNew bool
-	asked time.Duration
 	// answersBefore is Client.answers when the call began.
 	answersBefore uint64
 }
@@ -225,7 +224,7 @@ func (c *Client) withdraw(x *call) (sent bool) {
 	delete(c.calls, x)
 	x.delivery.Withdraw()
 	if x.isNew {
-		c.pacer.GaveUp(c.cfg.Clock() - x.asked)
+		c.pacer.GaveUp()
 	}
 	return x.delivery.MaybeApplied()
 }

@@ -120,7 +120,7 @@ func (s *session) sendBacklogIfNearAnswersMax() {
 // gaveUp notes that the application has cancelled e.
 func (s *session) gaveUp(e *entry) {
 	if e.acquire && !e.answered {
-		s.host.pacer.GaveUp(s.host.now - e.measured.asked)
+		s.host.pacer.GaveUp()
 	}
 }
 

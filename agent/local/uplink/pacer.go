@@ -17,8 +17,14 @@ type Pacer[T any] struct {
 
 	window  *window // nil: there is no link
 	backlog backlog.Queue[waiting[T]]
-	// sentAt has the acquires in the window, by request id. One whose caller has left stays until it is answered.
-	sentAt map[uint64]time.Duration
+	// inFlight has the acquires in the window, by request id. One whose caller has left stays until it is answered.
+	inFlight map[uint64]sending
+}
+
+// sending is an acquire in the window.
+type sending struct {
+	at    time.Duration
+	ahead int // how many others were in flight then
 }
 
 // waiting is an acquire in the backlog.
@@ -28,10 +34,10 @@ type waiting[T any] struct {
 }
 
 // LinkUp begins a new window. The backlog stays.
-func (p *Pacer[T]) LinkUp() { p.window, p.sentAt = &window{}, make(map[uint64]time.Duration) }
+func (p *Pacer[T]) LinkUp() { p.window, p.inFlight = &window{}, make(map[uint64]sending) }
 
 // LinkDown closes the window. The backlog stays.
-func (p *Pacer[T]) LinkDown() { p.window, p.sentAt = nil, nil }
+func (p *Pacer[T]) LinkDown() { p.window, p.inFlight = nil, nil }
 
 // Backlog returns how many acquires wait because the leader is busy. Without a link, none does.
 func (p *Pacer[T]) Backlog() int {
@@ -42,9 +48,9 @@ func (p *Pacer[T]) Backlog() int {
 }
 
 // InFlight returns how many acquires are in the window.
-func (p *Pacer[T]) InFlight() int { return len(p.sentAt) }
+func (p *Pacer[T]) InFlight() int { return len(p.inFlight) }
 
-func (p *Pacer[T]) hasRoom() bool { return p.window != nil && p.window.HasRoom() }
+func (p *Pacer[T]) hasRoom() bool { return p.window != nil && len(p.inFlight) < p.window.limit() }
 
 // Submit reports whether an acquire may be sent now. If not, it goes into the backlog. from may be nil.
 func (p *Pacer[T]) Submit(request T, d *Delivery[T], lock string, from *Source) (sendNow bool) {
@@ -81,28 +87,23 @@ func (p *Pacer[T]) pop() T {
 
 // Sent puts the acquire with this request id into the window, even if that is full. There must be a link.
 func (p *Pacer[T]) Sent(id uint64, now time.Duration) {
-	p.sentAt[id] = now
-	p.window.Sent()
+	p.inFlight[id] = sending{at: now, ahead: len(p.inFlight)}
 }
 
 // Answered takes an acquire out of the window. It ignores the answers to other requests.
 func (p *Pacer[T]) Answered(f *linkpb.Proposed, now time.Duration) {
-	sentAt, ok := p.sentAt[f.Id]
+	sent, ok := p.inFlight[f.Id]
 	if !ok {
 		return
 	}
-	delete(p.sentAt, f.Id)
-	if len(f.Result.GetStandings()) == 0 && f.Result.GetCode() != command.Code_CODE_HELD {
-		p.window.Refused()
-		return
+	// The speed of a refusal says nothing.
+	if len(f.Result.GetStandings()) > 0 || f.Result.GetCode() == command.Code_CODE_HELD {
+		t := timing{queued: time.Duration(f.QueuedNanos), replication: time.Duration(f.ReplicationNanos), ahead: sent.ahead}
+		t.onLink = max(now-sent.at-t.queued-t.replication, 0)
+		p.window.committed(t, len(p.inFlight), p.backlog.Len() > 0)
 	}
-	p.window.Committed(now-sentAt, p.backlog.Len() > 0)
+	delete(p.inFlight, f.Id)
 }
 
 // GaveUp notes that a caller has given up on an acquire that had no answer yet, whether it was sent or not.
-func (p *Pacer[T]) GaveUp(waited time.Duration) {
-	p.backlog.GaveUp()
-	if p.window != nil {
-		p.window.GaveUp(waited)
-	}
-}
+func (p *Pacer[T]) GaveUp() { p.backlog.GaveUp() }

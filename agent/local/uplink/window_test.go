@@ -5,76 +5,77 @@ import (
 	"time"
 )
 
-// fill sends what the window allows, and returns how many that are.
-func fill(w *window) (n int) {
-	for ; w.HasRoom(); n++ {
-		w.Sent()
-	}
-	return n
-}
+const lan = 2 * time.Millisecond
 
-// rounds keeps the window full. The acquires of a round are answered together, after the time that took
+// rounds keeps the window full. The acquires of a round are answered together, with the timing that took
 // returns for their number. It returns the number of the last round.
-func rounds(w *window, count int, took func(n int) time.Duration) (n int) {
+func rounds(w *window, count int, took func(n int) timing) (n int) {
 	for range count {
-		n = fill(w)
+		n = w.limit()
 		for range n {
-			w.Committed(took(n), true)
+			t := took(n)
+			t.ahead = n - 1
+			w.committed(t, n, true)
 		}
 	}
 	return n
 }
 
-func always(d time.Duration) func(int) time.Duration { return func(int) time.Duration { return d } }
+func always(t timing) func(int) timing { return func(int) timing { return t } }
 
 func near() *window {
 	var w window
-	w.Sent()
-	w.Committed(2*time.Millisecond, false)
+	w.committed(timing{onLink: lan}, 1, false)
 	return &w
 }
 
 func TestWindowFollowsWhatTheLeaderCanDo(t *testing.T) {
 	for _, perSecond := range []int{300, 1000, 10_000} {
-		took := func(n int) time.Duration {
-			return 2*time.Millisecond + time.Duration(n)*time.Second/time.Duration(perSecond)
-		}
-		if got := took(rounds(near(), 20, took)); got < delayUsual*9/10 || got > delayUsual*11/10 {
-			t.Errorf("at %d a second, an acquire takes %v", perSecond, got)
+		queue := func(n int) time.Duration { return time.Duration(n) * time.Second / time.Duration(perSecond) }
+		for where, took := range map[string]func(int) timing{
+			"at the leader":                    func(n int) timing { return timing{onLink: lan, queued: queue(n)} },
+			"on the link, or at an old leader": func(n int) timing { return timing{onLink: lan + queue(n)} },
+		} {
+			if got := queue(rounds(near(), 20, took)); got < delayUsual*9/10 || got > delayUsual*11/10 {
+				t.Errorf("at %d a second, an acquire queues for %v %s", perSecond, got, where)
+			}
 		}
 	}
 }
 
 func TestWindowIsLargeFarFromTheLeader(t *testing.T) {
-	var w window
-	if n := rounds(&w, 3, always(600*time.Millisecond)); n < 1024 {
-		t.Errorf("the third round has %d acquires", n)
+	for _, far := range []timing{{onLink: 600 * time.Millisecond}, {onLink: lan, replication: 600 * time.Millisecond}} {
+		if n := rounds(&window{}, 3, always(far)); n < 1024 {
+			t.Errorf("with %+v, the third round has %d acquires", far, n)
+		}
 	}
 }
 
 func TestUnusedRoomIsNotKept(t *testing.T) {
 	w := near()
-	if n := rounds(w, 20, always(2*time.Millisecond)); n != windowMax {
+	if n := rounds(w, 20, always(timing{onLink: lan})); n != windowMax {
 		t.Fatalf("the window grew to %d", n)
 	}
-	w.Sent()
-	w.Committed(2*time.Millisecond, false)
-	if n := fill(w); n > windowFirst+2 {
+	w.committed(timing{onLink: lan}, 1, false)
+	if n := w.limit(); n > windowFirst+2 {
 		t.Errorf("after a pause, %d acquires are sent at once", n)
 	}
 }
 
-func TestWindowGrowsAgainIfItIsNotTheCause(t *testing.T) {
-	if n := rounds(near(), 30, always(800*time.Millisecond)); n < windowFirst {
-		t.Errorf("with a slow disk, the window is %d", n)
+func TestSlowDisksDoNotShrinkTheWindow(t *testing.T) {
+	if n := rounds(near(), 2, always(timing{onLink: lan, replication: 800 * time.Millisecond})); n < windowFirst {
+		t.Errorf("the window is %d", n)
 	}
 }
 
-// Here the cause is the load of other hosts.
-func TestWindowStaysSmallIfCallersCannotWaitThatLong(t *testing.T) {
-	w := near()
-	w.GaveUp(time.Second)
-	if n := rounds(w, 30, always(800*time.Millisecond)); n != windowMin {
+func TestWindowGrowsAgainIfItIsNotTheCause(t *testing.T) {
+	if n := rounds(near(), 30, always(timing{onLink: 800 * time.Millisecond})); n < windowFirst {
+		t.Errorf("with a longer route, or an old leader's slow disks, the window is %d", n)
+	}
+}
+
+func TestWindowStaysSmallWhileOtherHostsFillTheQueue(t *testing.T) {
+	if n := rounds(near(), 30, always(timing{onLink: lan, queued: 800 * time.Millisecond})); n != windowMin {
 		t.Errorf("the window is %d", n)
 	}
 }
