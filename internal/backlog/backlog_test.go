@@ -66,3 +66,45 @@ func TestTheOwnerCanForbidPassing(t *testing.T) {
 	q.GaveUp()
 	wantOrder(t, q, func(i int) bool { return i == 3 }, 3, 0, 1, 2)
 }
+
+// withBatch returns a Queue in which one group has the acquires 0 to n-1.
+func withBatch(n int) *Queue[int] {
+	var q Queue[int]
+	var batch Group
+	for i, lock := range distinct(n) {
+		q.PushFor(&batch, lock, i)
+	}
+	return &q
+}
+
+func TestQuietSessionsGetEverySecondTurn(t *testing.T) {
+	q := withBatch(5000)
+	for i := range 1000 {
+		q.PushFor(new(Group), fmt.Sprint("quiet", i), 10_000+i)
+	}
+	wantOrder(t, q, nil, 10_000, 0, 10_001, 1)
+	q.GaveUp()
+	wantOrder(t, q, nil, 10_999, 10_998, 10_997)
+}
+
+func TestAQuietSessionKeepsTheOrderOfItsLock(t *testing.T) {
+	q := withBatch(100)
+	q.PushFor(new(Group), "50", 100)
+	q.PushFor(new(Group), "forbidden", 101)
+	q.PushFor(new(Group), "free", 102)
+	wantOrder(t, q, func(i int) bool { return i != 101 }, 102, 0, 1, 2)
+}
+
+func TestOnlyASessionWithFewAcquiresIsQuiet(t *testing.T) {
+	for name, x := range map[string]struct{ batch, groups, each int }{"a smaller batch": {1000, 1, quietMax + 1}, "many small batches": {4, 100, 4}} {
+		q := withBatch(x.batch)
+		for range x.groups {
+			var g Group
+			for range x.each {
+				q.PushFor(&g, fmt.Sprint(q.Len()), q.Len())
+			}
+		}
+		q.PushFor(new(Group), "quiet", -1)
+		t.Run(name, func(t *testing.T) { wantOrder(t, q, nil, -1, 0, 1) })
+	}
+}

@@ -27,16 +27,19 @@ const (
 type Delivery[T any] struct {
 	stage    Stage
 	attempts int
-	source   *Source                    // counts the request while it is InBacklog or Parked; may be nil
+	parkedBy *Source                    // counts the request while it is Parked; may be nil
 	queue    *backlog.Queue[waiting[T]] // queue and place are set while it is InBacklog
 	place    *backlog.Place[waiting[T]]
 }
 
 // Source counts the requests of one session that wait in this agent.
-type Source struct{ inBacklog, parked int }
+type Source struct {
+	inBacklog backlog.Group
+	parked    int
+}
 
 // InBacklog returns how many of the requests are in the backlog.
-func (s *Source) InBacklog() int { return s.inBacklog }
+func (s *Source) InBacklog() int { return s.inBacklog.Len() }
 
 // Parked returns how many of the requests are parked.
 func (s *Source) Parked() int { return s.parked }
@@ -55,14 +58,14 @@ func (d *Delivery[T]) Repeated() bool { return d.attempts > 1 }
 
 // Sent notes an attempt on the current link.
 func (d *Delivery[T]) Sent() {
-	d.moveTo(InFlight, nil)
+	d.moveTo(InFlight)
 	d.attempts++
 }
 
 // Answered notes the leader's answer. A request that already waits for its next attempt stays where it is.
 func (d *Delivery[T]) Answered() {
 	if d.stage == InFlight {
-		d.moveTo(Answered, nil)
+		d.moveTo(Answered)
 	}
 }
 
@@ -72,31 +75,27 @@ func (d *Delivery[T]) NotApplied() { d.attempts = max(d.attempts-1, 0) }
 // LinkLost notes that an attempt in flight will get no answer. It still counts.
 func (d *Delivery[T]) LinkLost() {
 	if d.stage == InFlight {
-		d.moveTo(Unsent, nil)
+		d.moveTo(Unsent)
 	}
 }
 
 // Park holds the request back until its part retries it. from may be nil.
-func (d *Delivery[T]) Park(from *Source) { d.moveTo(Parked, from) }
+func (d *Delivery[T]) Park(from *Source) {
+	d.moveTo(Parked)
+	if d.parkedBy = from; from != nil {
+		from.parked++
+	}
+}
 
 // Withdraw takes the request out of wherever it waits. Its attempts still count.
-func (d *Delivery[T]) Withdraw() { d.moveTo(Unsent, nil) }
+func (d *Delivery[T]) Withdraw() { d.moveTo(Unsent) }
 
-func (d *Delivery[T]) moveTo(stage Stage, from *Source) {
+func (d *Delivery[T]) moveTo(stage Stage) {
 	if d.place != nil {
 		d.queue.Remove(d.place)
 	}
-	d.count(-1)
-	*d = Delivery[T]{stage: stage, attempts: d.attempts, source: from}
-	d.count(1)
-}
-
-func (d *Delivery[T]) count(n int) {
-	switch {
-	case d.source == nil:
-	case d.stage == InBacklog:
-		d.source.inBacklog += n
-	case d.stage == Parked:
-		d.source.parked += n
+	if d.parkedBy != nil {
+		d.parkedBy.parked--
 	}
+	*d = Delivery[T]{stage: stage, attempts: d.attempts}
 }

@@ -57,8 +57,13 @@ func (p *Pacer[T]) Submit(request T, d *Delivery[T], lock string, from *Source) 
 	if p.backlog.Len() == 0 && p.hasRoom() {
 		return true
 	}
-	d.moveTo(InBacklog, from)
-	d.queue, d.place = &p.backlog, p.backlog.Push(lock, waiting[T]{request, d})
+	d.moveTo(InBacklog)
+	d.queue = &p.backlog
+	if from == nil {
+		d.place = p.backlog.Push(lock, waiting[T]{request, d})
+	} else {
+		d.place = p.backlog.PushFor(&from.inBacklog, lock, waiting[T]{request, d})
+	}
 	return false
 }
 
