@@ -65,6 +65,17 @@ func TestATimeoutInTheBacklogSendsNothingAndBlamesTheLoad(t *testing.T) {
 	})
 }
 
+func TestATimeoutInTheBacklogBlamesTheLoadBetweenTwoAnswers(t *testing.T) {
+	withCluster(t, func(t *testing.T, s *cluster) {
+		s.fillWindow(1)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if err := <-s.try(ctx, "late"); !errors.Is(err, ErrBusy) || !errors.Is(err, ErrNotSent) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 func TestTheRateLimitRefusesAWaitThatFoundTheQueueFullBefore(t *testing.T) {
 	withCluster(t, func(t *testing.T, s *cluster) {
 		out := make(chan Reply, 1)

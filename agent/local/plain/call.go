@@ -32,7 +32,7 @@ var (
 	// again later.
 	ErrNoLeader = errors.New("no leader")
 	ErrNoQuorum = errors.New("no quorum")
-	// ErrBusy is joined with them instead if the leader has answered other requests meanwhile.
+	// ErrBusy is joined with them instead if the request has waited behind others.
 	ErrBusy = errors.New("timed out while the leader was busy with other requests")
 	// ErrInvalid: the query has strings that are not UTF-8.
 	ErrInvalid = errors.New("the query has a string that is not valid UTF-8; applied: no")
@@ -197,20 +197,21 @@ func (c *Client) wait(ctx context.Context, x *call) error {
 		}
 		return ErrClosed
 	case <-ctx.Done():
-		err := ErrNotSent
+		err, busy := ErrNotSent, c.busy(ctx, x)
 		if c.withdraw(x) {
 			err = ErrUnknown
 		}
-		return errors.Join(err, cmp.Or(Unreached(c.cfg.Reach()), c.busy(ctx, x)), ctx.Err())
+		return errors.Join(err, cmp.Or(Unreached(c.cfg.Reach()), busy), ctx.Err())
 	}
 }
 
-// busy returns ErrBusy if x is an acquire that has timed out although the leader answers, and otherwise nil.
+// busy returns ErrBusy if x is an acquire that has timed out in the backlog, or although the leader answers.
 // Other requests keep NO_LEADER, because released clients retry them for that reason.
 func (c *Client) busy(ctx context.Context, x *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.up == nil || c.answers == x.answersBefore || command.PlainAcquireOf(x.cmd) == nil || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	behindOthers := x.delivery.Stage() == uplink.InBacklog || c.answers != x.answersBefore
+	if c.up == nil || !behindOthers || command.PlainAcquireOf(x.cmd) == nil || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return nil
 	}
 	return ErrBusy
