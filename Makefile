@@ -652,6 +652,10 @@ sim: ## faults: run random schedules of faults on a simulated cluster (SEEDS=100
 outages: ## faults: check the whole table of docs/outages.md on a simulated cluster
 	RAFTLOCK_OUTAGES=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOutage' ./sim
 
+.PHONY: loads
+loads: ## faults: check the whole table of loads on a simulated cluster
+	RAFTLOCK_LOADS=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestLoads$$' ./sim
+
 .PHONY: soak
 soak: ## faults: make sim for a long time (SOAK=8h SEED=first)
 	$(simulate) ./sim/replay -for $(SOAK) $(SEED:%=-first %)

@@ -45,7 +45,7 @@ func loadCells() []loadCell {
 	return []loadCell{
 		// Below the capacity.
 		{name: "fast disks", sessions: 1, rate: 200, hasty: true, settle: s, goodput: 1, elsewhere: 50 * ms, beside: 50 * ms},
-		{name: "slow disks", disk: 250 * ms, sessions: 1, rate: 200, goodput: 0.99},
+		{name: "slow disks", sample: true, disk: 250 * ms, sessions: 1, rate: 200, goodput: 0.99},
 		{name: "slow disks, plain", disk: 250 * ms, rate: 200, goodput: 0.99},
 		{name: "slow disks, hasty neighbour", disk: 150 * ms, sessions: 1, rate: 300, timeout: 2 * s, hasty: true, goodput: 0.99},
 		{name: "slow disks, eight hosts", disk: 250 * ms, hosts: 8, sessions: 1, rate: 400, goodput: 0.99},
@@ -62,7 +62,7 @@ func loadCells() []loadCell {
 		{name: "twice the capacity, distant majority", commands: 600, majority: 100 * ms, sessions: 8, rate: 600, goodput: 0.5},
 		{name: "twice the capacity, very slow leader", commands: 100, sessions: 8, rate: 100, settle: 10 * s, goodput: 0.8},
 		{name: "ten times the capacity", commands: 300, sessions: 8, rate: 1500, goodput: 0.8},
-		{name: "batch", commands: 400, sessions: 4, batch: 1000, goodput: 0.85},
+		{name: "batch", sample: true, commands: 400, sessions: 4, batch: 1000, goodput: 0.85},
 		{name: "batch, plain", commands: 600, batch: 1000, goodput: 0.85},
 		{name: "batch and timeouts", commands: 600, sessions: 8, batch: 1000, rate: 300, goodput: 0.8},
 
