@@ -20,6 +20,16 @@ const (
 	// with the answer that the request is queued, and ends when the agent learns that
 	// the lock was granted or the wait has ended.
 	Wait = "wait"
+	// NoLeader is the time in which the agent reaches no leader, or resumes the session with a new one.
+	NoLeader = "no leader"
+	// Backlog is the time in which a request waits for its turn to be sent, because the leader is busy.
+	Backlog = "backlog"
+	// Renew is the time for which a grant is held back, until its lease has been renewed.
+	Renew = "renew"
+	// NoAgent is the time in which an SDK has no connection to its agent.
+	NoAgent = "no agent"
+	// OpenSession is the time in which an SDK waits for its session to be opened or resumed.
+	OpenSession = "open session"
 	// Commit covers a request at the leader, from arrival to outcome.
 	Commit = "commit"
 	// Queue, Append, Replicate and Apply are the steps of a commit. Commands batched into one log
