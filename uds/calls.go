@@ -54,7 +54,7 @@ type callKey struct{}
 func (l *calls) begin(ctx context.Context, info *tap.Info) (context.Context, error) {
 	m := meterFrom(ctx)
 	c := m.newest // only this goroutine writes it
-	c.open = m.conn.open.get()
+	c.open = m.conn.bound()
 	ctx = m.account.Context(context.WithValue(ctx, callKey{}, c))
 	header := len(info.FullMethodName)
 	for name, values := range info.Header {

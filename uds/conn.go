@@ -25,8 +25,7 @@ type conn struct {
 	peer   *Peer
 	among  *connections
 	unread []byte
-	// open is a position at which the client had not yet closed the connection.
-	open   mark
+	seen   lastSeen // belongs to among.presence
 	isHTTP atomic.Bool
 	// mu guards closed, and peer.exit until the connection is handed to its protocol.
 	mu     sync.Mutex

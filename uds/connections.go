@@ -24,13 +24,12 @@ const reserved = 16
 type connections struct {
 	max, userMax int
 	own          uint32
+	presence     presence // its mutex is locked after mu
 
 	// mu guards the rest, and the fields requests and idleSince of each conn.
 	mu    sync.Mutex
 	open  map[*conn]struct{}
 	users map[uint32]int
-	// marked is the last position of markOpen.
-	marked uint64
 	// named is the last result of culprit.
 	named   string
 	namedAt time.Time
@@ -78,6 +77,7 @@ func (l *connections) admit(c *conn) (replaced *conn, err error) {
 	}
 	l.open[c] = struct{}{}
 	l.users[uid]++
+	l.presence.add(c)
 	c.idleSince = time.Now()
 	return replaced, nil
 }
@@ -118,6 +118,7 @@ func (l *connections) drop(c *conn) {
 		return
 	}
 	delete(l.open, c)
+	l.presence.remove(c)
 	if l.users[c.peer.UID]--; l.users[c.peer.UID] == 0 {
 		delete(l.users, c.peer.UID)
 	}

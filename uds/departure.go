@@ -44,7 +44,7 @@ func Departure(ctx context.Context) func() (after uint64, gone bool) {
 		if call, isGRPC := ctx.Value(callKey{}).(*meteredCall); isGRPC {
 			return call.open, gone
 		}
-		return c.open.get(), gone
+		return c.bound(), gone
 	}
 }
 
@@ -68,6 +68,9 @@ func (m *mark) advance(position uint64, holds func() bool) {
 		m.at = max(m.at, position)
 	}
 }
+
+// bound returns a position at which the client had not yet closed the connection.
+func (c *conn) bound() uint64 { return c.among.presence.bound(c) }
 
 // peerIsThere asks the kernel whether the other end is still open.
 func (c *conn) peerIsThere() bool {
@@ -155,7 +158,7 @@ func (a *arrivals) await() uint64 {
 func (a *arrivals) mark() {
 	position := a.position()
 	a.markBacklog(position)
-	a.connections.markOpen(position)
+	a.connections.presence.mark(position)
 }
 
 // markBacklog waits a moment for the backlog to be empty. Otherwise the caller's next connection would
@@ -177,27 +180,6 @@ func (a *arrivals) markBacklog(position uint64) {
 		case <-late:
 			return
 		}
-	}
-}
-
-// markOpen advances the bound of each connection whose peer is still there. That takes one system call
-// for each new position, however many requests are answered at it.
-func (l *connections) markOpen(position uint64) {
-	l.mu.Lock() // a connection leaves l.open before its descriptor is closed
-	defer l.mu.Unlock()
-	if position <= l.marked {
-		return
-	}
-	l.marked = position
-	conns, fds := make([]*conn, 0, len(l.open)), make([]unix.PollFd, 0, len(l.open))
-	for c := range l.open {
-		conns, fds = append(conns, c), append(fds, unix.PollFd{Fd: c.fd, Events: unix.POLLOUT})
-	}
-	if poll(fds) != nil {
-		return // the bounds are older, but still true
-	}
-	for i, c := range conns {
-		c.open.advance(position, func() bool { return fds[i].Revents&(unix.POLLHUP|unix.POLLNVAL) == 0 })
 	}
 }
 

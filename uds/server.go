@@ -82,7 +82,7 @@ type Server struct {
 
 // Listen creates the socket, so that clients can connect. They are served once Run is
 // called. Listen returns the errors of Validate, ErrInUse, ErrPathTooLong, ErrNotSocket
-// and errors of the kernel. All but those of Validate name the path. After any error,
+// and errors of the kernel. Those about the socket name its path. After any error,
 // Listen may be called again.
 //
 // If there is a socket file at the path and no process listens on it, Listen replaces
@@ -95,14 +95,19 @@ func Listen(c Config) (*Server, error) {
 	}
 	s := &Server{config: c.withDefaults(), listener: c.Listener, notServed: rate.Sometimes{Interval: time.Second}}
 	s.log = s.config.Log.With("component", "uds")
+	s.connections = newConnections(s.config.Connections)
+	if err := s.connections.presence.start(); err != nil {
+		return nil, fmt.Errorf("listen on a Unix socket: %w", err)
+	}
 	if c.Listener == nil {
 		claim, listener, err := listenAt(s.config)
 		if err != nil {
+			s.connections.presence.stop()
 			return nil, fmt.Errorf("listen: %w", err)
 		}
 		s.claim, s.listener = claim, listener
 	}
-	s.connections, s.unfinished = newConnections(s.config.Connections), newCalls(append([]string{healthpb.Health_Check_FullMethodName}, c.NeverRefused...))
+	s.unfinished = newCalls(append([]string{healthpb.Health_Check_FullMethodName}, c.NeverRefused...))
 	s.forGRPC, s.forHTTP = newConnListener(s.listener.Addr()), newConnListener(s.listener.Addr())
 	s.arrivals = newArrivals(s.listener, s.config.Position, s.connections)
 	s.http = newHTTP(s.config, s.arrivals)
@@ -163,6 +168,7 @@ func (s *Server) Close() error {
 	}
 	s.stopListening()
 	s.grpc.Stop()
+	s.connections.presence.stop()
 	s.unlock()
 	return nil
 }
@@ -179,6 +185,7 @@ func (s *Server) Run(ctx context.Context) error {
 		return errors.New("uds: Run or Close was already called")
 	}
 	defer s.unlock()
+	defer s.connections.presence.stop()
 	watching, err := newExits()
 	if err != nil {
 		s.stopListening()
@@ -338,7 +345,7 @@ func (s *Server) identify(n net.Conn, after uint64, watching *exits) (*conn, err
 		return nil, err
 	}
 	s.opening.Add(1)
-	c := &conn{Conn: n, fd: -1, peer: peer, among: s.connections, open: mark{at: after}, answered: sync.OnceFunc(s.opening.Done)}
+	c := &conn{Conn: n, fd: -1, peer: peer, among: s.connections, seen: lastSeen{bound: after}, answered: sync.OnceFunc(s.opening.Done)}
 	if raw, err := u.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { c.fd = int32(fd) })
 	}
