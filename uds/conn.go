@@ -209,6 +209,13 @@ func serveStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, ha
 // connKey is the key of the connection in the contexts of HTTP/1.1 requests.
 type connKey struct{}
 
+// Connection returns a comparable value that identifies the connection of a request. All requests that did not
+// come over a Server's socket have the same.
+func Connection(ctx context.Context) any {
+	c, _ := connFrom(ctx)
+	return c
+}
+
 // connFrom returns the connection on which a request arrived.
 func connFrom(ctx context.Context) (*conn, bool) {
 	if c, ok := ctx.Value(connKey{}).(*conn); ok {

@@ -35,6 +35,7 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 	h.services = service.Config{
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader, Metrics: d.opt.Telemetry.Instruments(),
 		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, Limiter: h.limiter, Memory: requestMemory{},
+		Concurrent: d.opt.limits().Concurrent, Connection: uds.Connection,
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Version: d.opt.Version, Log: d.log, KernelLimits: d.kernel.Limits(),
 	}
 	if d.opt.Audit != nil {

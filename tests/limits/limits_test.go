@@ -159,6 +159,23 @@ func TestPlainLocks(t *testing.T) {
 	}
 }
 
+// One client makes more calls at once than any limit on requests allows.
+func TestBurstOfPlainCalls(t *testing.T) {
+	h := startHost(t, 1)
+	c := h.client()
+	n := max(scaled(15_000), 3*requestsOfAUser)
+	locks := make([]raftlock.PlainLock, n)
+	h.each(n, n, func(i int) (err error) {
+		locks[i], err = c.Acquire(h.ctx, raftlock.PlainAcquire{Lock: fmt.Sprint("job/", i), Owner: "o", TTL: time.Hour})
+		return err
+	})
+	h.each(n, n, func(i int) error {
+		_, err := c.Release(h.ctx, raftlock.PlainRelease{Lock: locks[i].Name, Owner: "o", Token: locks[i].Token})
+		return err
+	})
+	h.awaitTotals(0, 0)
+}
+
 // renewsAndReleases checks that a holder is not held up by the other calls of its client.
 func (h *host) renewsAndReleases(c *raftlock.Client, lock string) {
 	h.t.Helper()

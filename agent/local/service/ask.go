@@ -15,7 +15,7 @@ func (s *API) AskRelease(ctx context.Context, q *api.AskReleaseRequest) (*api.As
 	if err != nil {
 		return nil, err
 	}
-	leave, err := s.enter(ctx)
+	leave, err := s.enter(ctx, shortRequest(q.Lock), changes)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (s *API) AskRelease(ctx context.Context, q *api.AskReleaseRequest) (*api.As
 
 // CheckToken tells whether a lock is still held with a token.
 func (s *API) CheckToken(ctx context.Context, q *api.CheckTokenRequest) (*api.CheckTokenResponse, error) {
-	leave, err := s.enter(ctx)
+	leave, err := s.enter(ctx, shortRequest(q.Lock), reads)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 type full struct{}
 
 func (full) Enter(string) (func(), time.Duration, bool) { return nil, time.Second, false }
+func (full) Admit(string) (time.Duration, bool)         { return time.Second, false }
 func (full) Renew(string) (time.Duration, bool)         { return 0, true }
 func (full) Limits() string                             { return "" }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/raftlock/raftlock/api/reasons"
 )
 
-// errorDomain is the domain of the ErrorInfo that refusals carry, except some timeouts (see acquire). Its reason
+// errorDomain is the domain of the ErrorInfo that refusals carry, except some timeouts (see asTimeout). Its reason
 // is the name of an api.Reason without the prefix "REASON_". Its metadata has:
 //   - "applied": "no" or "unknown"
 //   - if somebody else holds the lock: "holder_owner", "holder_token" and
@@ -106,6 +106,16 @@ func (s *API) text(m meaning, e effect, unknown bool) string {
 		text += "; " + m.next
 	}
 	return text
+}
+
+// asTimeout removes the reason from a refusal at the caller's own deadline. Every SDK then reports a timeout, as
+// if the caller's timer had fired.
+func asTimeout(request context.Context, err error) error {
+	_, hasDeadline := request.Deadline()
+	if st := status.Convert(err); hasDeadline && st.Code() == codes.DeadlineExceeded && isFor(err, api.Reason_REASON_CANCELLED) {
+		return status.Error(st.Code(), st.Message())
+	}
+	return err
 }
 
 // refused returns the gRPC error for a request that was rejected without being applied.

@@ -15,7 +15,7 @@ func (s *API) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*ap
 	if err != nil {
 		return nil, err
 	}
-	leave, err := s.enter(ctx)
+	leave, err := s.enter(ctx, lastingRequest(q.Lock), changes)
 	if err != nil {
 		return nil, err
 	}

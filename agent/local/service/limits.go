@@ -17,6 +17,8 @@ type Limiter interface {
 	// Enter counts a request: a read, or an acquire for as long as it waits. If ok is
 	// true, leave must be called when the request has ended.
 	Enter(identity string) (leave func(), later time.Duration, ok bool)
+	// Admit counts a request against the rate only.
+	Admit(identity string) (later time.Duration, ok bool)
 	// Renew counts a renewal. Renewals must have their own limit, so that other requests cannot
 	// starve them.
 	Renew(identity string) (later time.Duration, ok bool)
@@ -74,9 +76,9 @@ func (s *API) identity(ctx context.Context) (string, error) {
 	return "", s.refusal(errNoPeer, changes)
 }
 
-// enter counts a request, or refuses it. leave must be called when the request has
+// enter waits for a request's turn, and then counts or refuses it. leave must be called when the request has
 // ended.
-func (s *API) enter(ctx context.Context) (leave func(), err error) {
+func (s *API) enter(ctx context.Context, d demand, e effect) (leave func(), err error) {
 	if err := s.admitMemory(ctx); err != nil {
 		return nil, err
 	}
@@ -87,11 +89,48 @@ func (s *API) enter(ctx context.Context) (leave func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	leave, later, ok := s.cfg.Limiter.Enter(identity)
-	if !ok {
-		return nil, s.limited("requests of "+identity, later)
+	leaveGate, err := s.pass(ctx, s.gatesOf(identity).requests, d)
+	if err != nil {
+		return nil, asTimeout(ctx, s.refusal(err, e))
+	}
+	var counted []func()
+	leave = func() {
+		for _, uncount := range counted {
+			uncount()
+		}
+		leaveGate() // last, so that the Limiter has room for the request that passes next
+	}
+	for range d.places {
+		uncount, later, ok := s.cfg.Limiter.Enter(identity)
+		if !ok {
+			leave()
+			return nil, s.limited("requests of "+identity, later)
+		}
+		counted = append(counted, uncount)
+	}
+	if err := s.admitMemory(ctx); err != nil { // check again: earlier requests may have left unread answers
+		leave()
+		return nil, err
 	}
 	return leave, nil
+}
+
+// enterRecount is like enter, for n reads that correct a quota. They count only against the rate.
+func (s *API) enterRecount(ctx context.Context, n int) (leave func(), ok bool) {
+	if s.cfg.Limiter == nil {
+		return func() {}, true
+	}
+	identity, err := s.identity(ctx)
+	if err != nil || s.admitMemory(ctx) != nil {
+		return nil, false
+	}
+	for range requestsFor(n) {
+		if _, ok := s.cfg.Limiter.Admit(identity); !ok {
+			return nil, false
+		}
+	}
+	leave, err = s.pass(ctx, s.gatesOf(identity).recounts, demand{places: n})
+	return leave, err == nil
 }
 
 func (s *API) admitRenewal(identity string) error {

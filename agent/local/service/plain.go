@@ -11,9 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/agent/local/session"
@@ -63,9 +60,9 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	if err != nil {
 		return nil, err
 	}
-	leave, err := s.enter(ctx)
+	leave, err := s.enter(ctx, demand{lock: q.Lock, places: 1, lasting: q.GetWaitNanos() > 0}, changes)
 	if err != nil {
-		s.cfg.Metrics.Acquired(measure.Refused)
+		s.cfg.Metrics.Acquired(s.outcomeOfEnter(ctx, err))
 		return nil, err
 	}
 	defer leave()
@@ -82,7 +79,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		return renewed, err
 	}
 	wait := time.Duration(min(q.GetWaitNanos(), uint64(plainWaitMax)))
-	_, hasDeadline := ctx.Deadline()
+	request := ctx
 	ctx, cancel := boundedBy(ctx, wait+readTimeout)
 	defer cancel()
 	waiting := ctx
@@ -102,15 +99,21 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	l, err := s.take(waiting, ask, terms, wait)
 	if err != nil {
 		claim.End()
-		err = s.waitOver(ctx, q, err)
-		if st := status.Convert(err); hasDeadline && st.Code() == codes.DeadlineExceeded && isFor(err, api.Reason_REASON_CANCELLED) {
-			// Without a reason, every SDK reports a timeout, as if the caller's own timer had fired.
-			err = status.Error(st.Code(), st.Message())
-		}
-		return nil, err
+		return nil, asTimeout(request, s.waitOver(ctx, q, err))
 	}
 	s.keep(ctx, claim, l)
 	return &api.AcquireResponse{Lock: l}, nil
+}
+
+// outcomeOfEnter returns the outcome of an acquire that a limit refused, or whose turn did not come in time.
+func (s *API) outcomeOfEnter(ctx context.Context, err error) string {
+	switch {
+	case isFor(err, api.Reason_REASON_RATE_LIMITED):
+		return measure.Refused
+	case errors.Is(ctx.Err(), context.Canceled):
+		return translate.OutcomeAt(measure.Cancelled, s.a.Reach())
+	}
+	return measure.Failed
 }
 
 // plainAsk builds the command for an acquire. It raises a wait's TTL to plainWaitTTLMin, but leaves
@@ -210,6 +213,7 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 	if err := s.admitRenewal(identity); err != nil {
 		return nil, err
 	}
+	defer s.pace(ctx, s.gatesOf(identity).renewals, q.Lock)()
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	token, err := s.tokenFor(ctx, q.Lock, q.Owner, q.Token)
@@ -244,9 +248,11 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 
 // Release releases a plain hold.
 func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseResponse, error) {
-	if _, err := s.identity(ctx); err != nil {
+	identity, err := s.identity(ctx)
+	if err != nil {
 		return nil, err
 	}
+	defer s.pace(ctx, s.gatesOf(identity).releases, q.Lock)()
 	ctx, cancel, by := s.releaser(ctx, q)
 	defer cancel()
 	token, err := s.tokenFor(ctx, q.Lock, q.Owner, q.Token)

@@ -58,15 +58,13 @@ func (s *API) readForQuota(ctx context.Context, locks []string) []*linkpb.QueryA
 	if len(locks) == 0 {
 		return nil
 	}
+	leave, ok := s.enterRecount(ctx, len(locks))
+	if !ok {
+		return nil
+	}
+	defer leave()
 	queries := make([]*linkpb.Query, len(locks))
 	for i, lock := range locks {
-		if i%severalPerRequest == 0 {
-			leave, err := s.enter(ctx)
-			if err != nil {
-				return nil
-			}
-			defer leave()
-		}
 		queries[i] = &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock}}}
 	}
 	answers, err := s.queryAll(ctx, queries, false)

@@ -120,6 +120,11 @@ type Config struct {
 	Policy Policy
 	// Limiter limits the requests of each identity. If it is nil, there is no limit.
 	Limiter Limiter
+	// Concurrent is how many requests of one identity the Limiter allows at once; 0 or less: any number.
+	Concurrent int
+	// Connection returns a comparable value that identifies a request's connection. If it is nil, all
+	// requests count as one connection's.
+	Connection func(context.Context) any
 	// Memory limits the memory of each identity. If it is nil, there is no limit.
 	Memory Memory
 	// LocalLists and LeaderLists limit concurrent List requests; nil means no limit. LocalLists
@@ -146,6 +151,7 @@ type API struct {
 	log     *slog.Logger
 	serving sync.WaitGroup
 	drawing sync.Mutex // guards the agent's Rand, for request ids
+	gates   sync.Map   // the *gates of each identity that has made a request
 
 	abandoned throttle.Lines // for logAbandoned
 
@@ -205,7 +211,7 @@ func (s *appStream) CountMemory(n int) { s.api.countMemory(s.Context(), n) }
 
 // Get returns the state of one lock.
 func (s *API) Get(ctx context.Context, q *api.GetRequest) (*api.GetResponse, error) {
-	leave, err := s.enter(ctx)
+	leave, err := s.enter(ctx, shortRequest(q.Lock), reads)
 	if err != nil {
 		return nil, err
 	}
@@ -245,7 +251,7 @@ func (s *API) getResponse(ctx context.Context, lock string, r *linkpb.QueryAnswe
 
 // List returns one page of the locks that are held or waited for.
 func (s *API) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
-	leave, err := s.enter(ctx)
+	leave, err := s.enter(ctx, shortRequest(""), reads)
 	if err != nil {
 		return nil, err
 	}

@@ -23,6 +23,9 @@ const (
 	severalPerRequest = 4
 )
 
+// requestsFor returns as how many requests the reads of n locks count.
+func requestsFor(n int) int { return (n + severalPerRequest - 1) / severalPerRequest }
+
 // GetSeveral returns the states of several locks.
 func (s *API) GetSeveral(ctx context.Context, q *api.GetSeveralRequest) (*api.GetSeveralResponse, error) {
 	if len(q.Locks) > severalMax {
@@ -32,13 +35,11 @@ func (s *API) GetSeveral(ctx context.Context, q *api.GetSeveralRequest) (*api.Ge
 	if err := plain.Unreached(s.a.Reach()); err != nil && !here {
 		return nil, s.refusal(err, reads)
 	}
-	for range (len(q.Locks) + severalPerRequest - 1) / severalPerRequest {
-		leave, err := s.enter(ctx)
-		if err != nil {
-			return nil, err
-		}
-		defer leave()
+	leave, err := s.enter(ctx, demand{places: requestsFor(len(q.Locks))}, reads)
+	if err != nil {
+		return nil, err
 	}
+	defer leave()
 	results := make([]*api.GetResult, len(q.Locks))
 	var queries []*linkpb.Query
 	for i, lock := range q.Locks {

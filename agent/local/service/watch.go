@@ -21,7 +21,7 @@ import (
 // Watch streams the changes of some locks until the caller hangs up.
 func (s *API) Watch(q *api.WatchRequest, to grpc.ServerStreamingServer[api.WatchResponse]) error {
 	ctx := to.Context()
-	leave, err := s.enter(ctx)
+	leave, err := s.enter(ctx, lastingRequest(""), reads)
 	if err != nil {
 		return err
 	}

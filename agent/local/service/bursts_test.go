@@ -1,0 +1,273 @@
+package service
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/raftlock/raftlock/agent/local/plain"
+	"github.com/raftlock/raftlock/agent/local/uplink"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/uds/limit"
+)
+
+// busyHost is an agent whose leader agrees to everything, one request after another.
+type busyHost struct {
+	standIn
+	t      *testing.T
+	api    *API
+	client *plain.Client
+	reach  api.Reason
+	cost   time.Duration // of one request
+	idleAt time.Time     // when the leader will have answered all; the client's mutex guards it
+	calls  sync.WaitGroup
+}
+
+type connectionKey struct{}
+
+func withBusyHost(t *testing.T, concurrent int, test func(*testing.T, *busyHost)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &busyHost{standIn: standIn{cluster: "c"}, t: t, reach: api.Reason_REASON_OK, cost: 2 * time.Millisecond}
+		began, log := time.Now(), slog.New(slog.DiscardHandler)
+		clock := func() time.Duration { return time.Since(began) }
+		h.client = plain.New(plain.Config{Clock: clock, Log: log, Reach: h.Reach})
+		defer h.client.Close()
+		h.client.LinkUp(&uplink.Link{Sender: h})
+		h.api = New(h, Config{
+			Clock: clock, Wall: time.Now, Rand: rand.Reader, Log: log,
+			Identity:   func(context.Context) (string, bool) { return "uid:7", true },
+			Connection: func(ctx context.Context) any { return ctx.Value(connectionKey{}) },
+			Limiter:    limit.New(limit.Config{Rate: limit.Off, Burst: limit.Off, Concurrent: concurrent}), Concurrent: concurrent,
+		})
+		test(t, h)
+		h.calls.Wait()
+		all := h.api.gatesOf("uid:7")
+		for _, g := range []*gate{all.requests, all.renewals, all.releases, all.recounts} {
+			if g.all != 0 || g.short != 0 || g.next != nil || len(g.queues) != 0 || g.turns.Len() != 0 {
+				t.Errorf("a gate is not empty after the last request: %+v", g)
+			}
+		}
+	})
+}
+
+func (h *busyHost) Plain() *plain.Client { return h.client }
+func (h *busyHost) Reach() api.Reason    { return h.reach }
+
+func (h *busyHost) Send(f *link.Up) {
+	answer := &link.Down{Frame: &linkpb.Down_Query{Query: &linkpb.QueryAnswer{Id: f.GetQuery().GetId(), Ok: true}}}
+	if p := f.GetPropose(); p != nil {
+		answer.Frame = &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: &command.Result{
+			Code: command.Code_CODE_OK, TtlNanos: uint64(time.Hour), Standings: []*command.Standing{{Token: 1}},
+		}}}
+	}
+	h.idleAt = time.Now().Add(max(time.Until(h.idleAt), 0) + h.cost)
+	time.AfterFunc(time.Until(h.idleAt), func() { h.client.Receive([]*link.Down{answer}) })
+}
+
+type burstCall func(s *API, ctx context.Context, lock string) error
+
+func errorOf[T any](_ T, err error) error { return err }
+
+var burstCalls = map[string]burstCall{
+	"acquire": func(s *API, ctx context.Context, lock string) error {
+		return errorOf(s.Acquire(ctx, &api.AcquireRequest{Lock: lock, Owner: "o"}))
+	},
+	"renew": func(s *API, ctx context.Context, lock string) error {
+		return errorOf(s.Renew(ctx, &api.RenewRequest{Lock: lock, Owner: "o", Token: 1}))
+	},
+	"release": func(s *API, ctx context.Context, lock string) error {
+		return errorOf(s.Release(ctx, &api.ReleaseRequest{Lock: lock, Owner: "o", Token: 1}))
+	},
+	"check": func(s *API, ctx context.Context, lock string) error {
+		return errorOf(s.CheckToken(ctx, &api.CheckTokenRequest{Lock: lock, Token: 1}))
+	},
+	"several": func(s *API, ctx context.Context, lock string) error {
+		return errorOf(s.GetSeveral(ctx, &api.GetSeveralRequest{Locks: []string{lock, "a", "b", "c", "d"}}))
+	},
+}
+
+// burst starts n calls at once. Each must succeed.
+func (h *busyHost) burst(call string, n int) {
+	var first sync.Once
+	for i := range n {
+		h.calls.Go(func() {
+			if err := burstCalls[call](h.api, h.t.Context(), fmt.Sprint(call, i)); err != nil {
+				first.Do(func() { h.t.Errorf("%s: %v", call, err) })
+			}
+		})
+	}
+	synctest.Wait()
+}
+
+// occupy takes n places, until leave is called.
+func (h *busyHost) occupy(n int, d demand) (leave func()) {
+	d.places = n
+	leave, err := h.api.enter(h.t.Context(), d, reads)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return leave
+}
+
+// Each burst is above a limit, and most last longer than the default timeout.
+func TestBurstIsNotRefused(t *testing.T) {
+	for call, n := range map[string]int{"acquire": 3000, "check": 1500, "several": 1000, "renew": 8300, "release": 8300} {
+		t.Run(call, func(t *testing.T) {
+			withBusyHost(t, limit.ConcurrentDefault, func(_ *testing.T, h *busyHost) {
+				h.cost = 3500 * time.Microsecond
+				h.burst(call, n)
+			})
+		})
+	}
+}
+
+func TestBurstUnderOtherLimits(t *testing.T) {
+	for _, concurrent := range []int{limit.Off, queuedLimitMin} {
+		withBusyHost(t, concurrent, func(_ *testing.T, h *busyHost) { h.burst("acquire", 4200) })
+	}
+	withBusyHost(t, queuedLimitMin-1, func(t *testing.T, h *busyHost) {
+		h.burst("acquire", queuedLimitMin-1)
+		if err := burstCalls["acquire"](h.api, t.Context(), "x"); !isFor(err, api.Reason_REASON_RATE_LIMITED) {
+			t.Errorf("over a low limit: %v", err)
+		}
+	})
+}
+
+func TestBurstBesideWaits(t *testing.T) {
+	withBusyHost(t, limit.ConcurrentDefault, func(t *testing.T, h *busyHost) {
+		defer h.occupy(limit.ConcurrentDefault-1, lastingRequest(""))()
+		h.burst("acquire", 100)
+		defer h.occupy(1, lastingRequest(""))()
+		if err := burstCalls["acquire"](h.api, t.Context(), "x"); !isFor(err, api.Reason_REASON_RATE_LIMITED) {
+			t.Errorf("when waits have all places: %v", err)
+		}
+		h.burst("renew", 10)
+		h.burst("release", 10)
+		h.calls.Wait()
+	})
+}
+
+func TestOthersOvertakeABurst(t *testing.T) {
+	withBusyHost(t, limit.ConcurrentDefault, func(t *testing.T, h *busyHost) {
+		h.burst("acquire", 3000)
+		for call, connection := range map[string]any{"renew": nil, "release": nil, "check": "another"} {
+			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), connectionKey{}, connection), time.Second)
+			if err := burstCalls[call](h.api, ctx, "x"); err != nil {
+				t.Errorf("%s: %v", call, err)
+			}
+			cancel()
+		}
+		if began := time.Now(); len(h.api.readForQuota(t.Context(), []string{"x"})) != 1 || time.Since(began) > time.Second {
+			t.Errorf("a read for a quota failed or was late, after %v", time.Since(began))
+		}
+	})
+}
+
+func TestTurnDoesNotCome(t *testing.T) {
+	withBusyHost(t, limit.ConcurrentDefault, func(t *testing.T, h *busyHost) {
+		defer h.occupy(limit.ConcurrentDefault, shortRequest(""))()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		st := status.Convert(burstCalls["acquire"](h.api, ctx, "x"))
+		if st.Code() != codes.DeadlineExceeded || len(st.Details()) != 0 || !strings.Contains(st.Message(), "busy with other requests; applied: no") {
+			t.Errorf("with a deadline: %v", st)
+		}
+		h.reach = api.Reason_REASON_NO_QUORUM
+		began := time.Now()
+		if err := burstCalls["acquire"](h.api, t.Context(), "x"); !isFor(err, h.reach) || time.Since(began) != readTimeout {
+			t.Errorf("without a deadline or a quorum: %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestWaitingReleaseOutlastsItsCaller(t *testing.T) {
+	withBusyHost(t, limit.ConcurrentDefault, func(t *testing.T, h *busyHost) {
+		g := h.api.gatesOf("uid:7").releases
+		defer g.leave(g.arrive(nil, time.Time{}, demand{places: shortMax}), false)
+		h.api.cfg.Departure = func(ctx context.Context) func() (uint64, bool) {
+			return func() (uint64, bool) { return 1, ctx.Err() != nil }
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		if err := burstCalls["release"](h.api, ctx, "x"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// goodput offers a multiple of the leader's capacity, and returns the share of the capacity that was answered in time.
+func (h *busyHost) goodput(call string, times int, withTimeout func(context.Context, time.Duration) (context.Context, context.CancelFunc)) float64 {
+	const timeout, length = 3 * time.Second, 8 * time.Second
+	h.cost = 10 * time.Millisecond // a request that gets the last place takes 2.56 s
+	var good atomic.Int64
+	for i := range int(length/h.cost) * times {
+		h.calls.Go(func() {
+			ctx, cancel := withTimeout(h.t.Context(), timeout)
+			defer cancel()
+			if burstCalls[call](h.api, ctx, fmt.Sprint(i)) == nil {
+				good.Add(1)
+			}
+		})
+		time.Sleep(h.cost / time.Duration(times))
+	}
+	return float64(good.Load()) / float64(length/h.cost)
+}
+
+func TestGoodputOfCallersWithDeadlines(t *testing.T) {
+	for _, call := range []string{"acquire", "check"} {
+		for _, times := range []int{2, 10} {
+			withBusyHost(t, queuedLimitMin, func(t *testing.T, h *busyHost) {
+				if got := h.goodput(call, times, context.WithTimeout); got < 0.99 {
+					t.Errorf("%s at %d times the capacity: the goodput is %.3f", call, times, got)
+				}
+			})
+		}
+	}
+}
+
+// Workers whose timeouts are long enough are served in order, so none of them starves.
+func TestWorkersWithLongTimeoutsAllSucceed(t *testing.T) {
+	withBusyHost(t, queuedLimitMin, func(t *testing.T, h *busyHost) {
+		var failed atomic.Int64
+		for worker := range 3 * queuedLimitMin {
+			h.calls.Go(func() {
+				for range 4 {
+					ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // twice what a round takes
+					if burstCalls["check"](h.api, ctx, fmt.Sprint(worker)) != nil {
+						failed.Add(1)
+					}
+					cancel()
+				}
+			})
+		}
+		if h.calls.Wait(); failed.Load() > 0 {
+			t.Errorf("%d calls failed", failed.Load())
+		}
+	})
+}
+
+func TestGoodputOfCallersThatCancel(t *testing.T) {
+	withBusyHost(t, queuedLimitMin, func(t *testing.T, h *busyHost) {
+		got := h.goodput("acquire", 2, func(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+			ctx, cancel := context.WithCancel(ctx)
+			time.AfterFunc(timeout, cancel)
+			return ctx, cancel
+		})
+		if t.Logf("the goodput is %.3f", got); got < 0.85 {
+			t.Error("want at least 0.85")
+		}
+	})
+}
