@@ -70,18 +70,18 @@ func (i *Instruments) Acquired(outcome string) {
 
 // AcquireAnswered records an acquire's latency until its first answer. outcome is Queued,
 // or any outcome that Acquired accepts.
-func (i *Instruments) AcquireAnswered(outcome string, took time.Duration) {
+func (i *Instruments) AcquireAnswered(ctx context.Context, outcome string, took time.Duration) {
 	if i != nil {
-		i.acquire.record(outcome, took)
+		i.acquire.record(ctx, outcome, took)
 		i.hour.record(time.Now(), took)
 	}
 }
 
 // Waited records how long an acquire was in the queue, until it was Granted, Cancelled,
 // Ended or Failed.
-func (i *Instruments) Waited(outcome string, took time.Duration) {
+func (i *Instruments) Waited(ctx context.Context, outcome string, took time.Duration) {
 	if i != nil {
-		i.wait.record(outcome, took)
+		i.wait.record(ctx, outcome, took)
 	}
 }
 
@@ -95,7 +95,7 @@ func (i *Instruments) Released(how string) {
 // HeldFor records how long a lock was held, when the hold has ended.
 func (i *Instruments) HeldFor(how string, took time.Duration) {
 	if i != nil {
-		i.hold.record(how, took)
+		i.hold.record(noCall, how, took)
 	}
 }
 
@@ -201,9 +201,9 @@ type labelledHistogram struct {
 	options   map[string][]metric.RecordOption
 }
 
-func (t labelledHistogram) record(value string, took time.Duration) {
+func (t labelledHistogram) record(ctx context.Context, value string, took time.Duration) {
 	if o, ok := t.options[value]; ok {
-		t.histogram.Record(noCall, took.Seconds(), o...)
+		t.histogram.Record(ctx, took.Seconds(), o...)
 	}
 }
 

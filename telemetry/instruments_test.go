@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -194,7 +195,8 @@ func TestHooksDoNotAllocate(t *testing.T) {
 	i := setUp(t, Config{}).Instruments()
 	if got := testing.AllocsPerRun(1000, func() {
 		i.Acquired(measure.Granted)
-		i.AcquireAnswered(measure.Granted, time.Millisecond)
+		i.AcquireAnswered(noCall, measure.Granted, time.Millisecond)
+		i.Waited(noCall, measure.Granted, time.Second)
 		i.Renewed(3)
 		i.BeatAnswered(time.Millisecond)
 		i.Committed(time.Millisecond)
@@ -217,7 +219,7 @@ func BenchmarkHooks(b *testing.B) {
 	for name, i := range map[string]*Instruments{"nil": nil, "measured": tel.Instruments()} {
 		for what, do := range map[string]func(){
 			"beat":    func() { i.Renewed(1000); i.BeatAnswered(time.Millisecond) },
-			"acquire": func() { i.Acquired(measure.Granted); i.AcquireAnswered(measure.Granted, time.Millisecond) },
+			"acquire": func() { i.Acquired(measure.Granted); i.AcquireAnswered(noCall, measure.Granted, time.Millisecond) },
 			"release": func() { i.Released(measure.Released); i.HeldFor(measure.Released, time.Second) },
 			"pattern": func() { i.Took("job/a") },
 			"other":   func() { i.Took("other") },
@@ -230,6 +232,27 @@ func BenchmarkHooks(b *testing.B) {
 					do()
 				}
 			})
+		}
+	}
+}
+
+// The time of a sampled acquire names its trace, also if the caller has given up.
+func TestExemplarsOfAcquiresAndWaits(t *testing.T) {
+	clean(t, nil)
+	tel := setUp(t, Config{})
+	for _, flags := range []trace.TraceFlags{0, trace.FlagsSampled} {
+		span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: flags})
+		ctx, cancel := context.WithCancel(trace.ContextWithSpanContext(t.Context(), span))
+		cancel()
+		tel.Instruments().AcquireAnswered(ctx, measure.Queued, time.Millisecond)
+		tel.Instruments().Waited(ctx, measure.Cancelled, time.Second)
+		lines := strings.Split(scrape(t, tel, openMetrics), "\n")
+		for _, name := range []string{acquireSeconds, waitSeconds} {
+			if got := slices.ContainsFunc(lines, func(line string) bool {
+				return strings.HasPrefix(line, name+"_bucket") && strings.Contains(line, span.TraceID().String())
+			}); got != span.IsSampled() {
+				t.Errorf("sampled: %v, but %s has an exemplar: %v", span.IsSampled(), name, got)
+			}
 		}
 	}
 }

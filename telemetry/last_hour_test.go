@@ -35,7 +35,7 @@ func TestLastHour(t *testing.T) {
 	if got := (*Instruments)(nil).LastHour(now); len(got) != 0 {
 		t.Errorf("of no instruments: %+v", got)
 	}
-	if n := testing.AllocsPerRun(100, func() { i.AcquireAnswered(measure.Granted, time.Millisecond) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { i.AcquireAnswered(noCall, measure.Granted, time.Millisecond) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -165,8 +165,8 @@ func scrape(t *testing.T, tel *Telemetry, accept string) string {
 func something(t *testing.T, i *Instruments) {
 	t.Helper()
 	i.Acquired(measure.Granted)
-	i.AcquireAnswered(measure.Granted, time.Millisecond)
-	i.Waited(measure.Granted, time.Second)
+	i.AcquireAnswered(noCall, measure.Granted, time.Millisecond)
+	i.Waited(noCall, measure.Granted, time.Second)
 	i.Released(measure.Released)
 	i.HeldFor(measure.Released, time.Second)
 	i.Renewed(3)

@@ -3,16 +3,20 @@
 // OpenTelemetry's exporters.
 package measure
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // Recorder receives the measurements. Its methods are called for every request and heartbeat
 // with a mutex held, so they must be quick and must not call back.
 type Recorder interface {
 	// Acquired: an acquire has finished. AcquireAnswered: how long its first answer took.
 	// Waited: how long it was in the queue. The outcomes are Granted and the constants after it.
+	// If ctx has a sampled span, the time becomes an exemplar that names its trace.
 	Acquired(outcome string)
-	AcquireAnswered(outcome string, took time.Duration)
-	Waited(outcome string, took time.Duration)
+	AcquireAnswered(ctx context.Context, outcome string, took time.Duration)
+	Waited(ctx context.Context, outcome string, took time.Duration)
 	// Took: an acquire of this lock has finished as Granted.
 	Took(lock string)
 	// Answered records that a request on a session's stream (acquire, release, set_ttl) got its
@@ -69,12 +73,12 @@ const (
 type None struct{}
 
 // The methods of None do nothing.
-func (None) Acquired(string)                       {}
-func (None) Took(string)                           {}
-func (None) Answered(_, _ string, _ time.Duration) {}
-func (None) AcquireAnswered(string, time.Duration) {}
-func (None) Waited(string, time.Duration)          {}
-func (None) Released(string)                       {}
-func (None) HeldFor(string, time.Duration)         {}
-func (None) Renewed(int)                           {}
-func (None) BeatAnswered(time.Duration)            {}
+func (None) Acquired(string)                                        {}
+func (None) Took(string)                                            {}
+func (None) Answered(_, _ string, _ time.Duration)                  {}
+func (None) AcquireAnswered(context.Context, string, time.Duration) {}
+func (None) Waited(context.Context, string, time.Duration)          {}
+func (None) Released(string)                                        {}
+func (None) HeldFor(string, time.Duration)                          {}
+func (None) Renewed(int)                                            {}
+func (None) BeatAnswered(time.Duration)                             {}

@@ -123,7 +123,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 			continue
 		case err == nil && queues(r.Result):
 			w.queues = true
-			c.measureQueued(w)
+			c.measureQueued(spans.Context(), w)
 			spans.SetHolder(r.whole)
 			spans.Waiting(w.want.Lock, r.Standings[0].Position)
 		case err == nil && c.endsSoon(r):

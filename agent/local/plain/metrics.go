@@ -137,12 +137,12 @@ func (c *Client) Holds() []Hold {
 }
 
 // measureQueued records the metrics for an acquire that has entered the lock's queue.
-func (c *Client) measureQueued(w *wait) {
+func (c *Client) measureQueued(ctx context.Context, w *wait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if w.queued == 0 {
 		w.queued = c.cfg.Clock()
-		c.cfg.Metrics.AcquireAnswered(measure.Queued, w.queued-w.asked)
+		c.cfg.Metrics.AcquireAnswered(ctx, measure.Queued, w.queued-w.asked)
 	}
 }
 
@@ -165,10 +165,10 @@ func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error
 		c.cfg.Metrics.Took(w.want.Lock)
 	}
 	if w.queued != 0 {
-		c.cfg.Metrics.Waited(translate.OutcomeOfWait(outcome), now-w.queued)
+		c.cfg.Metrics.Waited(ctx, translate.OutcomeOfWait(outcome), now-w.queued)
 		return
 	}
-	c.cfg.Metrics.AcquireAnswered(outcome, now-w.asked)
+	c.cfg.Metrics.AcquireAnswered(ctx, outcome, now-w.asked)
 }
 
 func outcomeOf(ctx context.Context, r Reply, err error) string {

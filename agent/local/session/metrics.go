@@ -47,7 +47,7 @@ func (t meter) queued(e *entry) {
 	}
 	m.queued = t.s.host.now
 	t.answered(e, api.Reason_REASON_OK)
-	t.cfg.Metrics.AcquireAnswered(measure.Queued, m.queued-m.asked)
+	t.cfg.Metrics.AcquireAnswered(e.spans.Context(), measure.Queued, m.queued-m.asked)
 }
 
 // granted records the metrics and audit event for a grant that is reported to the application.
@@ -72,9 +72,9 @@ func (t meter) finished(e *entry, outcome string) {
 	}
 	switch {
 	case m.queued != 0:
-		t.cfg.Metrics.Waited(translate.OutcomeOfWait(outcome), t.s.host.now-m.queued)
+		t.cfg.Metrics.Waited(e.spans.Context(), translate.OutcomeOfWait(outcome), t.s.host.now-m.queued)
 	case m.asked != 0:
-		t.cfg.Metrics.AcquireAnswered(outcome, t.s.host.now-m.asked)
+		t.cfg.Metrics.AcquireAnswered(e.spans.Context(), outcome, t.s.host.now-m.asked)
 	}
 }
 

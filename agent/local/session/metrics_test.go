@@ -42,13 +42,19 @@ func (m *tally) take() string {
 	return out
 }
 
-func (m *tally) Acquired(outcome string)                      { m.add("acquired %s", outcome) }
-func (m *tally) AcquireAnswered(o string, took time.Duration) { m.add("%s in %v", o, took) }
-func (m *tally) Waited(outcome string, took time.Duration)    { m.add("waited %v: %s", took, outcome) }
-func (m *tally) Took(string)                                  {}
-func (m *tally) Released(how string)                          { m.add("released %s", how) }
-func (m *tally) HeldFor(_ string, took time.Duration)         { m.add("after %v", took) }
-func (m *tally) BeatAnswered(took time.Duration)              { m.add("beat in %v", took) }
+func (m *tally) Acquired(outcome string) { m.add("acquired %s", outcome) }
+func (m *tally) AcquireAnswered(_ context.Context, o string, took time.Duration) {
+	m.add("%s in %v", o, took)
+}
+
+func (m *tally) Waited(_ context.Context, outcome string, took time.Duration) {
+	m.add("waited %v: %s", took, outcome)
+}
+
+func (m *tally) Took(string)                          {}
+func (m *tally) Released(how string)                  { m.add("released %s", how) }
+func (m *tally) HeldFor(_ string, took time.Duration) { m.add("after %v", took) }
+func (m *tally) BeatAnswered(took time.Duration)      { m.add("beat in %v", took) }
 func (m *tally) Answered(request, why string, _ time.Duration) {
 	m.requests = append(m.requests, request+" "+why)
 }
