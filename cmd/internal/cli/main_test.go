@@ -35,6 +35,8 @@ func TestMain(m *testing.M) {
 	case "deaf":
 		signal.Ignore(syscall.SIGTERM)
 		tick()
+	case "tool":
+		os.Exit(tool())
 	case "tick":
 		tick()
 	}

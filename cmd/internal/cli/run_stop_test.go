@@ -1,13 +1,149 @@
 package cli
 
 import (
+	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
 )
+
+// ownStops are the stops that raftlock run begins itself.
+var ownStops = []string{"revoked", "not renewed", "hold-at-most"}
+
+// stopTable has today's results, without and with --single-child. A result has three parts:
+//
+//   - the signals that the job's tool got; "late" means after the time for leftovers
+//   - whether the output of its clean-up was saved or cut
+//   - the exit status, as a shell shows it
+//
+// make passes SIGTERM on at once, so the kernel may merge it with another one.
+var stopTable = []struct {
+	shape              string
+	stops              []string
+	plain, singleChild string
+}{
+	{"direct", []string{"TERM"}, "TERM, saved, 0", "TERM, saved, 0"},
+	{"direct", []string{"TERM to group"}, "TERM, saved, 0", "TERM, saved, 0"},
+	{"direct", []string{"Ctrl-C"}, "INT, saved, 0", "INT, saved, 0"},
+	{"direct", ownStops, "TERM, saved, 76", "TERM, saved, 76"},
+	{"direct", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
+	{"direct", []string{"TERM to a suspended waiter"}, "TERM, saved, 0", "TERM, saved, 0"},
+
+	{"shell", []string{"TERM"}, "TERM, saved, 143", "TERM, saved, 143"},
+	{"shell", []string{"TERM to group"}, "TERM, saved, 143", "TERM, saved, 143"},
+	{"shell", []string{"Ctrl-C"}, "INT, saved, 130", "INT, saved, 130"},
+	{"shell", ownStops, "TERM, saved, 76", "TERM, saved, 76"},
+	{"shell", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
+
+	{"wrapper waits", []string{"TERM"}, "TERM TERM, saved, 0", "TERM, saved, 0"},
+	{"wrapper waits", []string{"TERM to group"}, "TERM TERM, saved, 0", "TERM TERM, saved, 0"},
+	{"wrapper waits", []string{"Ctrl-C"}, "INT TERM, saved, 0", "INT TERM, saved, 0"},
+	{"wrapper waits", ownStops, "TERM TERM, saved, 76", "TERM, saved, 76"},
+	{"wrapper waits", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
+
+	{"wrapper exits", []string{"TERM"}, "TERM TERM, saved, 0", "TERM TERM, saved, 0"},
+	{"wrapper exits", []string{"TERM to group"}, "TERM TERM, saved, 0", "TERM TERM, saved, 0"},
+	{"wrapper exits", []string{"Ctrl-C"}, "INT TERM, saved, 0", "INT TERM, saved, 0"},
+	{"wrapper exits", ownStops, "TERM TERM, saved, 76", "TERM TERM, saved, 76"},
+	{"wrapper exits", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
+
+	{"make", []string{"TERM"}, "TERM, saved, 143 or TERM TERM, saved, 143", "TERM, saved, 143"},
+	{"make", []string{"TERM to group"}, "TERM, saved, 143 or TERM TERM, saved, 143", "TERM, saved, 143 or TERM TERM, saved, 143"},
+	{"make", []string{"Ctrl-C"}, "INT, saved, 130", "INT, saved, 130"},
+	{"make", ownStops, "TERM, saved, 76 or TERM TERM, saved, 76", "TERM, saved, 76"},
+	{"make", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
+
+	{"npm", []string{"TERM"}, "TERM, saved, 143", "TERM, saved, 143"},
+	{"npm", []string{"TERM to group"}, "TERM, saved, 143", "TERM, saved, 143"},
+	{"npm", []string{"Ctrl-C"}, "INT, saved, 130", "INT, saved, 130"},
+	{"npm", ownStops, "TERM, saved, 76", "TERM, saved, 76"},
+	{"npm", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
+
+	{"filter", []string{"TERM"}, "TERM, cut, 141", "TERM, cut, 0"},
+	{"filter", []string{"TERM to group"}, "TERM, cut, 141", "TERM, cut, 141"},
+	{"filter", []string{"Ctrl-C"}, "INT, cut, 130", "INT, cut, 130"},
+	{"filter", ownStops, "TERM, cut, 76", "TERM, cut, 76"},
+	{"filter", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
+}
+
+// stopChanges has the cells in which a release differs from today. What users notice is also in docs/upgrade-notes.md.
+var stopChanges = []struct {
+	release, shape string
+	stops          []string
+	singleChild    bool
+	was, reason    string
+}{
+	{"0.6.0", "wrapper waits", ownStops, true, "TERM TERM, saved, 76", signalledAll},
+	{"0.6.0", "make", ownStops, true, "TERM, saved, 76 or TERM TERM, saved, 76", signalledAll},
+}
+
+const (
+	signalledAll = "its own stops signalled the whole job, in spite of --single-child"
+)
+
+// TestStops runs the table with this tree's raftlock, or with that of the release in RAFTLOCK_COMPARE.
+func TestStops(t *testing.T) {
+	needs.Long(t) // and not parallel, because it runs its own cells side by side
+	raftlock := testProgram(t)
+	release, compared := released.Compared(t)
+	if compared {
+		root, err := filepath.Abs("../../..")
+		if err != nil {
+			t.Fatal(err)
+		}
+		raftlock = filepath.Join(release.Programs(t, root), "raftlock")
+	}
+	// Only a cell's start needs the CPU, so the next cell begins when that is over.
+	var cells sync.WaitGroup
+	defer cells.Wait()
+	for cell, want := range expectedStops(t, release.Version) {
+		next := make(chan struct{})
+		started := sync.OnceFunc(func() { close(next) })
+		cells.Go(func() {
+			defer started()
+			t.Run(cell.String(), func(t *testing.T) {
+				needs.Programs(t, shapes[cell.shape][0])
+				if got := cell.run(t, raftlock, started); !slices.Contains(strings.Split(want, " or "), got) {
+					t.Errorf("%v: got %q, want %q", cell, got, want)
+				}
+			})
+		})
+		<-next
+	}
+}
+
+// expectedStops returns the results of a release, or today's for "".
+func expectedStops(t *testing.T, release string) map[stopCell]string {
+	t.Helper()
+	results := map[stopCell]string{}
+	for _, row := range stopTable {
+		for _, stop := range row.stops {
+			results[stopCell{shape: row.shape, stop: stop}] = row.plain
+			results[stopCell{shape: row.shape, stop: stop, singleChild: true}] = row.singleChild
+		}
+	}
+	for _, change := range stopChanges {
+		if change.release != release {
+			continue
+		}
+		for _, stop := range change.stops {
+			cell := stopCell{change.shape, stop, change.singleChild}
+			if today, ok := results[cell]; !ok || today == change.was || change.reason == "" {
+				t.Fatalf("%v in %s: a change needs a cell of the table, another result than %q, and a reason", cell, release, today)
+			}
+			t.Logf("%v: %q today, but %q in %s: %s", cell, results[cell], change.was, release, change.reason)
+			results[cell] = change.was
+		}
+	}
+	return results
+}
 
 // counter is a worker that prints a line for each SIGTERM, and runs on until it is killed.
 const counter = `trap 'echo TERM' TERM; echo ready; while :; do sleep 0.005 & wait; done`
