@@ -5,7 +5,6 @@ package runner
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -53,36 +52,8 @@ func parseStat(stat string) (d descendant, ok bool) {
 // readStat reads /proc/NAME/stat, where name is a PID or "self". It returns false if the process is
 // gone.
 func readStat(name string) (descendant, bool) {
-	stat, _ := os.ReadFile("/proc/" + name + "/stat")
+	stat, _ := readProc(name+"/stat", unix.Read)
 	return parseStat(string(stat))
-}
-
-// listings is how many times allProcesses lists /proc.
-const listings = 3
-
-// allProcesses returns the processes in /proc. It lists /proc several times, reading only new PIDs
-// each time. A single pass on a big host is slow, and would always miss a script that keeps forking
-// a successor and exiting.
-func allProcesses() (all []descendant) {
-	seen := map[string]bool{}
-	for range listings {
-		dir, err := os.Open("/proc")
-		if err != nil {
-			break // unlikely: newFamily has read from /proc
-		}
-		names, _ := dir.Readdirnames(0)
-		_ = dir.Close()
-		for _, name := range names {
-			if name[0] < '1' || name[0] > '9' || seen[name] {
-				continue
-			}
-			seen[name] = true
-			if d, ok := readStat(name); ok {
-				all = append(all, d)
-			}
-		}
-	}
-	return all
 }
 
 func (d descendant) is(other descendant) bool {
@@ -102,7 +73,7 @@ func (d descendant) isWarden() bool {
 }
 
 // signal sends signals to the process, and is safe against PID reuse. Errors are ignored: the
-// process has exited or belongs to another user, and the next scan of /proc shows which.
+// process has exited or belongs to another user, and the next search shows which.
 func (d descendant) signal(signals ...syscall.Signal) {
 	if d.exited {
 		return
@@ -156,56 +127,43 @@ func newFamily() (*family, error) {
 	}
 	f := &family{self: self, group: unix.Getpgrp(), session: loginSession()}
 	if unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != unix.ECHILD {
-		f.inherited = f.members()
+		f.inherited = f.members(never)
 	}
 	return f, nil
 }
 
-// members returns the descendants, parents first. Killing in this order keeps a shell from starting
-// its next command when its child dies.
-//
-// A direct child is included until it is reaped, even as a zombie. It may have forked after /proc
-// was listed, so the caller must reap it and scan again.
-func (f *family) members() []descendant {
-	children := map[int][]descendant{}
-	for _, d := range allProcesses() {
-		children[d.parent] = append(children[d.parent], d)
-	}
-	found, seen := []descendant{f.self}, map[int]bool{f.self.pid: true}
-	for i := 0; i < len(found); i++ {
-		for _, d := range f.addHidden(found[i].pid, children[found[i].pid]) {
-			// A process can change its parent during the listing, and reused ids could form a loop.
-			if !seen[d.pid] && !slices.ContainsFunc(f.inherited, d.is) {
-				found, seen[d.pid] = append(found, d), true
-			}
-		}
-	}
-	return slices.DeleteFunc(found[1:], func(d descendant) bool { return d.exited && d.parent != f.self.pid })
-}
-
-// signal sends signals to the descendants that chosen selects, and returns those descendants.
-func (f *family) signal(chosen func(descendant) bool, signals ...syscall.Signal) []descendant {
-	members := slices.DeleteFunc(f.members(), func(d descendant) bool { return !chosen(d) })
-	for _, d := range members {
-		d.signal(signals...)
-	}
-	return members
+// members returns the descendants, parents first. It looks for the children of hidden processes only
+// until the deadline.
+func (f *family) members(deadline time.Duration) []descendant {
+	s := f.search(func(descendant) {})
+	s.scanBelowHidden(everybody, deadline)
+	return s.found
 }
 
 // kill sends SIGKILL to the descendants that chosen selects, and returns them. The caller repeats
-// until none is left. A nested run's warden, which holds that run's lock, is spared until its
-// children are gone, so that the lock is not freed early.
+// until none is left.
+//
+// Each is killed as soon as it is found, and so stops competing for the CPU. Parents come first, which keeps
+// a shell from starting its next command when its child dies. A nested run's warden, which holds that
+// run's lock, is spared until its children are gone, so that the lock is not freed early.
 func (f *family) kill(chosen func(descendant) bool) (left []descendant) {
-	members, parents := f.members(), map[int]bool{}
-	for _, d := range members {
+	var wardens []descendant
+	parents := map[int]bool{}
+	s := f.search(func(d descendant) {
 		parents[d.parent] = true
-	}
-	for _, d := range members {
 		if !chosen(d) {
-			continue
+			return
 		}
-		left = append(left, d)
-		if !parents[d.pid] || !d.isWarden() {
+		if left = append(left, d); d.isWarden() {
+			wardens = append(wardens, d)
+		} else {
+			d.signal(syscall.SIGKILL)
+		}
+	})
+	// The children of a hidden process that dies need no scan, because this process adopts them.
+	s.scanBelowHidden(func(d descendant) bool { return !chosen(d) || unix.Kill(d.pid, 0) == unix.EPERM }, never)
+	for _, d := range wardens {
+		if !parents[d.pid] {
 			d.signal(syscall.SIGKILL)
 		}
 	}

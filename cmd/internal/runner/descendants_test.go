@@ -118,7 +118,7 @@ func TestProcessThatMissedTheGroupsSignalIsTerminated(t *testing.T) {
 		t.Fatal(err)
 	}
 	self, _ := readStat("self")
-	j := &job{family: &family{self: self}, ended: true, terminated: map[identity]bool{}}
+	j := &job{family: &family{self: self}, ended: true, terminated: map[identity]bool{}, killDue: clock}
 	j.forward(syscall.SIGTERM, true, false, arrived)
 	j.terminate(func(d descendant) bool { return d.pid == cleanUp.Process.Pid })
 	_ = cleanUp.Wait()

@@ -15,8 +15,8 @@
 // group as orphaned.
 //
 // The runner passes on signals that were sent to it alone (see relay and witness). The warden
-// and the runner are subreapers, and find the job's processes in /proc (see family), or through
-// their parents if /proc hides them. The runner also reaps orphans, so it can be a container's PID 1.
+// and the runner are subreapers, and find the job's processes through their parents (see search).
+// The runner also reaps orphans, so it can be a container's PID 1.
 //
 // # Guarantees
 //
@@ -42,6 +42,7 @@
 //   - The warden is dead or paused, and so is the runner.
 //   - A process of the job belongs to another user, and cannot be killed. The lock is kept for as
 //     long as it can be renewed.
+//   - The warden gets too little CPU time, or has to scan a crowded /proc (see search).
 //   - hidepid hides a process other than the command, and the kernel lacks CONFIG_PROC_CHILDREN.
 //
 // After "exec raftlock run", the script's background processes are children of the runner. A daemon

@@ -97,7 +97,7 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 	}
 	h.moveAlarm()
 	h.line.send(report{Starting: true})
-	h.job, code, err = startJob(&h.cfg, h.cfg.environ(h.lock, token), h.runner)
+	h.job, code, err = startJob(&h.cfg, h.cfg.environ(h.lock, token), h.runner, h.killDue)
 	return code, err
 }
 
@@ -225,6 +225,9 @@ func (h *heldRun) stopAt() time.Duration {
 // current deadline.
 func (h *heldRun) lastKill() time.Duration { return h.lock.Deadline() - h.cfg.killMargin() }
 
+// killDue returns when the job gets SIGKILL, unless the lock is renewed.
+func (h *heldRun) killDue() time.Duration { return min(h.killAt, h.lastKill()) }
+
 // moveAlarm resets the watchdog timer that makes the runner kill the job. The timer fires after the
 // warden's own SIGKILL is due, but before the holder deadline.
 func (h *heldRun) moveAlarm() {
@@ -293,7 +296,10 @@ func (h *heldRun) leftoversGone() bool {
 	if h.endDaemons || now-h.endedAt < daemonsAfter {
 		return false
 	}
-	left := h.job.members()
+	if slices.ContainsFunc(h.job.members(now), h.mustEnd) { // no scan may delay its signals
+		return false
+	}
+	left := h.job.members(never)
 	return !slices.ContainsFunc(left, h.mustEnd) && h.letGo(left)
 }
 

@@ -5,8 +5,6 @@ package runner
 import (
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -14,48 +12,8 @@ import (
 
 // With the mount option hidepid, /proc hides the processes of other users, and also a user's own
 // processes that are not dumpable: programs with a file capability or a set-id bit, and ssh-agent.
-// Their parents still list them as children. The hidden child of a hidden process is found only when
-// its parent has exited, and this process has adopted it.
-
-// childrenOf returns the children of a process that /proc shows, including hidden children.
-func childrenOf(parent int) (pids []int) {
-	tasks := "/proc/" + strconv.Itoa(parent) + "/task/"
-	threads, _ := os.ReadDir(tasks)
-	for _, thread := range threads {
-		list, _ := os.ReadFile(tasks + thread.Name() + "/children")
-		for word := range strings.FieldsSeq(string(list)) {
-			if pid, err := strconv.Atoi(word); err == nil {
-				pids = append(pids, pid)
-			}
-		}
-	}
-	return pids
-}
-
-// addHidden adds the hidden children of parent to its visible ones.
-func (f *family) addHidden(parent int, visible []descendant) []descendant {
-	var pids []int
-	ours := procIsOurs()
-	if ours { // otherwise the ids in /proc mean nothing to system calls
-		pids = childrenOf(parent)
-	}
-	// The command is known even if the kernel lists no children.
-	if parent == f.self.pid && f.command != 0 && (ours || len(visible) == 0) {
-		pids = append(pids, f.command)
-	}
-	all := visible
-	for _, pid := range pids {
-		if slices.ContainsFunc(all, func(d descendant) bool { return d.pid == pid }) {
-			continue
-		}
-		if d, ok := readStat(strconv.Itoa(pid)); ok && d.parent == parent { // it is newer than the listing
-			all = append(all, d)
-		} else if d, ok := f.describeHidden(pid, parent); ok {
-			all = append(all, d)
-		}
-	}
-	return all
-}
+// Their parents still list them as children. Their own visible children are found by a scan of /proc. A
+// hidden one is found only when its parent has exited, and this process has adopted it.
 
 // describeHidden returns what system calls tell about a hidden process. It returns false if the
 // process is gone.

@@ -24,6 +24,8 @@ type job struct {
 	// terminated has the processes that got the SIGTERM of the current stop. Some programs, such as
 	// Terraform, take a second one as an order to quit without saving.
 	terminated map[identity]bool
+	// killDue returns when the job gets SIGKILL, unless the lock is renewed. A scan for other signals ends then.
+	killDue func() time.Duration
 }
 
 // identity tells a process from later ones with its PID.
@@ -35,13 +37,13 @@ type identity struct {
 // startJob starts the command in the caller's process group. This process (the warden) then calls
 // setsid, so that terminal and job control signals no longer reach it. On failure, startJob returns
 // the exit status to use. runner is the PID of raftlock run.
-func startJob(cfg *Config, env []string, runner int) (*job, int, error) {
+func startJob(cfg *Config, env []string, runner int, killDue func() time.Duration) (*job, int, error) {
 	command := cfg.Command
 	program, err := lookup(command[0])
 	if err != nil {
 		return nil, statusOf(err), lookupError(command[0], err)
 	}
-	j := &job{terminated: map[identity]bool{}}
+	j := &job{terminated: map[identity]bool{}, killDue: killDue}
 	if j.family, err = newFamily(); err != nil {
 		return nil, exitcode.NotRunnable, err
 	}
@@ -71,6 +73,21 @@ func (j *job) reap() bool {
 			j.ended, j.status, j.command = true, status, 0
 		}
 	})
+}
+
+// choose returns the processes that chosen selects. All are found before any is signalled, so that a
+// clean-up that the signal starts does not get it too.
+func (j *job) choose(chosen func(descendant) bool) []descendant {
+	return slices.DeleteFunc(j.members(j.killDue()), func(d descendant) bool { return !chosen(d) })
+}
+
+// signal sends signals to the chosen processes, and returns them.
+func (j *job) signal(chosen func(descendant) bool, signals ...syscall.Signal) []descendant {
+	members := j.choose(chosen)
+	for _, d := range members {
+		d.signal(signals...)
+	}
+	return members
 }
 
 // forward sends a signal that the runner received to the command, and to its descendants in the
@@ -111,7 +128,7 @@ func (j *job) forward(s syscall.Signal, sentToGroup, single bool, arrived time.D
 // terminate sends SIGTERM to the chosen processes that have not had it, and returns all chosen ones. It
 // skips the warden of a nested run, which would forward the signal to its job a second time.
 func (j *job) terminate(chosen func(descendant) bool) []descendant {
-	members := slices.DeleteFunc(j.members(), func(d descendant) bool { return !chosen(d) })
+	members := j.choose(chosen)
 	for _, d := range members {
 		if id := (identity{d.pid, d.started}); !j.terminated[id] && !d.isWarden() {
 			j.terminated[id] = true
