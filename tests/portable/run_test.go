@@ -27,6 +27,7 @@ func TestRun(t *testing.T) {
 		{"TERM while waiting", `raftlock run $x -- sh -c 'RAFTLOCK_RUNS= raftlock run $x -- echo started &
 			until [ "$(raftlock ls --contested $x | grep -c $x)" != 0 ]; do sleep 0.05; done; kill $!; wait $!'`, 143, "", ""},
 		{"single child", `raftlock run --single-child $x -- sh -c 'cd $(mktemp -d); trap "echo master; touch hup" HUP; (until [ -e hup ]; do sleep 0.05; done; rm -r $PWD; echo worker) & kill -HUP $PPID; wait; wait'`, 0, "", "master\nworker\n"},
+		{"a leftover after TERM", `raftlock run --single-child $x -- sh -c 'trap "(sleep 0.3; echo saved) & exit 0" TERM; kill $PPID; while :; do sleep 0.05; done'`, 0, "", "saved\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

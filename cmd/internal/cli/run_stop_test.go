@@ -36,7 +36,7 @@ var stopTable = []struct {
 	{"direct", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
 	{"direct", []string{"TERM to a suspended waiter"}, "TERM, saved, 0", "TERM, saved, 0"},
 
-	{"shell", []string{"TERM"}, "TERM, saved, 143", "TERM, saved, 143"},
+	{"shell", []string{"TERM"}, "TERM, saved, 143", "TERM late, saved, 143"},
 	{"shell", []string{"TERM to group"}, "TERM, saved, 143", "TERM, saved, 143"},
 	{"shell", []string{"Ctrl-C"}, "INT, saved, 130", "INT, saved, 130"},
 	{"shell", ownStops, "TERM, saved, 76", "TERM, saved, 76"},
@@ -48,7 +48,7 @@ var stopTable = []struct {
 	{"wrapper waits", ownStops, "TERM TERM, saved, 76", "TERM, saved, 76"},
 	{"wrapper waits", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
 
-	{"wrapper exits", []string{"TERM"}, "TERM TERM, saved, 0", "TERM TERM, saved, 0"},
+	{"wrapper exits", []string{"TERM"}, "TERM TERM, saved, 0", "TERM, saved, 0"},
 	{"wrapper exits", []string{"TERM to group"}, "TERM TERM, saved, 0", "TERM TERM, saved, 0"},
 	{"wrapper exits", []string{"Ctrl-C"}, "INT TERM, saved, 0", "INT TERM, saved, 0"},
 	{"wrapper exits", ownStops, "TERM TERM, saved, 76", "TERM TERM, saved, 76"},
@@ -60,13 +60,13 @@ var stopTable = []struct {
 	{"make", ownStops, "TERM, saved, 76 or TERM TERM, saved, 76", "TERM, saved, 76"},
 	{"make", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
 
-	{"npm", []string{"TERM"}, "TERM, saved, 143", "TERM, saved, 143"},
+	{"npm", []string{"TERM"}, "TERM, saved, 143", "TERM late, saved, 143"},
 	{"npm", []string{"TERM to group"}, "TERM, saved, 143", "TERM, saved, 143"},
 	{"npm", []string{"Ctrl-C"}, "INT, saved, 130", "INT, saved, 130"},
 	{"npm", ownStops, "TERM, saved, 76", "TERM, saved, 76"},
 	{"npm", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
 
-	{"filter", []string{"TERM"}, "TERM, cut, 141", "TERM, cut, 0"},
+	{"filter", []string{"TERM"}, "TERM, cut, 141", "TERM, saved, 0"},
 	{"filter", []string{"TERM to group"}, "TERM, cut, 141", "TERM, cut, 141"},
 	{"filter", []string{"Ctrl-C"}, "INT, cut, 130", "INT, cut, 130"},
 	{"filter", ownStops, "TERM, cut, 76", "TERM, cut, 76"},
@@ -82,10 +82,15 @@ var stopChanges = []struct {
 }{
 	{"0.6.0", "wrapper waits", ownStops, true, "TERM TERM, saved, 76", signalledAll},
 	{"0.6.0", "make", ownStops, true, "TERM, saved, 76 or TERM TERM, saved, 76", signalledAll},
+	{"0.7.0", "wrapper exits", []string{"TERM"}, true, "TERM TERM, saved, 0", noTimeForLeftovers},
+	{"0.7.0", "filter", []string{"TERM"}, true, "TERM, cut, 0", noTimeForLeftovers},
+	{"0.7.0", "shell", []string{"TERM"}, true, "TERM, saved, 143", noTimeForLeftovers},
+	{"0.7.0", "npm", []string{"TERM"}, true, "TERM, saved, 143", noTimeForLeftovers},
 }
 
 const (
-	signalledAll = "its own stops signalled the whole job, in spite of --single-child"
+	signalledAll       = "its own stops signalled the whole job, in spite of --single-child"
+	noTimeForLeftovers = "after a forwarded signal, leftovers got SIGTERM as soon as the command had ended"
 )
 
 // TestStops runs the table with this tree's raftlock, or with that of the release in RAFTLOCK_COMPARE.
@@ -187,22 +192,17 @@ func TestLauncherIsStoppedOnce(t *testing.T) {
 	p.says("was killed")
 }
 
-// With --single-child, what the command leaves behind gets SIGTERM as soon as the command has ended.
+// With --single-child, what a revoked command leaves behind gets SIGTERM as soon as the command has ended.
 func TestOthersAreStoppedAfterTheSingleChild(t *testing.T) {
 	t.Parallel()
 	const worker = `trap 'echo worker; exit' TERM; echo ready; while :; do sleep 0.005 & wait; done`
 	const master = `trap 'sleep 0.1; echo master; exit 0' TERM; sh -c "$0" & wait`
-	for name, stop := range map[string]stopper{"TERM": termToRunner, "force-release": forceRelease} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			a, socket := startAgent(t)
-			// Leftovers are given more time than this test waits.
-			p := startInGroup(t, socket, "--ttl", "1h", "--stop-timeout", "10m", "--single-child", "a", "--", "sh", "-c", master, worker)
-			stop(t, a, p)
-			if got := p.rest(); got != "master\nworker\n" {
-				t.Errorf("the job got %q", got)
-			}
-		})
+	a, socket := startAgent(t)
+	// Leftovers are given more time than this test waits.
+	p := startInGroup(t, socket, "--ttl", "1h", "--stop-timeout", "10m", "--single-child", "a", "--", "sh", "-c", master, worker)
+	a.Revoke("a")
+	if got := p.rest(); got != "master\nworker\n" {
+		t.Errorf("the job got %q", got)
 	}
 }
 

@@ -20,8 +20,8 @@ type group struct {
 	changes chan os.Signal // receives SIGCHLD and SIGTSTP
 	// wantsTerminal is true while the group is suspended because it used the terminal.
 	wantsTerminal bool
-	// terminated is true once the whole group has got SIGTERM. othersDue is true if only the command was
-	// told to stop, so that the others get SIGTERM when it has ended.
+	// terminated is true once the whole group has got SIGTERM. othersDue is true if terminate has signalled
+	// only the command, so that the others get SIGTERM when it has ended.
 	terminated, othersDue bool
 }
 
@@ -82,7 +82,6 @@ func (g *group) forward(s syscall.Signal, onlyCommand bool) {
 		_ = syscall.Kill(g.id, s)
 	}
 	g.terminated = g.terminated || !onlyCommand && s == syscall.SIGTERM
-	g.othersDue = g.othersDue || onlyCommand && stops(s)
 	if ends(s) {
 		g.signal(syscall.SIGCONT) // a suspended process acts on a signal only when it is continued
 	}
@@ -91,7 +90,8 @@ func (g *group) forward(s syscall.Signal, onlyCommand bool) {
 // terminate sends SIGTERM to the group, or only to the command. What a command has left behind gets no second one.
 func (g *group) terminate(onlyCommand bool) {
 	if !g.ended || !g.terminated {
-		g.forward(syscall.SIGTERM, onlyCommand && !g.ended)
+		g.othersDue = onlyCommand && !g.ended
+		g.forward(syscall.SIGTERM, g.othersDue)
 	}
 }
 

@@ -55,7 +55,7 @@ type heldRun struct {
 	interruptedBy      syscall.Signal // the last termination signal that the runner got
 	interruptedAt      time.Duration  // when it did
 	endDaemons         bool           // the job was stopped or interrupted, so its daemons must end too
-	othersDue          bool           // only the command was signalled; the others get SIGTERM when it exits
+	othersDue          bool           // stop signalled only the command; the others get SIGTERM when it exits
 	killed             bool
 	unkillableReported bool // the user was told that killed processes do not end
 	warned             bool // a warning about failed renewals is pending or printed
@@ -148,7 +148,6 @@ func (h *heldRun) obey(o order) {
 	}
 	if o.Forward != 0 {
 		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild, h.interruptedAt)
-		h.othersDue = h.othersDue || h.cfg.SingleChild && !o.SentToGroup && stops(o.Forward)
 	}
 }
 

@@ -59,8 +59,8 @@ type Config struct {
 	// Linger is how long processes left behind by the command may keep running, with the lock held,
 	// before they are stopped.
 	Linger time.Duration
-	// SingleChild makes Run send signals, except SIGKILL, to the command alone. If one tells the command to
-	// stop, its descendants get SIGTERM when it has ended.
+	// SingleChild makes Run send signals, except SIGKILL, to the command alone. If Run stops the command,
+	// its descendants get SIGTERM when it has ended. After a forwarded signal, they first get the time of Linger.
 	SingleChild bool
 	// ConflictExit is the exit status if somebody else holds the lock.
 	ConflictExit int

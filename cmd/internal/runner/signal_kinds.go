@@ -17,9 +17,6 @@ var (
 // ends reports whether a signal is meant to end a job, or the wait for the lock.
 func ends(s syscall.Signal) bool { return slices.Contains(ending, s) }
 
-// stops is like ends, but without SIGHUP, which asks many servers to reload.
-func stops(s syscall.Signal) bool { return ends(s) && s != syscall.SIGHUP }
-
 // signalsMax is how many signals can wait to be handled. If there are more, some are
 // lost. The kernel also merges equal signals.
 const signalsMax = 32
