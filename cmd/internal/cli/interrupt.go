@@ -21,7 +21,7 @@ func (c interruptedBy) Error() string { return fmt.Sprintf("interrupted (%v)", c
 // its cause. The returned function stops catching signals and waits for the goroutine.
 func interruptible(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	over, idle := make(chan struct{}), make(chan struct{})
+	idle := make(chan struct{})
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 		if !signal.Ignored(s) { // nohup ignores HUP, and a script's background jobs ignore INT
@@ -30,16 +30,14 @@ func interruptible(ctx context.Context) (context.Context, func()) {
 	}
 	go func() {
 		defer close(idle)
-		select {
-		case s := <-signals:
+		if s, ok := <-signals; ok {
 			cancel(interruptedBy{s.(syscall.Signal)})
 			signal.Stop(signals) // a second signal kills the process
-		case <-over:
 		}
 	}()
 	return ctx, func() {
 		signal.Stop(signals)
-		close(over)
+		close(signals) // a signal that has arrived still becomes the cause
 		<-idle
 		cancel(nil)
 	}

@@ -104,7 +104,7 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 	defer done()
 	cmd.SetContext(ctx)
 	err := withSignalStatus(ctx, a.printToken(cmd, a.req.TTL, a.req.Wait, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
-		l, err := a.await(ctx, c, cmd.ErrOrStderr())
+		l, err := a.awaitUnlessInterrupted(ctx, c, cmd.ErrOrStderr())
 		if err == nil && a.granted != nil {
 			err = a.granted(ctx, c, l)
 		}
@@ -120,6 +120,19 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 		}
 	}
 	return err
+}
+
+// awaitUnlessInterrupted is await, but a signal that arrives with the grant wins, as when a suspended
+// waiter is killed. The lock is not released, because the same owner may have held it before.
+func (a *acquisition) awaitUnlessInterrupted(ctx context.Context, c *raftlock.Client, stderr io.Writer) (raftlock.PlainLock, error) {
+	signalled, done := interruptible(context.WithoutCancel(ctx))
+	l, err := a.await(ctx, c, stderr)
+	runner.FlushSignals()
+	done()
+	if by, ok := errors.AsType[interruptedBy](context.Cause(signalled)); ok && err == nil {
+		err = fmt.Errorf("acquire %q: %w; %q holds it until its TTL ends: repeat the command, or run raftlock release", l.Name, by, l.Owner)
+	}
+	return l, withSignalStatus(signalled, err)
 }
 
 // await acquires the lock. While waiting, it prints the holder or other cause of the delay to

@@ -34,7 +34,7 @@ var stopTable = []struct {
 	{"direct", []string{"Ctrl-C"}, "INT, saved, 0", "INT, saved, 0"},
 	{"direct", ownStops, "TERM, saved, 76", "TERM, saved, 76"},
 	{"direct", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
-	{"direct", []string{"TERM to a suspended waiter"}, "TERM, saved, 0", "TERM, saved, 0"},
+	{"direct", []string{"TERM to a suspended waiter"}, "not started, 143", "not started, 143"},
 
 	{"shell", []string{"TERM"}, "TERM, saved, 143", "TERM late, saved, 143"},
 	{"shell", []string{"TERM to group"}, "TERM, saved, 143", "TERM, saved, 143"},
@@ -86,11 +86,14 @@ var stopChanges = []struct {
 	{"0.7.0", "filter", []string{"TERM"}, true, "TERM, cut, 0", noTimeForLeftovers},
 	{"0.7.0", "shell", []string{"TERM"}, true, "TERM, saved, 143", noTimeForLeftovers},
 	{"0.7.0", "npm", []string{"TERM"}, true, "TERM, saved, 143", noTimeForLeftovers},
+	{"0.7.0", "direct", []string{"TERM to a suspended waiter"}, false, "TERM, saved, 0", startedAlone},
+	{"0.7.0", "direct", []string{"TERM to a suspended waiter"}, true, "TERM, saved, 0", startedAlone},
 }
 
 const (
 	signalledAll       = "its own stops signalled the whole job, in spite of --single-child"
 	noTimeForLeftovers = "after a forwarded signal, leftovers got SIGTERM as soon as the command had ended"
+	startedAlone       = "the warden started the command without asking the runner for its signals"
 )
 
 // TestStops runs the table with this tree's raftlock, or with that of the release in RAFTLOCK_COMPARE.

@@ -20,8 +20,9 @@
 //
 // # Guarantees
 //
-// The command starts only after the lock was granted and the runner has joined the warden's
-// session. If the lock is not renewed, the whole job gets a SIGTERM and, after the stop timeout, a
+// The command starts only after the lock was granted, and the runner has joined the warden's session
+// and reported the signals that it has got.
+// If the lock is not renewed, the whole job gets a SIGTERM and, after the stop timeout, a
 // SIGKILL. Both signals come before the holder deadline. The lock is released when the job is gone.
 // One stop sends a process one SIGTERM; with SingleChild, the command first and the others when it has ended.
 // Processes that left the login session keep running, but only if the command exited on its own.

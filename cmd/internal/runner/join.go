@@ -51,27 +51,35 @@ func join(ctx context.Context, cfg *Config, encoded string) order {
 	return order{Pass: encoded}
 }
 
-// awaitJoin waits until the runner has joined the session, and enough of the lease is left to stop the
-// command in time. After a pause this needs a renewal; with Try it does not wait for one. It
-// returns 0 if the command may start, and otherwise the exit status.
+// awaitJoin waits until the runner has joined the session, enough of the lease is left to stop the command
+// in time, and the runner has confirmed the start. After a pause this needs a renewal; with Try it does not
+// wait for one. It returns 0 if the command may start, and otherwise the exit status.
 func (h *heldRun) awaitJoin(pass string) (code int, err error) {
 	if h.lastJoin.Pass == pass && h.lastJoin.Failure != "" { // the reason may have passed during the wait
 		h.line.send(report{Pass: pass})
 	}
 	joined := h.lastJoin.Pass == pass && h.lastJoin.Failure == ""
+	confirmed := false
+	h.askRunner() // at once, to tell a suspended runner from one that cannot join
 	for giveUp := clock() + h.cfg.TTL; ; {
 		now := clock()
 		mayWait := !h.cfg.Try && now < giveUp
+		ready := joined && (!mayWait || now < h.stopAt()-h.cfg.killMargin())
 		switch {
 		case !h.lock.Valid():
 			return exitcode.Lost, leaseEndedError{errNotRenewed}
 		case !mayWait && now >= h.stopAt():
 			return exitcode.Lost, errNotRenewed
-		case joined && (!mayWait || now < h.stopAt()-h.cfg.killMargin()):
+		case ready && confirmed:
 			return 0, nil
-		case now >= giveUp:
+		case h.answerDue && now >= giveUp:
+			return exitcode.NotAcquired, leaseEndedError{errRunnerSuspended}
+		case !joined && now >= giveUp:
 			return exitcode.NotAcquired, errNotJoined
+		case ready:
+			h.askRunner()
 		}
+		confirmed = false // an answer counts only while it is fresh
 		select {
 		case <-time.After(exitPoll):
 		case o, alive := <-h.orders:
@@ -80,6 +88,9 @@ func (h *heldRun) awaitJoin(pass string) (code int, err error) {
 			}
 			if o.Pass == pass && o.Failure != "" && !joined && h.lock.Valid() {
 				return exitcode.NotAcquired, errors.New(o.Failure)
+			}
+			if o.Confirmed {
+				confirmed, h.answerDue = true, false
 			}
 			joined = joined || o.Pass == pass && o.Failure == ""
 		}

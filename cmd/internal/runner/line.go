@@ -17,6 +17,8 @@ type order struct {
 	// Forward, once the runner knows whether the whole process group received it.
 	Arrived, Forward syscall.Signal
 	SentToGroup      bool
+	// Confirmed answers report.Confirm: all signals that the runner has got were reported.
+	Confirmed bool
 }
 
 // report is a message from the warden to the runner. None is sent while supervising the job, except
@@ -27,6 +29,8 @@ type report struct {
 	// Pass asks the runner to join a session. It is sent here because it is a secret, and other
 	// processes can read arguments and environment variables.
 	Pass string
+	// Confirm asks the runner whether the command may start (see confirm.go).
+	Confirm bool
 	// Starting is true when the warden is about to start the job.
 	Starting bool
 	// Done is true when the job is gone and the warden is about to exit. Code is the exit status and Error

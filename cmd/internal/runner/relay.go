@@ -27,19 +27,29 @@ func (s wardenSignal) Signal()        {}
 func (s wardenSignal) String() string { return s.number.String() }
 
 // relay forwards this process's signals to the warden, the command's parent, until ctx ends. It
-// marks signals that went to the whole process group, so that the job does not get them twice.
-func relay(ctx context.Context, signals <-chan os.Signal, w *witness, warden *line) {
+// marks signals that went to the whole process group, so that the job does not get them twice. It
+// answers the warden's questions when no signal is left to report.
+func relay(ctx context.Context, signals <-chan os.Signal, questions <-chan struct{}, w *witness, warden *line) {
 	// own records when the runner itself last got each signal. A signal that reached only the
 	// runner's children (as with pkill -P) was not sent to the group, and must be forwarded.
 	own := map[syscall.Signal]time.Time{}
+	asked := false
 	for {
 		var gathered []syscall.Signal
 		var first time.Time
 		var over <-chan time.Time
 		for gathering := true; gathering; {
+			if asked && len(gathered) == 0 {
+				if FlushSignals(); len(signals) == 0 {
+					asked = false
+					warden.send(order{Confirmed: true})
+				}
+			}
 			select {
 			case <-ctx.Done():
 				return
+			case <-questions:
+				asked = true
 			case <-over:
 				gathering = false
 			case caught := <-signals:

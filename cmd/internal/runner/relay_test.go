@@ -24,7 +24,7 @@ func TestCtrlZThatTheWitnessMissed(t *testing.T) {
 		signals <- syscall.SIGTSTP
 		signals <- syscall.SIGCONT
 		var sent bytes.Buffer
-		relay(ctx, signals, &witness{process: &os.Process{}, seen: map[syscall.Signal]time.Time{syscall.SIGCONT: time.Now()}}, &line{encoder: gob.NewEncoder(&sent)})
+		relay(ctx, signals, nil, &witness{process: &os.Process{}, seen: map[syscall.Signal]time.Time{syscall.SIGCONT: time.Now()}}, &line{encoder: gob.NewEncoder(&sent)})
 
 		var got []order
 		for orders := gob.NewDecoder(&sent); sent.Len() > 0; {

@@ -63,7 +63,8 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 		_, _ = w.line.file.Close(), w.alarm.Close()
 		goroutines.Wait()
 	}()
-	goroutines.Go(func() { relay(ctx, signals, witness, w.line) })
+	questions := make(chan struct{}, 1) // the warden asks one at a time
+	goroutines.Go(func() { relay(ctx, signals, questions, witness, w.line) })
 	exits := catch(syscall.SIGCHLD)
 	goroutines.Go(func() {
 		reapOrphans(ctx, exits, func(pid int) bool { return pid == w.process.Pid || witness.is(pid) })
@@ -92,6 +93,8 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 			case signals <- wardenSignal{r.Signal}:
 			default: // the channel is full: drop the signal
 			}
+		case r.Confirm:
+			questions <- struct{}{}
 		case r.Starting:
 			started = true
 		default:

@@ -64,6 +64,7 @@ func (r *single) work(ctx context.Context, signals <-chan os.Signal) (code int, 
 		ended <- s
 	}()
 	session, lock, err := r.acquire(waiting)
+	FlushSignals()
 	acquired()
 	switch s := <-ended; {
 	case s != 0:
@@ -79,7 +80,7 @@ func (r *single) work(ctx context.Context, signals <-chan os.Signal) (code int, 
 	return code, err
 }
 
-// awaitEnding returns the first signal that is meant to end the run, or 0 when ctx ends.
+// awaitEnding returns the first signal that is meant to end the run, or 0 when ctx has ended and no signal is left.
 func awaitEnding(ctx context.Context, signals <-chan os.Signal) syscall.Signal {
 	for {
 		select {
@@ -88,7 +89,9 @@ func awaitEnding(ctx context.Context, signals <-chan os.Signal) syscall.Signal {
 				return s.(syscall.Signal)
 			}
 		case <-ctx.Done():
-			return 0
+			if len(signals) == 0 {
+				return 0
+			}
 		}
 	}
 }

@@ -36,6 +36,7 @@ type warden struct {
 	early      chan os.Signal
 	background sync.WaitGroup // for warnings
 	lastJoin   order          // the runner's latest answer to a pass
+	answerDue  bool           // see askRunner
 }
 
 // Warden is the main function of the child that raftlock run (the runner) starts. It waits for the
@@ -109,7 +110,13 @@ func (w *warden) work(ctx context.Context) (code int, err error) {
 		if code, err = w.hold(session, lock); !w.queuesAgain(err) {
 			break
 		}
+		if errors.Is(err, errRunnerSuspended) {
+			_ = w.releaseLock(ctx, session, lock) // if this fails, the lease ends
+		}
 		abandon(ctx, session)
+		if code := w.awaitAnswer(); code != 0 {
+			return code, nil
+		}
 	}
 	releaseErr := w.releaseLock(ctx, session, lock)
 	if errors.Is(err, errNotRenewed) {

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// grantWhileSuspended starts a command that waits for the lock "a", suspends it, and gives it the lock.
+func grantWhileSuspended(t *testing.T, args ...string) (*fakeagent.Agent, *program) {
+	t.Helper()
+	a, socket := startAgent(t)
+	a.OtherTakes("a")
+	p := start(t, socket, args...)
+	await(t, a, "wait a")
+	if args[0] == "run" {
+		await(t, a, "join")
+		time.Sleep(200 * time.Millisecond) // the mistake needs a warden that knows of the join
+	}
+	halt(t, p.cmd.Process.Pid)
+	a.OtherLeaves("a")
+	await(t, a, "grant a 2")
+	time.Sleep(100 * time.Millisecond) // time to make the mistake
+	return a, p
+}
+
+func TestSignalEndsASuspendedWait(t *testing.T) {
+	t.Parallel()
+	for _, args := range [][]string{
+		{"run", "a", "--", "echo", "started"},
+		{"acquire", "a", "--wait", "1m", "--owner", "me"},
+		{"hold", "a", "--wait", "1m", "--pid", strconv.Itoa(os.Getpid())},
+	} {
+		signals := []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP}
+		if args[0] == "run" {
+			signals = append(signals, syscall.SIGQUIT)
+		}
+		for _, s := range signals {
+			t.Run(args[0]+"/"+s.String(), func(t *testing.T) {
+				t.Parallel()
+				_, p := grantWhileSuspended(t, args...)
+				p.signal(s)
+				p.signal(syscall.SIGCONT)
+				if out := p.rest(); out != "" {
+					t.Errorf("it printed %q", out)
+				}
+				p.exits(128 + int(s))
+			})
+		}
+	}
+}
+
+func TestSuspendedRunStartsWhenItIsContinued(t *testing.T) {
+	t.Parallel()
+	_, p := grantWhileSuspended(t, "run", "a", "--", "sh", "-c", "sleep 0.2; echo $RAFTLOCK_TOKEN")
+	p.signal(syscall.SIGWINCH)
+	p.signal(syscall.SIGCONT)
+	if out := p.rest(); out != "2\n" {
+		t.Errorf("the command printed %q", out)
+	}
+	p.exits(0)
+}
+
+func TestSuspendedRunBlocksTheQueueForOneTTL(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	for _, c := range []struct {
+		signal syscall.Signal
+		out    string
+		status int
+	}{{syscall.SIGWINCH, "3\n", 0}, {syscall.SIGTERM, "", 143}} {
+		t.Run(c.signal.String(), func(t *testing.T) {
+			t.Parallel()
+			a, p := grantWhileSuspended(t, "run", "--ttl", "4s", "a", "--", "sh", "-c", "echo $RAFTLOCK_TOKEN")
+			await(t, a, "release a 2")
+			time.Sleep(300 * time.Millisecond) // time to make the mistake
+			if slices.Contains(a.Events(), "grant a 3") {
+				t.Errorf("it took the lock again while suspended: %q", a.Events())
+			}
+			p.signal(c.signal)
+			p.signal(syscall.SIGCONT)
+			if out := p.rest(); out != c.out {
+				t.Errorf("the command printed %q, want %q", out, c.out)
+			}
+			p.exits(c.status)
+		})
+	}
+}
