@@ -112,6 +112,20 @@ func TestHiddenProcessesAreStopped(t *testing.T) {
 	}
 }
 
+// No list of children leads to a visible process whose parent is hidden and stays.
+func TestChildOfAHiddenProcessGetsSIGTERM(t *testing.T) {
+	t.Parallel()
+	_, socket := startAgent(t)
+	// The hidden sh gives up its group, so its child is visible.
+	p := underHidepid(t, socket, "run", "a", "--", "sh", "-c", `exec $HIDDEN/sh -c 'trap : TERM; sh -c "$0"; echo $?' "$0"`, "echo ready; exec sleep 60")
+	p.line()
+	p.signal(syscall.SIGTERM)
+	if got := p.rest(); got != "143\n" {
+		t.Errorf("the child's status is %q", got)
+	}
+	p.exits(0)
+}
+
 // A hidden leftover is stopped. One that has left the login session may be a daemon, so it is named.
 func TestHiddenLeftovers(t *testing.T) {
 	t.Parallel()
