@@ -5,11 +5,11 @@ import (
 	"net"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/raftlock/raftlock/internal/shell"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -50,8 +50,10 @@ func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]s
 		if err != nil || len(names) == completionsMax {
 			break
 		}
-		// The shell quotes what it completes. Only a faulty agent would send a control character.
-		if !strings.ContainsFunc(l.Name, unicode.IsControl) {
+		// Other users choose these names. Cobra's script for bash inserts the common prefix of several
+		// matches without quotes, and evaluates the line at the next Tab (spf13/cobra#2334).
+		// A name that begins with a hyphen would become a flag.
+		if shell.IsLiteral(l.Name) && !strings.HasPrefix(l.Name, "-") {
 			names = append(names, l.Name)
 		}
 	}

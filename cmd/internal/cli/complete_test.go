@@ -37,6 +37,27 @@ func TestCompletionOffersLocks(t *testing.T) {
 	}
 }
 
+func TestCompletionOmitsNamesThatAShellInterprets(t *testing.T) {
+	a, socket := startAgent(t)
+	for _, c := range " !\"#$&'()*;<>?[\\]^`{|}~\u00a0\u202e\u2019" {
+		a.OtherTakes("a" + string(c) + "b")
+	}
+	for _, name := range []string{"--now", "=ls", "%self", "größe:1", "हिन्दी/٤٢"} {
+		a.OtherTakes(name)
+	}
+	for i := range completionsMax { // they must not crowd out the others
+		a.OtherTakes(fmt.Sprintf("$(echo %d)", i))
+	}
+	for _, verb := range []string{
+		"get", "ls", "top", "watch", "run", "hold --pid 1", "ask",
+		"acquire --owner a", "renew --owner a", "release --owner a", "admin force-release", "admin may ci take",
+	} {
+		if out := completed(append(strings.Fields(verb), "--socket", socket, "")...); out != "größe:1\nहिन्दी/٤٢\n:4\n" {
+			t.Errorf("%s completes %q", verb, out)
+		}
+	}
+}
+
 func TestCompletionIsBounded(t *testing.T) {
 	a, socket := startAgent(t)
 	for i := range completionsMax + 5 {

@@ -30,8 +30,10 @@ func quoteName(name string) string {
 	for rest := name; rest != ""; {
 		r, size := utf8.DecodeRuneInString(rest)
 		switch {
-		case r == '\'' || r == '\\':
-			b.WriteString(`\` + rest[:size])
+		case r == '\\':
+			b.WriteString(`\\`)
+		case r == '\'':
+			b.WriteString(`\047`) // in dash, which has no $'...', \' would end the quotes
 		case invisible(r) || r == utf8.RuneError:
 			for _, c := range []byte(rest[:size]) {
 				fmt.Fprintf(&b, `\%03o`, c) // \u depends on the locale, and shells disagree on where \x ends

@@ -59,11 +59,11 @@ func TestOutputsQuoteNames(t *testing.T) {
 	}
 }
 
-// The shell quotes a completion itself.
-func TestCompletionsAreNotQuoted(t *testing.T) {
-	a, socket := startAgent(t)
-	a.SetLock(&raftlockv1.LockInfo{Name: "a\u00a0b", Held: true})
-	if _, out, _ := typed("__complete", "get", "--socket", socket, "a"); !strings.HasPrefix(out, "a\u00a0b\n") {
-		t.Errorf("the completions are %q", out)
+// Not every sh knows $'...'. It may then read another name, but must run no part of it.
+func TestQuotedNamesStayTextInSh(t *testing.T) {
+	quoted := quoteName("a'$(echo b) # ")
+	got, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+quoted).Output()
+	if err != nil || !strings.Contains(string(got), "$(echo b)") {
+		t.Errorf("sh reads %s as %q: %v", quoted, got, err)
 	}
 }
