@@ -19,6 +19,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/backup"
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/shell"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -302,7 +303,7 @@ func (a *admin) restore(cmd *cobra.Command, file string, req *raftlockv1.Restore
 		return err
 	}
 	if !strings.HasPrefix(present.GetBelongsTo(), contents.ClusterID) { // otherwise they follow by themselves
-		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "if you have tenants, and this is no drill, their sidecars need this setting on every server: --tenants-former-clusters %s\n", plain(contents.ClusterID))
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "if you have tenants, and this is no drill, their sidecars need this setting on every server: --tenants-former-clusters %s\n", shell.Quote(plain(contents.ClusterID)))
 	}
 	return a.followUp(cmd, present.GetBelongsTo(), made)
 }

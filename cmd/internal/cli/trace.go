@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/traceviewer"
+	"github.com/raftlock/raftlock/internal/shell"
 	"github.com/raftlock/raftlock/internal/spans"
 )
 
@@ -34,7 +35,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 			}
 			server := traceviewer.New(listener, slower)
 			_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: open this link in a browser to see the traces: %s\n"+
-				"raftlock: waiting for traces; start agents with OTEL_EXPORTER_OTLP_ENDPOINT=http://%s\n", server.Link(), listener.Addr())
+				"raftlock: waiting for traces; start agents with OTEL_EXPORTER_OTLP_ENDPOINT=%s\n", server.Link(), shell.Quote("http://"+listener.Addr().String()))
 			ctx, done := interruptible(cmd.Context())
 			defer done()
 			err = server.Serve(ctx, func(acquire *spans.Span) error {

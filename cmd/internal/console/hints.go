@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"github.com/raftlock/raftlock/internal/shell"
 )
 
 const (
@@ -22,7 +24,7 @@ func NoAgentHint(socket string) string {
 		return "agents need Linux. To reach the one of a Linux host: ssh -nNT -L /tmp/raftlock.sock:/run/raftlock.sock HOST, and --socket /tmp/raftlock.sock"
 	}
 	if dev := devSocket("raftlock.sock"); dev != "" && dev != socket {
-		return "is the agent running? You have started one with make run: export RAFTLOCK_SOCKET=" + dev
+		return "is the agent running? You have started one with make run: export RAFTLOCK_SOCKET=" + shell.Quote(dev)
 	}
 	return "is the agent running? If its socket has another path, set RAFTLOCK_SOCKET in this terminal, or pass --socket"
 }
@@ -31,7 +33,7 @@ func NoAgentHint(socket string) string {
 func NoAdminHint(socket string) string {
 	_, err := os.Stat(socket) // if the socket exists, the problem is probably permission
 	if dev := devSocket("admin.sock"); dev != "" && errors.Is(err, fs.ErrNotExist) {
-		return "is the agent running? You have started one with make run: export RAFTLOCK_ADMIN_SOCKET=" + dev
+		return "is the agent running? You have started one with make run: export RAFTLOCK_ADMIN_SOCKET=" + shell.Quote(dev)
 	}
 	return "is the agent running, and are you root (sudo)? If its socket has another path, set RAFTLOCK_ADMIN_SOCKET in this terminal, or pass --admin-socket"
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/demo/relay"
 	"github.com/raftlock/raftlock/internal/page"
+	"github.com/raftlock/raftlock/internal/shell"
 )
 
 // ErrAllGone means that all agents have exited on their own.
@@ -302,7 +303,7 @@ In other terminals, type next:
   %[1]s --socket %[2]s run hello -- sleep 60
   %[1]s --socket %[3]s run hello -- echo "my turn"    # waits for the sleep
   %[1]s --socket %[2]s get hello
-`, c.cfg.Program, holder.Socket, waiter.Socket)
+`, shell.Quote(c.cfg.Program), shell.Quote(holder.Socket), shell.Quote(waiter.Socket))
 	if holder.Name != leader.Name {
 		_, _ = fmt.Fprintf(c.cfg.Out, "  kill -9 %d    # %s, which leads: another takes over, and the sleep goes on\n", leader.PID, leader.Name)
 	}

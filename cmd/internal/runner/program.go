@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/shell"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -48,7 +49,7 @@ func lookupError(name string, err error) error {
 	case statusOf(err) == exitcode.NotRunnable:
 		next = "the command must be an executable file"
 	case strings.ContainsAny(name, " |&;<>$"):
-		next = fmt.Sprintf("to run a shell command line, write sh -c %q", name)
+		next = "to run a shell command line, write sh -c " + shell.Quote(name)
 	}
 	return fmt.Errorf("%s: %w; %s", name, errors.Unwrap(err), next) // an exec.Error repeats the name
 }

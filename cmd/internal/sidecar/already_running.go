@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/internal/shell"
 )
 
 // alreadyRunning adds advice to the error when another --dev agent uses the same directory,
@@ -17,7 +18,7 @@ func alreadyRunning(err error, opt daemon.Options) error {
 	}
 	text := fmt.Sprintf("an agent started with --dev is running already. To use it:\n\n"+
 		"  export RAFTLOCK_SOCKET=%s\n  export RAFTLOCK_ADMIN_SOCKET=%s\n  %s status\n\n"+
-		"To start another one beside it, give it its own directory: --dev-dir DIR", quoted(opt.Socket), quoted(opt.AdminSocket), raftlockPath())
+		"To start another one beside it, give it its own directory: --dev-dir DIR", shell.Quote(opt.Socket), shell.Quote(opt.AdminSocket), raftlockPath())
 	if pid, err := listenerPID(opt.Socket); err == nil {
 		text += fmt.Sprintf("\nTo stop it: kill %d", pid)
 	}

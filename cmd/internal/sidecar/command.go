@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/daemon"
 	"github.com/raftlock/raftlock/internal/output"
+	"github.com/raftlock/raftlock/internal/shell"
 	"github.com/raftlock/raftlock/internal/version"
 	"github.com/raftlock/raftlock/telemetry"
 )
@@ -348,16 +348,8 @@ func (f *flags) logger(to io.Writer) (*slog.Logger, error) {
 	return slog.New(telemetry.LogHandler(format(to))), err
 }
 
-var plainPath = regexp.MustCompile(`^[\w/.,+@%:-]+$`)
-
-// quoted shell-quotes a path. It uses double quotes, so the result can be nested
-// in a single-quoted command.
-func quoted(path string) string {
-	if plainPath.MatchString(path) {
-		return path
-	}
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(path) + `"`
-}
+// quoted shell-quotes a path.
+func quoted(path string) string { return shell.Quote(path) }
 
 // raftlockPath returns the CLI's name for printed commands. A CLI in this executable's
 // directory (as after "make run") gets its full path, since it may not be in PATH.
@@ -365,7 +357,7 @@ func raftlockPath() string {
 	if exe, err := os.Executable(); err == nil {
 		beside := filepath.Join(filepath.Dir(exe), "raftlock")
 		if _, err := os.Stat(beside); err == nil {
-			return quoted(beside)
+			return shell.Quote(beside)
 		}
 	}
 	return "raftlock"
@@ -377,12 +369,13 @@ func printNextCommands(w io.Writer, o daemon.Options) {
 	if o.HTTP != "" {
 		page = "Its page: http://" + o.HTTP + "\n"
 	}
+	script := `echo "holding with token $RAFTLOCK_TOKEN"; ` + raftlockPath() + " get hello"
 	_, _ = fmt.Fprintf(w, `A RaftLock of one host. Its socket: %s
 %sIts state is kept in %s. Ctrl-C stops the agent. In another terminal, type:
 
   export RAFTLOCK_SOCKET=%s
   export RAFTLOCK_ADMIN_SOCKET=%s
-  %s run hello -- sh -c 'echo "holding with token $RAFTLOCK_TOKEN"; %s get hello'
+  %s run hello -- sh -c %s
 
-`, o.Socket, page, o.DataDir, quoted(o.Socket), quoted(o.AdminSocket), raftlockPath(), raftlockPath())
+`, o.Socket, page, o.DataDir, shell.Quote(o.Socket), shell.Quote(o.AdminSocket), raftlockPath(), shell.Quote(script))
 }

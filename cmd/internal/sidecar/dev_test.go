@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/agent/daemon"
 )
 
 // "make run" prints the next commands to type, and no log lines that would push them off
@@ -51,13 +53,13 @@ func TestDevIsQuietAndHelpsASecondOne(t *testing.T) {
 	}
 }
 
-func TestQuoted(t *testing.T) {
-	for path, want := range map[string]string{
-		"/home/me/.local/raftlock.sock": "/home/me/.local/raftlock.sock",
-		"/home/me/my work/$5/raftlock":  `"/home/me/my work/\$5/raftlock"`,
-	} {
-		if got := quoted(path); got != want {
-			t.Errorf("%s becomes %s, want %s", path, got, want)
+func TestPrintedCommandsQuotePaths(t *testing.T) {
+	opt := daemon.Options{Dev: true, Socket: "/my work!/$5", AdminSocket: "/it's"}
+	var next strings.Builder
+	printNextCommands(&next, opt)
+	for _, text := range []string{next.String(), alreadyRunning(daemon.ErrInUse, opt).Error()} {
+		if !strings.Contains(text, `RAFTLOCK_SOCKET='/my work!/$5'`) || !strings.Contains(text, `RAFTLOCK_ADMIN_SOCKET='/it'\''s'`) {
+			t.Error(text)
 		}
 	}
 }
