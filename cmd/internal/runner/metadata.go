@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -20,16 +22,53 @@ const commandBytesMax = 64
 // identifies only the user. The command's arguments are left out, because they may contain secrets,
 // and every host can read the metadata of a lock.
 func ProcessMetadata(command string) map[string]string {
-	name := filepath.Base(command)
 	m := map[string]string{
 		"pid":     strconv.Itoa(os.Getpid()),
-		"command": strings.ToValidUTF8(name[:min(len(name), commandBytesMax)], ""),
 		"started": time.Now().UTC().Format(time.RFC3339),
+	}
+	if name := programName(command); name != "" {
+		m["command"] = strings.ToValidUTF8(name[:min(len(name), commandBytesMax)], "")
 	}
 	if u, err := user.Current(); err == nil { // without a name, there is still the owner's uid
 		m["user"] = strings.ToValidUTF8(u.Username, "")
 	}
 	return m
+}
+
+// isOrdinaryPath reports whether text cannot be an assignment, a flag, a URL or a command line.
+func isOrdinaryPath(text string) bool {
+	dir, file := filepath.Split(text)
+	inDir := "_.+-/"
+	if strings.HasPrefix(dir, "/") || strings.HasPrefix(dir, ".") {
+		inDir += "=@:~"
+	}
+	return file != "" && text[0] != '-' && isAlphanumericOr(inDir, dir) && isAlphanumericOr("_.+-", file)
+}
+
+func isAlphanumericOr(punctuation, text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool {
+		return !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Number) && !strings.ContainsRune(punctuation, r)
+	})
+}
+
+// programName returns the name of the program in a command's first argument, or "" if it has none. By
+// mistake, that argument can be PASSWORD=secret or a whole command line. So an unusual name is shown
+// only if such a program exists. An ordinary one need not exist yet: the lock's holder may install it.
+func programName(command string) string {
+	if isOrdinaryPath(command) {
+		return filepath.Base(command)
+	}
+	if found, _ := exec.LookPath(command); found != "" {
+		return filepath.Base(command)
+	}
+	dir, file := filepath.Split(command)
+	if _, err := os.Stat(dir); err == nil { // otherwise the last slash may be part of a password
+		command = file
+	}
+	if words := strings.Fields(command); len(words) > 0 && isOrdinaryPath(words[0]) {
+		return filepath.Base(words[0])
+	}
+	return ""
 }
 
 // holderOf describes a lock's holder for messages.

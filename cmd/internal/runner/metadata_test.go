@@ -1,0 +1,65 @@
+//go:build linux || darwin
+
+package runner
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestMetadataHasOnlyTheProgramsName(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("PATH", "my tools")
+	for _, program := range []string{"my tools/nightly report", "env=prod/a=b"} {
+		if err := os.Mkdir(filepath.Dir(program), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(program, nil, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for command, want := range map[string]string{
+		"g++":                       "g++",
+		"/not/yet/größe.sh":         "größe.sh",
+		"/not/yet@2/12:00/job":      "job",
+		"nightly report":            "nightly report",
+		"./my tools/nightly report": "nightly report",
+		"my tools/not-yet":          "not-yet",
+		"env=prod/a=b":              "a=b",
+
+		"dump -psecret":               "dump",
+		"\n dump\t-psecret":           "dump",
+		"dump\u00a0-psecret":          "dump",
+		"/bin/dump -pse/cret":         "dump",
+		"/bin/dump -p/../secret":      "dump",
+		"my tools/dump -psecret":      "dump",
+		"curl https://me:secret@host": "curl",
+
+		"PASSWORD=secret":           "",
+		"PASSWORD=se/cret":          "",
+		"PASSWORD=se cret dump":     "",
+		"-psecret":                  "",
+		"-pse/cret":                 "",
+		"dump,-p,secret":            "",
+		"./dump<<<se/cret":          "",
+		"postgres://me:se/cret@h/d": "",
+		"me/secret@host":            "",
+		"":                          "",
+	} {
+		if got := ProcessMetadata(command)["command"]; got != want {
+			t.Errorf("%q is shown as %q, want %q", command, got, want)
+		}
+	}
+}
+
+func TestAdviceForACommandLineCanBePasted(t *testing.T) {
+	const line = `echo "$RAFTLOCK_TOKEN" $(echo early) 'a\b'`
+	_, err := lookup(line)
+	_, word, _ := strings.Cut(lookupError(line, err).Error(), "write sh -c ")
+	if got, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+word).Output(); err != nil || string(got) != line {
+		t.Errorf("a shell reads %s as %q: %v", word, got, err)
+	}
+}
