@@ -21,6 +21,8 @@ type Config struct {
 	// KeyFile (--key-file) is the path of the key file. If it is empty, all connections
 	// and packets are in plaintext.
 	KeyFile string
+	// AppGroup is the id of the applications' group, or 0. A warning is logged if it can read KeyFile.
+	AppGroup int
 	// Plaintext also accepts agents without a key (--insecure-plaintext without
 	// --require-key).
 	Plaintext bool
@@ -113,15 +115,6 @@ func (g *Guard) Run(ctx context.Context) error {
 	return nil
 }
 
-// Exposed returns a warning if every user of this host can read the key file, and else "".
-func Exposed(keyFile string) string {
-	info, err := os.Stat(keyFile)
-	if err != nil || info.Mode().Perm()&0o004 == 0 {
-		return ""
-	}
-	return "every user of this host can read the key file, and with it act as an agent: run chmod o-r on it"
-}
-
 // loadKeys applies the key file's contents. If err is not nil or the contents are invalid, it changes
 // nothing.
 func (g *Guard) loadKeys(contents []string, err error) error {
@@ -144,7 +137,7 @@ func (g *Guard) loadKeys(contents []string, err error) error {
 	}
 	g.mu.Unlock()
 	g.log.Info("read the key file", "keys", now, "before", before)
-	if warning := Exposed(g.config.KeyFile); warning != "" {
+	if warning := Exposed(g.config.KeyFile, g.config.AppGroup); warning != "" {
 		g.log.Warn(warning, "path", g.config.KeyFile)
 	}
 	g.closeUnaccepted()

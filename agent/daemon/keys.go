@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -37,7 +38,9 @@ func (o Options) validateKeys() error {
 
 // openTrust loads the keys and certificates.
 func (d *Daemon) openTrust() (err error) {
-	d.trust, err = trust.Open(d.opt.trust())
+	c := d.opt.trust()
+	c.AppGroup = d.opt.GroupWithoutKey(os.Getegid())
+	d.trust, err = trust.Open(c)
 	return err
 }
 

@@ -145,6 +145,9 @@ type Options struct {
 	// Reached, if not nil, is called once, when the sockets are served and a leader is first
 	// reachable. It must return quickly, because it blocks health reporting.
 	Reached func()
+	// KeyIsCredential is set if KeyFile is in the directory of credentials, which systemd and the
+	// chart show only to the agent.
+	KeyIsCredential bool
 	// AppListener and AdminListener, if not nil, are served instead of Socket and AdminSocket. The
 	// agent then leaves the socket files, their owners and their modes alone. Open takes ownership
 	// of the listeners, even if it fails.

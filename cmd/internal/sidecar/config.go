@@ -41,7 +41,7 @@ variables and file as for a start.`,
 			}
 			_, err = f.logger(cmd.ErrOrStderr())
 			err = errors.Join(err, f.validate())
-			if warning := trust.Exposed(f.opt.KeyFile); warning != "" { // a running agent logs this warning itself
+			if warning := trust.Exposed(f.opt.KeyFile, f.opt.GroupWithoutKey(f.agentGroup())); warning != "" { // a running agent logs this warning itself
 				f.addWarning("%s", f.origins.addOrigin("--key-file "+f.opt.KeyFile+": "+warning))
 			}
 			f.warnOfDeniedFiles(cmd.Flags(), path)

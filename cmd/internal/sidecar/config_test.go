@@ -1,8 +1,11 @@
 package sidecar
 
 import (
+	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -147,6 +150,37 @@ func TestCheckWarnsOfAnExposedKeyFile(t *testing.T) {
 		code, _, errs := try(nil, "", "config", "check", "--key-file", path)
 		if code != 0 || strings.Contains(errs, path+": every user of this host can read the key file") != want {
 			t.Errorf("%v: %d, %q", mode, code, errs)
+		}
+	}
+}
+
+func TestCheckWarnsIfApplicationsCanReadTheKey(t *testing.T) {
+	group := cmp.Or(os.Getegid(), 61000) // root's group is not checked, and root may give a file to any other
+	keyWith := func(mode os.FileMode) string {
+		path := keyIn(t, t.TempDir(), keyCredential)
+		if err := errors.Join(os.Chown(path, -1, group), os.Chmod(path, mode)); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	shared, mounted := keyWith(0o640), keyWith(0o440)
+	if err := os.Symlink(".", filepath.Join(filepath.Dir(mounted), "..data")); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, variable, value string
+		socketGroup           int
+		warns                 bool
+	}{
+		{"the socket's group", "RAFTLOCK_KEY_FILE", shared, group, true},
+		{"another group", "RAFTLOCK_KEY_FILE", shared, group + 1, false},
+		{"only the owner", "RAFTLOCK_KEY_FILE", keyWith(0o600), group, false},
+		{"a Secret's volume", "RAFTLOCK_KEY_FILE", mounted, group, false},
+		{"a credential", credentialsVariable, filepath.Dir(shared), group, false},
+	} {
+		code, _, errs := try(map[string]string{c.variable: c.value}, "", "config", "check", "--socket-group", strconv.Itoa(c.socketGroup))
+		if code != 0 || strings.Contains(errs, "can read the key file") != c.warns {
+			t.Errorf("%s: %d, %q", c.name, code, errs)
 		}
 	}
 }

@@ -32,5 +32,6 @@ func (f *flags) useCredential(s *pflag.FlagSet, env map[string]string) error {
 		return nil
 	}
 	f.origins[flag.Name] = "the credential " + keyCredential
+	f.opt.KeyIsCredential = true
 	return flag.Value.Set(path)
 }

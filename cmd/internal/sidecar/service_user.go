@@ -48,6 +48,17 @@ func (f *flags) warnOfDeniedFiles(s *pflag.FlagSet, settingsFile string) {
 	}
 }
 
+// agentGroup returns the group in which the agent is expected to run. Root checks the settings on
+// behalf of the service.
+func (f *flags) agentGroup() int {
+	if os.Geteuid() == 0 && !f.opt.Dev {
+		if who, err := credentialOf(serviceUser); err == nil {
+			return int(who.Gid)
+		}
+	}
+	return os.Getegid()
+}
+
 // access is a way to use a file, with the option of test(1) that checks it.
 type access struct{ verb, option string }
 
