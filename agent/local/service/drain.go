@@ -59,6 +59,7 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	}
 	if out.Ready = free && len(held) == 0; out.Ready {
 		sessions.MayStop()
+		out.Outlook = slices.Concat(out.Outlook, describeWaiters(sessions.Waiters(), d.s.a.Plain().Waiters()))
 	}
 	return out, nil
 }

@@ -126,3 +126,24 @@ func (h *Host) Holds() []Hold {
 	slices.SortFunc(out, func(a, b Hold) int { return cmp.Compare(a.Lock, b.Lock) })
 	return out
 }
+
+// Waiter is a session of this host whose request is in a lock's queue. Identity and PID are as in Hold.
+type Waiter struct {
+	Lock, Identity string
+	PID            int32
+}
+
+// Waiters lists the waits that Count counts, in no order.
+func (h *Host) Waiters() []Waiter {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var out []Waiter
+	for _, s := range h.sessions {
+		for _, e := range s.entries {
+			if e.acquire && e.answered && !e.held() && !e.lost {
+				out = append(out, Waiter{Lock: e.lock, Identity: s.opener.peer.Identity(), PID: s.opener.peer.Process().GetPid()})
+			}
+		}
+	}
+	return out
+}

@@ -26,6 +26,9 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 		if !s.beat().Leaving {
 			t.Error("the leader is not told")
 		}
+		if got, want := s.h.Waiters(), []Waiter{{Lock: "y", Identity: "uid:1", PID: 1}}; !slices.Equal(got, want) {
+			t.Errorf("waiting: %+v, want %+v", got, want)
+		}
 
 		a.acquire(5, "z")
 		if all := a.heard(); len(all) != 1 || all[0].GetAnswer().GetReason() != api.Reason_REASON_QUEUE_FULL {
