@@ -139,23 +139,55 @@ func gitlab(lines []string) ciRunner {
 	}
 }
 
-// jenkins imitates an sh step. An abort sends SIGTERM to each of its processes, children first, and never SIGKILL.
+// jenkins imitates an sh step.
 func jenkins(script string) ciRunner {
 	return ciRunner{
 		command: func() *exec.Cmd { return exec.Command("sh", "-xec", script+"\nexit") },
-		cancel:  []func(int){terminateTree},
+		cancel:  []func(int){func(pid int) { readTree(pid).abort() }},
 	}
 }
 
-func terminateTree(pid int) {
+// jenkinsWait stands for the 5 s that Jenkins waits for a tree of processes.
+const jenkinsWait = 500 * time.Millisecond
+
+// A processTree is a process and its descendants at one moment.
+type processTree struct {
+	process  *os.Process
+	children []processTree
+}
+
+func readTree(pid int) (tree processTree) {
+	tree.process, _ = os.FindProcess(pid) // it never fails on Unix
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, file := range files {
 		children, _ := os.ReadFile(file) // the thread may have ended
 		for child := range strings.FieldsSeq(string(children)) {
 			if id, err := strconv.Atoi(child); err == nil {
-				terminateTree(id)
+				tree.children = append(tree.children, readTree(id))
 			}
 		}
 	}
-	_ = syscall.Kill(pid, syscall.SIGTERM)
+	return tree
+}
+
+// abort terminates the tree of each of the step's processes in turn, as Jenkins does. It never sends SIGKILL.
+func (tree processTree) abort() {
+	tree.terminate(time.Now().Add(jenkinsWait))
+	for _, child := range tree.children {
+		child.abort()
+	}
+}
+
+// terminate sends SIGTERM to each process, children first, and waits for its exit until the deadline.
+func (tree processTree) terminate(deadline time.Time) {
+	for _, child := range tree.children {
+		child.terminate(deadline)
+	}
+	_ = tree.process.Signal(syscall.SIGTERM) // it may have ended
+	for tree.process.Signal(syscall.Signal(0)) == nil {
+		time.Sleep(10 * time.Millisecond)
+		if time.Now().After(deadline) {
+			return
+		}
+	}
 }

@@ -1,6 +1,8 @@
 package docs
 
 import (
+	"bytes"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -14,7 +16,7 @@ import (
 // signal it can catch, and then succeeds. The kernel's lock on a file shows whether another step still runs.
 const deployStep = `#!/bin/bash
 say() { echo "$JOB $1" >>"$SHARED/events"; }
-trap 'touch "$SHARED/$JOB.signalled"' INT TERM
+trap 'echo signal >>"$SHARED/$JOB.signals"' INT TERM
 exec 9>>"$SHARED/busy" &>/dev/null
 flock --nonblock 9 || say overlaps
 say "$(basename "$0" .sh)"
@@ -130,12 +132,33 @@ var pipelineCases = map[string]func(p pipeline){
 func cancelledScript(p pipeline) {
 	a, b := p.deploySlowly("a"), p.queue("b", 1)
 	p.runner.cancel[0](a.PID())
-	p.await("the signal", func() bool { return p.sh("ls a.signalled 2>/dev/null || true") != "" })
+	p.await("the signal", func() bool { return p.signals("a") > 0 })
 	time.Sleep(500 * time.Millisecond) // the step cleans up
 	p.wantEvents("a upload")
 	p.remove("a.slow")
 	p.wantStatus(0, b)
 	p.wantEvents("a upload", "b upload", "b activate")
+}
+
+// signals returns how many signals the steps of a job have handled.
+func (p pipeline) signals(name string) int {
+	text, _ := os.ReadFile(filepath.Join(p.dir, name+".signals")) // it is missing until the first one
+	return bytes.Count(text, []byte("\n"))
+}
+
+// signalledAgain checks the guide's warning about GitHub and Jenkins.
+func signalledAgain(p pipeline) {
+	a := p.deploySlowly("a")
+	p.runner.cancel[0](a.PID())
+	p.await("the first signal", func() bool { return p.signals("a") > 0 })
+	if len(p.runner.cancel) > 1 {
+		p.runner.cancel[1](a.PID())
+	}
+	p.await("the second signal", func() bool { return p.signals("a") > 1 })
+	if !p.info().Held {
+		p.Error("the step cleans up without the lock")
+	}
+	p.remove("a.slow")
 }
 
 func TestPipeline(t *testing.T) {
@@ -155,6 +178,9 @@ func TestPipeline(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for what, check := range pipelineCases {
 				t.Run(what, func(t *testing.T) { tryPipeline(t, runner, page[0].text, check) })
+			}
+			if name == "GitHub" || name == "Jenkins" {
+				t.Run("a slow clean-up gets a second signal", func(t *testing.T) { tryPipeline(t, runner, page[0].text, signalledAgain) })
 			}
 			if name != "GitHub with steps" {
 				t.Run("a cancelled deploy cleans up under the lock", func(t *testing.T) { tryPipeline(t, runner, page[0].text, cancelledScript) })
