@@ -18,6 +18,8 @@ The modules:
     locking.py     acquire, cancel and release, and their answers
     converting.py  upgrade, downgrade and changes of metadata
     requests.py    unanswered requests, and locks that must be given back
+    backlog.py     acquires that wait until the session has room for more requests
+    granted.py     finds a held lock by its name and owner
     stream.py      the state of the connection
     records.py     Hold, Request, Conversion, GiveBack
     acks.py        acknowledgements of the agent's answers
