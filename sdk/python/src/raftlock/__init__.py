@@ -41,7 +41,9 @@ has two daemon threads. close() ends them. A leader's work or a scheduled job ha
 AsyncClient makes calls without a session in threads of its own, which end with the calls.
 Isolated subinterpreters do not work, because they allow no daemon threads.
 
-Logging: at the level DEBUG, silence the HTTP/2 library with
+Logging: a handler that blocks delays no renewal and no deadline, because a separate thread writes
+the lines of the client's threads. Up to 20,000 lines can wait for it, and close() and the process's
+exit give it a second. At the level DEBUG, silence the HTTP/2 library with
 logging.getLogger("hpack").setLevel(logging.INFO).
 
 Fork: in a forked child the parent's handles do nothing. They are not valid, and

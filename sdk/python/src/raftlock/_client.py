@@ -26,6 +26,7 @@ from raftlock._errors import (
 )
 from raftlock._event import Event
 from raftlock._lock import GRACE, Lock, take_steps
+from raftlock._log import flush_log
 from raftlock._mutex import new_mutex, non_reentrant
 from raftlock._process import this_process
 from raftlock._proto import read_pb2
@@ -332,6 +333,7 @@ class Client(Calls):
         for session in sessions:
             ttl = session.core.ttls.current / SECOND
             session.close(max(0.0, min(end - time.monotonic(), ttl)))
+        flush_log()
 
     def __getstate__(self) -> dict[str, Any]:
         return {**vars(self), "_by_process": {}}

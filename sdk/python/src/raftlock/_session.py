@@ -2,7 +2,7 @@
 
 The thread "run" communicates with the agent: it connects, handles what the agent sends, and
 sends requests, heartbeats first. The thread "watch" notices locks whose deadline has passed,
-sets their events, and logs warnings. raftlock._core makes all decisions.
+sets their events, and queues warnings. raftlock._core makes all decisions.
 
 Both are daemon threads, so they never keep a process alive. stop ends them. When the interpreter
 exits, they just disappear. The kernel then tells the agent that the process is gone, and that
@@ -18,6 +18,7 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Callable
+from logging import DEBUG, WARNING
 from typing import Any
 
 from google.protobuf.message import DecodeError
@@ -28,7 +29,7 @@ from raftlock._core.records import Hold, State
 from raftlock._core.ttls import NEVER
 from raftlock._errors import RaftLockError, SessionEndedError
 from raftlock._event import Event
-from raftlock._log import log
+from raftlock._log import divert_log, log_later
 from raftlock._mutex import new_mutex, non_reentrant
 from raftlock._process import process_key, this_process
 from raftlock._proto import session_pb2 as pb
@@ -41,6 +42,18 @@ OUTAGE_WARNING_AFTER = 5
 
 # The sessions whose threads run, each with its process and agent. A forked child inherits its parent's.
 _running: dict[Session, tuple[tuple[int, int], str]] = {}
+# The process and the identifier of each of their threads.
+_thread_ids: set[tuple[tuple[int, int], int]] = set()
+
+
+def on_session_thread() -> bool:
+    """Whether this is a thread of any session. The application's code gets there only as a finalizer."""
+    return (this_process(), threading.get_ident()) in _thread_ids
+
+
+# h2 logs each header of a new stream through hpack, and a finalizer's calls can log too.
+for _logger in "hpack.hpack", "hpack.table", "raftlock":
+    divert_log(_logger, on_session_thread)
 
 
 def _with_hint(why: str) -> str:
@@ -144,13 +157,16 @@ class Session:
 
     def _guarded(self, work: Callable[[], None]) -> None:
         """Run one of the threads. If it fails, end the session, so that the client opens another."""
+        thread_id = this_process(), threading.get_ident()
         try:
+            _thread_ids.add(thread_id)
             work()
-        except Exception as err:  # MemoryError, for example, or an error in a log filter
+        except Exception as err:  # MemoryError, for example
             self._fail(err)
-            log.warning("the session has ended, and its locks are lost: its thread failed", exc_info=True)
+            log_later(WARNING, "the session has ended, and its locks are lost: its thread failed", error=err)
         finally:
             _running.pop(self, None)
+            _thread_ids.discard(thread_id)
 
     def _fail(self, err: BaseException) -> None:
         _running.pop(self, None)
@@ -175,8 +191,8 @@ class Session:
                     opened = self.core.opened.is_set()
                 if not opened and not warned:
                     warned = True
-                    log.warning("no connection to %s yet: %s", self._where, _with_hint(why))
-                log.debug("session stream broken: %s; reconnecting in %d ms", why, pause // 1_000_000)
+                    log_later(WARNING, "no connection to %s yet: %s", self._where, _with_hint(why))
+                log_later(DEBUG, "session stream broken: %s; reconnecting in %d ms", why, pause // 1_000_000)
         finally:
             with self.mutex:
                 self._sender.close()
@@ -216,7 +232,7 @@ class Session:
             # This thread must survive any error, even a bug. If errors persist, the locks still expire safely
             # at their holder deadline.
             why = repr(err)
-            log.warning("unexpected error on the session's stream; reconnecting", exc_info=True)
+            log_later(WARNING, "unexpected error on the session's stream; reconnecting", error=err)
         finally:
             # End a stream-bound session before closing its stream: after the close, other
             # clients can get its locks.
@@ -254,10 +270,12 @@ class Session:
                 if not lost and not over:
                     self._watcher.wait(min(pause / SECOND, 1))  # nothing wakes it for the warnings below
             for hold in lost:
-                log.warning("lock %r lost: %s", hold.name, hold.err)
+                log_later(WARNING, "lock %r lost: %s", hold.name, hold.err)
             if over:
                 if waits := self.core.ended_waits:  # if they queue again, no error reports the cause
-                    log.warning("%d waiting call(s) lost their place in the queue: %s", waits, self.core.err)
+                    log_later(
+                        WARNING, "%d waiting call(s) lost their place in the queue: %s", waits, self.core.err
+                    )
                 return
             self._warn_of_outage()
             self._warn_of_dropped_handles()
@@ -277,13 +295,14 @@ class Session:
         for name, since in self._blocked_since.items():
             if now - since >= OUTAGE_WARNING_AFTER * SECOND:
                 self._blocked_since[name] = NEVER
-                log.warning("still waiting for lock %r: %s", name, why)
+                log_later(WARNING, "still waiting for lock %r: %s", name, why)
 
     def _warn_of_dropped_handles(self) -> None:
         while self._dropped:
             hold = self._dropped.popleft().key
             if hold.state is State.HELD and None in hold.entries and hold.stop_at == NEVER:
-                log.warning(
+                log_later(
+                    WARNING,
                     "the handle of lock %r was dropped without a release, so the lock stays held until its"
                     " client is closed or the process ends",
                     hold.name,

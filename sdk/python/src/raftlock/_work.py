@@ -11,11 +11,12 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
+from logging import WARNING
 
 from raftlock._errors import NotHeldError
 from raftlock._event import Event
 from raftlock._lock import Lock
-from raftlock._log import log
+from raftlock._log import log_later
 from raftlock._timeouts import time_limit
 
 # The default of how many seconds close and resign wait for the work.
@@ -111,7 +112,7 @@ class Work:
         self.tell()
 
     def patience(self) -> float | None:
-        """Return how long to wait for `over` after stop_within. The thread that sets it may hang in a log."""
+        """Return how long to wait for `over` after stop_within. The thread that sets it may be late."""
         return time_limit(max(self._grace_ends - time.monotonic(), 0) + 1)
 
     def give_up(self) -> None:
@@ -123,7 +124,7 @@ class Work:
         try:
             self._keep_times()
         finally:
-            self.over.set()  # even if a log filter fails, close must not wait for ever
+            self.over.set()  # even if this thread fails, close must not wait for ever
 
     def _keep_times(self) -> None:
         name, overdue_at = self.lock.name, math.inf
@@ -133,13 +134,13 @@ class Work:
             now, returned = time.monotonic(), self._returned
             if self.lock.revoked.is_set() and not said_revoked:
                 said_revoked = True
-                log.warning("lock %r was %s; its work must stop", name, self.lock._hold.revocation())
+                log_later(WARNING, "lock %r was %s; its work must stop", name, self.lock._hold.revocation())
             if not grace_ended and (self._cut_short or (now >= self._grace_ends and not returned)):
                 grace_ended = True
                 was_held = self.lock.valid() or self._cut_short
                 self.lock.start_release()
                 if was_held:
-                    log.warning("releasing lock %r, whose work did not return within the grace", name)
+                    log_later(WARNING, "releasing lock %r, whose work did not return within the grace", name)
                 self.over.set()
             if returned:
                 return
@@ -147,8 +148,11 @@ class Work:
             overdue_at = min(overdue_at, now + OVERDUE_AFTER) if must_stop else math.inf
             if now >= overdue_at and not said_overdue:
                 said_overdue = True
-                log.warning(
-                    "the work under lock %r has not returned %g s after it had to stop", name, OVERDUE_AFTER
+                log_later(
+                    WARNING,
+                    "the work under lock %r has not returned %g s after it had to stop",
+                    name,
+                    OVERDUE_AFTER,
                 )
             # Nothing announces the cancellation of a task, so look every second.
             self._news.wait(min([1.0, *(at - now for at in (self._grace_ends, overdue_at) if at > now)]))
