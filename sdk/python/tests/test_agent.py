@@ -11,7 +11,7 @@ import pytest
 from conftest import BOOTTIME, eventually, outputs, script
 
 import raftlock
-from raftlock import _reads
+from raftlock import _reads, _rpc
 from raftlock._proto import read_pb2
 
 
@@ -332,3 +332,20 @@ def test_forgotten_clients_end_their_sessions(agent, client):
     assert client.status().sessions == 1
     del other
     eventually(lambda: client.status().sessions == 0)
+
+
+def test_requests_and_answers_pass_while_a_heartbeat_is_always_due(
+    client: raftlock.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """That happens if the application keeps the GIL for long, each time that a system call gives it up."""
+    held, send = client.lock("gil/first", timeout=30), _rpc.Rpc._send
+
+    def slow_send(rpc: _rpc.Rpc) -> None:
+        send(rpc)
+        time.sleep(0.02)
+        held._session.core.last_heartbeat = 0
+
+    monkeypatch.setattr(_rpc.Rpc, "_send", slow_send)
+    held.release(timeout=30)
+    client.lock("gil/second", timeout=30).release(timeout=30)
+    assert not client.get("gil/second").held

@@ -120,10 +120,22 @@ class Rpc:
 
         last: this is the last request of the call.
         """
-        text = request.SerializeToString()
+        self.queue(request)
         self._last = last
-        self._requests += _PREFIX.pack(0, len(text)) + text
         self._send()
+
+    def queue(self, request: Any) -> None:
+        """Add a request to what the next send or exchange writes."""
+        text = request.SerializeToString()
+        self._requests += _PREFIX.pack(0, len(text)) + text
+
+    def exchange(self) -> None:
+        """Write, and read what has arrived, without waiting and with as few system calls as possible."""
+        self._send()
+        if self._end is None:
+            self._receive()
+        if self._requests:  # the read may have made room for them
+            self._send()
 
     def fileno(self) -> int:
         """Return the socket's file descriptor, which is readable when wait would return at once."""
@@ -145,6 +157,8 @@ class Rpc:
 
     def wait(self, seconds: float | None) -> None:
         """Wait for the socket to be ready, then read and write. Return at once if the call is over."""
+        if self.idle():
+            self._send()  # HTTP/2's own replies to what exchange has read
         if self._end is None:
             events = selectors.EVENT_READ | (selectors.EVENT_WRITE if self._unsent else 0)
             if events != self._key.events:

@@ -257,9 +257,24 @@ class Session:
                 pause = nanos / SECOND
         if message is None:
             stream.wait(pause)
+        elif message.HasField("beat"):
+            self._send_heartbeat(stream, message)
         else:
             stream.send(message)
         return True
+
+    def _send_heartbeat(self, stream: Rpc, heartbeat: pb.SessionRequest) -> None:
+        """Send a heartbeat together with the next request, and read.
+
+        Each system call gives up the GIL. If the application keeps that for long, the next heartbeat is
+        always due by then, and nothing else would get a turn.
+        """
+        stream.queue(heartbeat)
+        with self.mutex:
+            request = None if self._has_ended() else self.core.next_message()[0]
+        if request is not None:
+            stream.queue(request)
+        stream.exchange()
 
     def _watch(self) -> None:
         abandoned_at = 0
