@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import threading
+from collections import deque
 from collections.abc import Callable
 from contextlib import contextmanager
 from typing import Any
@@ -605,6 +606,8 @@ class FakeSession(Session):
     def __init__(self, *, ttl: int, clock: Callable[[], int], lease_on_exit: bool = False) -> None:
         self._mutex = new_mutex()
         self._dropped = []
+        self._deferred = deque()
+        self._watcher = threading.Event()
         self.core = Core(
             id=os.urandom(16),
             secret=os.urandom(32),

@@ -1,4 +1,7 @@
-"""A signal handler that interrupts a call and calls the SDK itself gets an error, and does not hang."""
+"""A signal handler that interrupts a call and calls the SDK itself does not hang.
+
+It gets an error, except from the calls that test_finalizers.py covers.
+"""
 
 import signal
 import threading
@@ -18,8 +21,9 @@ handled = refused = 0
 def handler(*_):
     global handled, refused
     handled += 1
+    assert held.valid()
     try:
-        held.valid()
+        held.left()
     except RuntimeError:
         refused += 1
     signal.setitimer(signal.ITIMER_REAL, 0.0003)
@@ -46,12 +50,12 @@ def test_a_mutex_is_not_waited_for_by_its_owner():
     assert non_reentrant(mutex) is mutex  # if another thread has it, the with statement waits
 
 
-@pytest.mark.parametrize("call", ["valid", "release", "lock", "close"])
+@pytest.mark.parametrize("call", ["left", "renew", "lock"])
 def test_a_signal_handler_in_a_call_is_refused(call):
     with story() as c:
         held = c.lock("a")
-        calls = {"valid": held.valid, "release": held.release, "lock": lambda: c.lock("b"), "close": c.close}
-        mutex = c._sessions.mutex if call in ("lock", "close") else c.session.mutex
+        calls = {"left": held.left, "renew": held.renew, "lock": lambda: c.lock("b")}
+        mutex = c._sessions.mutex if call == "lock" else c.session.mutex
         refusals = []
 
         def handler(*_):

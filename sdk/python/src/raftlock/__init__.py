@@ -53,8 +53,11 @@ pickled client. A handle cannot be pickled. The client uses h2 and not grpcio, w
 break under fork and gevent. Other libraries in the process may use grpcio.
 
 Signals: a signal handler should raise an exception or set a flag. If it interrupts a
-call of this package and calls the package itself, it gets a RuntimeError (see
+call of this package and calls the package itself, it can get a RuntimeError (see
 Client.lock).
+
+Finalizers: a __del__ method, or a generator that the garbage collector closes, can use valid, token,
+release, discard, resign and close. Where waiting would stall the client, they do not wait for the cluster.
 
 Times: a number of seconds, or a timedelta.
 

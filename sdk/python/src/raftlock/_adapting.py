@@ -9,8 +9,6 @@ import weakref
 from collections.abc import Iterator
 from typing import Any, Generic, Protocol, TypeVar
 
-from raftlock._mutex import new_mutex, non_reentrant
-
 Caller = threading.Thread | asyncio.Task[Any]
 
 
@@ -48,16 +46,17 @@ class Holds(Generic[H]):
 
     There can be several, because a caller may still be running after its lock expired and went to another
     caller. The old holder must not release the new holder's lock, or read its fencing token.
+
+    There is no mutex, because a finalizer can interrupt any method. Each change is one atomic operation.
     """
 
     def __init__(self) -> None:
-        self._mutex = new_mutex()
-        self._taken: list[tuple[Caller, H]] = []  # oldest first
+        self._taken: dict[int, tuple[Caller, H]] = {}  # by the hold's id, oldest first
         self._blocks: list[Caller] = []  # callers inside a with block, oldest first
         self._takers: weakref.WeakSet[Caller] = weakref.WeakSet()  # callers that ever tried to acquire
 
     def __iter__(self) -> Iterator[H]:
-        return (hold for _, hold in self._taken)
+        return (hold for _, hold in self._taken.copy().values())
 
     def add(self, caller: Caller, hold: H) -> None:
         """Note a new hold, and drop the expired ones that no caller can still refer to."""
@@ -65,17 +64,17 @@ class Holds(Generic[H]):
         def matters(taker: Caller, old: H) -> bool:
             return old.valid() or taker in self._blocks or (_running(taker) and taker is not caller)
 
-        with non_reentrant(self._mutex):
-            self._taken = [*(taken for taken in self._taken if matters(*taken)), (caller, hold)]
+        for old in self._taken.copy().values():
+            if not matters(*old):
+                self.remove(old[1])
+        self._taken[id(hold)] = caller, hold
 
     def trying(self, caller: Caller) -> None:
         """Record that the caller tried to acquire the lock, whether or not it succeeds."""
-        with non_reentrant(self._mutex):
-            self._takers.add(caller)
+        self._takers.add(caller)
 
     def remove(self, hold: H) -> None:
-        with non_reentrant(self._mutex):
-            self._taken = [taken for taken in self._taken if taken[1] is not hold]
+        self._taken.pop(id(hold), None)
 
     def of(self, caller: Caller) -> H | None:
         """Return the hold that this caller's release, extend or token refers to.
@@ -86,25 +85,25 @@ class Holds(Generic[H]):
         Exception: a task that has ever taken the lock never acts for a caller that is still running.
         Threads are exempt from that rule, because pools reuse them.
         """
-        with non_reentrant(self._mutex):
-            last = dict(self._taken)
-            if caller in last or caller in self._blocks or not last:
-                return last.get(caller)
-            other = self._blocks[0] if self._blocks else self._taken[-1][0]
-            if isinstance(caller, asyncio.Task) and caller in self._takers and _running(other):
-                return None
-            return last.get(other)
+        taken, blocks = list(self._taken.copy().values()), self._blocks.copy()
+        last = dict(taken)
+        if caller in last or caller in blocks or not last:
+            return last.get(caller)
+        other = blocks[0] if blocks else taken[-1][0]
+        if isinstance(caller, asyncio.Task) and caller in self._takers and _running(other):
+            return None
+        return last.get(other)
 
     def in_block(self, caller: Caller) -> bool:
         return caller in self._blocks
 
     def enter(self, caller: Caller) -> None:
         """Note that the caller has begun a with block."""
-        with non_reentrant(self._mutex):
-            self._blocks.append(caller)
+        self._blocks.append(caller)
 
     def leave(self, caller: Caller) -> None:
         """Note the end of a with block. A different caller may have begun it."""
-        with non_reentrant(self._mutex):
-            if self._blocks:
-                self._blocks.remove(caller if caller in self._blocks else self._blocks[0])
+        try:
+            self._blocks.remove(caller)
+        except ValueError:
+            del self._blocks[:1]

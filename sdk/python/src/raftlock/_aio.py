@@ -12,7 +12,7 @@ from datetime import timedelta
 from typing import TypeVar
 
 from raftlock._abort import Abort
-from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, take_steps
+from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, can_await, take_steps
 from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._errors import WaitTimeout
@@ -293,7 +293,7 @@ class AsyncClient:
 
     async def close(self, *, timeout: float | timedelta = GRACE) -> None:
         """End the sessions, as Client.close does."""
-        if self._client._start_close(timeout):
+        if self._client._start_close(timeout, can_await(self._client._sessions.sessions)):
             await clean_up(lambda: self._client._finish_close(timeout))
 
     async def __aenter__(self) -> AsyncClient:

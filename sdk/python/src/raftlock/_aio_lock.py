@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-from collections.abc import Callable, Coroutine, Generator
+import sys
+from collections.abc import Callable, Coroutine, Generator, Iterable
 from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -14,6 +15,7 @@ from raftlock._cancels import Cancels
 from raftlock._errors import RaftLockError
 from raftlock._event import Event
 from raftlock._lock import GRACE, BaseHandle, Lock, Steps, enter
+from raftlock._session import Session, can_wait
 from raftlock._several import start_releases
 from raftlock._timeouts import is_timeout, time_limit
 from raftlock._trace import RELEASE, request_span
@@ -134,12 +136,14 @@ class AsyncLock(BaseHandle):
             return
         try:
             limit = time_limit(timeout)
+            if not can_await([self._session]):
+                return self.start_release()
             with request_span(RELEASE) as span:
                 await take_steps(self._releasing(span, limit))
                 self._released(span, limit)
         except BaseException:
             if is_timeout(timeout):
-                self._start_release()  # the exception may have come before the release was started
+                self.start_release()  # the exception may have come before the release was started
             raise
 
     async def __aenter__(self) -> AsyncLock:
@@ -256,6 +260,12 @@ class AsyncEvent:
         """Wait until the event is set, and return True."""
         await _wait(self._event, None)
         return True
+
+
+def can_await(sessions: Iterable[Session]) -> bool:
+    """Like can_wait, for a coroutine. The garbage collector can close one where no event loop runs."""
+    closing = isinstance(sys.exception(), GeneratorExit)
+    return can_wait(sessions) and not (closing and asyncio._get_running_loop() is None)
 
 
 def _for_any_thread(call: Callable[..., object], *args: object) -> Callable[[], None]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 import threading
 import time
 import weakref
@@ -34,7 +35,7 @@ from raftlock._proto import session_pb2 as pb
 from raftlock._reads import lock_info
 from raftlock._requeue import Requeue
 from raftlock._rpc import Rpc, RpcError, call_once
-from raftlock._session import Session
+from raftlock._session import Session, can_wait
 from raftlock._several import Locks, MultiAcquire, distinct_names
 from raftlock._socket import socket_path
 from raftlock._terms import Options, Terms, make_options, make_terms
@@ -53,7 +54,7 @@ class _Sessions:
     def __init__(self) -> None:
         self.process = this_process()
         self.works: set[Work] = set()  # the managed work that runs now
-        self.mutex = new_mutex()  # guards the following
+        self.mutex = new_mutex()  # for opening a session; close does without it, for the sake of finalizers
         self.sessions: list[Session] = []
         self.closed = False
 
@@ -66,6 +67,13 @@ def _abandon(sessions: _Sessions) -> None:
     if sessions.process == this_process():
         for session in sessions.sessions:
             session.abandoned = True
+
+
+def _start_closing(sessions: list[Session]) -> None:
+    """Give up the locks of these sessions, and leave the rest to their threads."""
+    for session in sessions:
+        session.abandoned = True
+        session.start_close()
 
 
 def _own_holder(session: Session, wanted: Lock) -> str:
@@ -205,7 +213,7 @@ class Client(Calls):
 
         A signal handler should raise an exception (by sys.exit(), for example) or set a
         flag. If it raises, the call that it interrupted is undone. It should use neither
-        the client nor a handle: if it interrupts another call of this package, it gets a
+        the client nor a handle: if it interrupts another call of this package, it can get a
         RuntimeError, because waiting for the interrupted call would never end.
 
         Raises WaitTimeout, NoLeaderError or NoQuorumError if the time is up (all three are
@@ -292,23 +300,26 @@ class Client(Calls):
 
         If an election runs a leader's work, close first ends all waits for locks, tells the work to stop,
         and waits until it has returned or the client's grace has passed. The timeout counts from then. If
-        the work itself calls close, the call returns at once, and the rest happens in the background.
+        the work itself calls close, the call returns at once, and the rest happens in the background. The
+        same goes for a finalizer that cannot wait (see Lock.release).
         """
-        if self._start_close(timeout):
+        if self._start_close(timeout, can_wait(self._sessions.sessions)):
             self._finish_close(timeout)
 
-    def _start_close(self, timeout: float | timedelta) -> bool:
+    def _start_close(self, timeout: float | timedelta, may_wait: bool = True) -> bool:
         """Refuse new calls, and tell all work to stop. Return whether the caller must call _finish_close."""
         time_limit(timeout)
         own = self._sessions
-        with non_reentrant(own.mutex):
-            own.closed = True
+        own.closed = True
         works = own.works.copy()
         for work in works:
             work.dismissed = True
             work.stop_within(self._grace)
-        if not any(work.is_calling() for work in works):
+        if may_wait and all(work.can_be_awaited() for work in works):
             return True
+        if not works or sys.is_finalizing():
+            _start_closing(own.sessions)
+            return False
         # It is no daemon: with lease_on_exit, an exit that cut it short would leave the locks taken.
         threading.Thread(
             target=self._finish_close, args=[timeout], name="raftlock-close", daemon=False
@@ -317,8 +328,7 @@ class Client(Calls):
 
     def _finish_close(self, timeout: float | timedelta) -> None:
         own = self._sessions
-        with non_reentrant(own.mutex):
-            sessions = list(own.sessions)
+        sessions = list(own.sessions)
         if works := own.works.copy():
             for session in sessions:
                 with session.mutex:
@@ -497,6 +507,9 @@ class Client(Calls):
                 )
             session = self._open(ttl)
             own.sessions.append(session)
+            if self._closed:  # close may have missed this session
+                _start_closing([session])
+                raise ClosedError()
             return session
 
     def _open(self, ttl: int) -> Session:

@@ -198,7 +198,7 @@ class Election:
         term, work = self._term, self._work
         if work is not None and not work.lock._forked():
             work.stop_within(self._client._grace)
-            if work.is_calling():
+            if not work.can_be_awaited():
                 return
             work.over.wait(work.patience())
             work.give_up()
@@ -332,7 +332,7 @@ class AsyncElection:
         term, work = self._term, self._work
         if work is not None and not work.lock._forked():
             work.stop_within(self._client._client._grace)
-            if work.is_calling():
+            if not work.can_be_awaited():
                 return
             await _wait(work.over, work.patience())
             work.give_up()

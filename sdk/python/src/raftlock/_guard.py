@@ -152,7 +152,7 @@ class Guard:
         finally:
             # Skip the cleanup in a child forked inside the block: the child has a new state.
             if is_outer and state is self._state:
-                with non_reentrant(state.mu):
+                with state.mu:  # a finalizer may end the block while its thread holds the mutex
                     del state.writing[resource]
                     state.turns.notify_all()
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, NoReturn, Self
 
@@ -26,7 +27,7 @@ from raftlock._log import log
 from raftlock._own_hold import await_decision
 from raftlock._process import this_process
 from raftlock._proto import session_pb2 as pb
-from raftlock._session import Session
+from raftlock._session import Session, can_wait
 from raftlock._terms import maximum_nanos
 from raftlock._timeouts import ONE_TRY, is_timeout, time_left, time_limit
 from raftlock._trace import RELEASE, Span, request_span
@@ -76,14 +77,12 @@ class BaseHandle:
         Raises LostError, ReleasedError or ForkedError if this handle does not hold the lock.
         """
         self._refuse_if_forked()
-        with self._session.mutex:
-            return self._session.core.locking.token(self._hold, self._entry)
+        return self._session.token(self._hold, self._entry)
 
     def valid(self) -> bool:
         """Whether the lock is held now. Each call compares the clock with the holder deadline.
 
-        In a forked child the answer is False. The call never raises, with one exception: a
-        signal handler can get a RuntimeError (see Client.lock).
+        In a forked child the answer is False. The call never raises.
         """
         try:
             return self.token != 0
@@ -152,8 +151,7 @@ class BaseHandle:
         use release.
         """
         if not self._forked():
-            with self._session.mutex:
-                self._session.core.locking.discard(self._hold, self._entry)
+            self._give_up(self._session.core.locking.discard)
 
     def start_release(self) -> None:
         """Release the lock like release, but do not wait for the cluster.
@@ -166,7 +164,7 @@ class BaseHandle:
         the lock still counts for limits and quotas, and try_lock may find it held.
         """
         if not self._forked():
-            self._start_release()
+            self._give_up(self._session.core.locking.release)
 
     def __repr__(self) -> str:
         return f"<raftlock.{type(self).__name__} {self.name!r}>"
@@ -249,6 +247,9 @@ class BaseHandle:
         """Undo the acquire, whatever its outcome."""
         with self._session.mutex:
             self._session.core.locking.undo(self._hold)
+
+    def _give_up(self, how: Callable[..., object]) -> None:
+        self._session.apply(partial(how, self._hold, entry=self._entry), (self._hold, self._entry))
 
     def _start_release(self, trace: pb.Trace | None = None) -> Request | None:
         with self._session.mutex:
@@ -415,18 +416,21 @@ class Lock(BaseHandle):
         the lock is free, whether or not an agent answers, and the call raises LostError. It
         also raises LostError if the lock had been lost before.
 
-        In a forked child this does nothing.
+        A finalizer can call this. If it has interrupted the client's own code, or the interpreter is
+        shutting down, the call acts like start_release. In a forked child it does nothing.
         """
         if self._forked():
             return
         try:
             limit = time_limit(timeout)
+            if not can_wait([self._session]):
+                return self.start_release()
             with request_span(RELEASE) as span:
                 self._take_steps(self._releasing(span, limit))
                 self._released(span, limit)
         except BaseException:
             if is_timeout(timeout):
-                self._start_release()  # Ctrl-C or a tracing error may have come before the release began
+                self.start_release()  # Ctrl-C or a tracing error may have come before the release began
             raise
 
     def __enter__(self) -> Lock:

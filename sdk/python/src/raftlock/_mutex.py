@@ -30,8 +30,8 @@ class _InterruptibleRLock(_thread.RLock):  # type: ignore[misc]
 def new_mutex() -> threading.RLock:
     """Make a mutex.
 
-    It is an RLock because an RLock knows its owner; this package never takes one
-    twice. RLock is looked up in threading at each call, because gevent may have replaced it
+    It is an RLock because an RLock knows its owner.
+    RLock is looked up in threading at each call, because gevent may have replaced it
     after this import.
     """
     mutex = threading.RLock()
@@ -49,6 +49,6 @@ def non_reentrant(mutex: threading.RLock) -> threading.RLock:
     if mutex._is_owned():  # type: ignore[attr-defined]
         raise RuntimeError(
             "called from a signal handler that interrupted a call of raftlock;"
-            " let the handler raise or set a flag instead"
+            " let the handler raise or set a flag instead (a finalizer can only check, release and close)"
         )
     return mutex

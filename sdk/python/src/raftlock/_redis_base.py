@@ -35,6 +35,7 @@ from raftlock._lock import Lock as Handle
 from raftlock._log import log
 from raftlock._plain import PlainLock
 from raftlock._requeue import REQUEUE_PAUSE
+from raftlock._session import on_session_thread
 from raftlock._timeouts import time_left
 
 try:
@@ -208,6 +209,9 @@ class BaseLock(Generic[C]):
         self.raise_on_release_error = raise_on_release_error
         self.local = threading.local() if thread_local else SimpleNamespace()
         self.local.token = None
+        # With thread_local, these two let a finalizer on another thread find the holds that it must release.
+        self._first_users: list[Holds[Hold]] = []  # of the first two threads that have called acquire
+        self._open_blocks: list[Holds[Hold]] = []  # one for each with block
 
     def __repr__(self) -> str:
         return f"<{type(self).__module__}.{type(self).__name__} {self.name!r}>"
@@ -231,6 +235,8 @@ class BaseLock(Generic[C]):
     @property
     def _holds(self) -> Holds[Hold]:
         """The holds of this object; with thread_local, only those of this thread."""
+        if self.thread_local and len(self._first_users) == 1 and on_session_thread():
+            return self._first_users[0]
         state = vars(self.local)
         holds: Holds[Hold] = state.get("holds") or state.setdefault("holds", Holds())
         return holds
@@ -246,6 +252,12 @@ class BaseLock(Generic[C]):
             if hold is token:
                 return hold
         raise LockNotOwnedError(f"Cannot release a lock that this object did not take: {token!r}", self.name)
+
+    def _trying(self, caller: Caller) -> None:
+        holds = self._holds
+        holds.trying(caller)
+        if self.thread_local and len(self._first_users) < 2 and holds not in self._first_users:
+            self._first_users.append(holds)
 
     def _took(self, caller: Caller, attempt: Attempt, grant: PlainLock | Handle) -> bool:
         hold = Hold(attempt.token)
@@ -271,10 +283,16 @@ class BaseLock(Generic[C]):
         if not acquired:
             raise LockError("Unable to acquire lock within the time specified", self.name)
         self._holds.enter(caller)
+        if self.thread_local:
+            self._open_blocks.append(self._holds)
 
     @contextlib.contextmanager
-    def _leaving(self, caller: Caller) -> Iterator[None]:
+    def _leaving(self, caller: Caller, kind: object) -> Iterator[None]:
         """Wrap the release that ends a with block, and apply raise_on_release_error."""
+        own = holds = self._holds
+        if kind is GeneratorExit and self.thread_local and len(blocks := self._open_blocks.copy()) == 1:
+            # The garbage collector closes a generator on any thread, so borrow the holds of the block.
+            holds = self.local.holds = blocks[0]
         try:
             yield
         except LockError as err:
@@ -282,7 +300,11 @@ class BaseLock(Generic[C]):
                 raise
             log.warning("lock %r was not held any more at the end of its block: %s", self.name, err)
         finally:
-            self._holds.leave(caller)
+            holds.leave(caller)
+            if holds is not own:
+                self.local.holds = own
+            if self.thread_local and holds in self._open_blocks:
+                self._open_blocks.remove(holds)
 
     @contextlib.contextmanager
     def _releasing(self, caller: Caller) -> Iterator[bytes]:
@@ -301,7 +323,7 @@ class BaseLock(Generic[C]):
 
     def _forget(self, hold: Hold) -> None:
         self._holds.remove(hold)
-        if self.local.token is hold:
+        if getattr(self.local, "token", None) is hold:
             self.local.token = None
 
     def _locked(self) -> bool:

@@ -7,6 +7,9 @@ sets their events, and queues warnings. raftlock._core makes all decisions.
 Both are daemon threads, so they never keep a process alive. stop ends them. When the interpreter
 exits, they just disappear. The kernel then tells the agent that the process is gone, and that
 ends the session.
+
+A finalizer can run on any thread, also on these two, under the mutex, or after they have disappeared.
+So whatever gives up a lock uses Session.apply, and waits for the result only if can_wait allows it.
 """
 
 from __future__ import annotations
@@ -14,10 +17,11 @@ from __future__ import annotations
 import errno
 import os
 import random
+import sys
 import threading
 import weakref
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from logging import DEBUG, WARNING
 from typing import Any
 
@@ -51,6 +55,13 @@ def on_session_thread() -> bool:
     return (this_process(), threading.get_ident()) in _thread_ids
 
 
+def can_wait(sessions: Iterable[Session]) -> bool:
+    """Whether the threads of these sessions, and of all others, can run while the caller waits."""
+    if sys.is_finalizing() or on_session_thread() or not all(s.can_lock() for s in sessions):
+        return False
+    return all(s.can_lock() or process != this_process() for s, (process, _) in _running.copy().items())
+
+
 # h2 logs each header of a new stream through hpack, and a finalizer's calls can log too.
 for _logger in "hpack.hpack", "hpack.table", "raftlock":
     divert_log(_logger, on_session_thread)
@@ -71,7 +82,8 @@ class Session:
     ) -> None:
         self._mutex = new_mutex()
         self._sender = Wake(self._mutex)
-        self._watcher = threading.Condition(self._mutex)
+        self._watcher = Event()  # wakes the watch thread
+        self._deferred: deque[tuple[Callable[[], object], object]] = deque()  # see apply
         self.core = Core(
             id=os.urandom(16),
             secret=os.urandom(32),
@@ -80,12 +92,11 @@ class Session:
             lease_on_exit=lease_on_exit,
             where=where,
             wake_sender=self._sender.notify_all,
-            wake_watcher=self._watcher.notify_all,
+            wake_watcher=self._watcher.set,
         )
         self._dial = dial
         self._where = where
-        # Set by the client's finalizer on garbage collection. The watch thread then closes the session,
-        # because a finalizer must not take the mutex.
+        # Set by a finalizer, which cannot wait. The watch thread then closes the session.
         self.abandoned = False
         self._dropped: deque[weakref.KeyedRef[Hold, Any]] = deque()  # see warn_if_dropped
         self._blocked_since: dict[str, int] = {}  # the locks that are waited for in this outage
@@ -100,7 +111,37 @@ class Session:
 
         Nothing blocks while a thread holds it. Raises RuntimeError if this thread already holds it.
         """
-        return non_reentrant(self._mutex)
+        mutex = non_reentrant(self._mutex)
+        if self._deferred:
+            with mutex:
+                while self._deferred:
+                    self._deferred[0][0]()
+                    self._deferred.popleft()  # only now, so that a change is repeated after Ctrl-C
+        return mutex
+
+    def can_lock(self) -> bool:
+        """Whether the caller can take the mutex. At the exit, a thread may have disappeared with it."""
+        return not (self._mutex._is_owned() or sys.is_finalizing())  # type: ignore[attr-defined]
+
+    def apply(self, change: Callable[[], object], handle: tuple[Hold, object] | None = None) -> None:
+        """Make a change to `core`: now if possible, or else before the next use of the mutex.
+
+        handle: the hold and the entry that the change gives up. None means all.
+        """
+        if self.can_lock():
+            with self.mutex:
+                change()
+        else:
+            self._deferred.append((change, handle))
+            self._watcher.set()
+
+    def token(self, hold: Hold, entry: object) -> int:
+        """Do what Locking.token does, also for a finalizer that checks its lock before it releases it."""
+        if self.can_lock():
+            with self.mutex:
+                return self.core.locking.token(hold, entry)
+        given_up = any(handle in (None, (hold, entry)) for _, handle in self._deferred.copy())
+        return self.core.locking.peek_token(hold, entry, given_up)
 
     def wait(self, event: Event, timeout: float | None) -> bool:
         """Wait for an event of `core`. Tests replace this, to wait on virtual time."""
@@ -133,8 +174,7 @@ class Session:
 
     def start_close(self) -> None:
         """Give up all locks and requests, and tell the agent as soon as possible."""
-        with self.mutex:
-            self.core.close()
+        self.apply(self.core.close)
 
     def close(self, timeout: float | None) -> None:
         """End the session and stop its threads.
@@ -152,7 +192,7 @@ class Session:
             self.core.finish(cause)
             del self.core.holds.newly_lost[unlogged:]  # these locks are lost on purpose, so do not log them
         for thread in self._threads:
-            if thread is not threading.current_thread():
+            if thread.ident != threading.get_ident():
                 thread.join(5)
 
     def _guarded(self, work: Callable[[], None]) -> None:
@@ -279,11 +319,12 @@ class Session:
     def _watch(self) -> None:
         abandoned_at = 0
         while True:
+            self._watcher.clear()
             with self.mutex:
                 over = self._has_ended()
                 pause, lost = self.core.check_deadlines()
-                if not lost and not over:
-                    self._watcher.wait(min(pause / SECOND, 1))  # nothing wakes it for the warnings below
+            if not lost and not over:
+                self._watcher.wait(min(pause / SECOND, 1))  # nothing wakes it for the warnings below
             for hold in lost:
                 log_later(WARNING, "lock %r lost: %s", hold.name, hold.err)
             if over:

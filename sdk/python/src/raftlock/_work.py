@@ -17,6 +17,7 @@ from raftlock._errors import NotHeldError
 from raftlock._event import Event
 from raftlock._lock import Lock
 from raftlock._log import log_later
+from raftlock._session import can_wait
 from raftlock._timeouts import time_limit
 
 # The default of how many seconds close and resign wait for the work.
@@ -82,7 +83,7 @@ class Work:
         self._works.discard(self)
         self.tell()  # whatever the function has left running
         self.over.set()
-        if self._thread.is_alive() and self._thread is not threading.current_thread():
+        if self._others_can_run() and self._thread.is_alive():
             self._thread.join()
 
     @contextlib.contextmanager
@@ -98,6 +99,13 @@ class Work:
     def is_calling(self) -> bool:
         """Whether the caller is this work, and so must not wait for it."""
         return self in _running.get() and not self.over.is_set()
+
+    def can_be_awaited(self) -> bool:
+        """Whether the caller may wait for `over`. The work itself may not, nor may some finalizers."""
+        return self.over.is_set() or (not self.is_calling() and self._others_can_run())
+
+    def _others_can_run(self) -> bool:
+        return can_wait([self.lock._session]) and self._thread.ident != threading.get_ident()
 
     def tell(self) -> None:
         """Tell the work to stop. This does not block."""

@@ -57,7 +57,8 @@ class Lock(BaseLock[Client]):
     most. acquire can be given other values.
 
     thread_local: each thread sees only the lock that it took itself. With False, one thread can
-    take the lock and another one can release it.
+    take the lock and another one can release it. Use False if a __del__ method releases the lock in a
+    program with threads, because the garbage collector runs on any of them.
 
     raise_on_release_error: whether leaving the with block raises LockError if the lock is not
     held any more. With False, this is only logged.
@@ -72,7 +73,7 @@ class Lock(BaseLock[Client]):
         return self
 
     def __exit__(self, kind: object, exc: object, trace: object) -> None:
-        with self._leaving(current_caller()):
+        with self._leaving(current_caller(), kind):
             self.release()
 
     def acquire(
@@ -86,7 +87,7 @@ class Lock(BaseLock[Client]):
         caller, attempt = current_caller(), Attempt(self, blocking, blocking_timeout, token)
         if self.thread_local and isinstance(caller, threading.Thread):
             self._refuse_endless_wait(caller, attempt)  # nobody else could release the lock
-        self._holds.trying(caller)
+        self._trying(caller)
         with attempt.unless_held():
             if attempt.ttl:
                 return self._took(caller, attempt, attempt.take_plain(self.client))

@@ -19,6 +19,7 @@ from typing import Any, Literal
 
 from raftlock._adapting import Caller, current_caller
 from raftlock._aio import AsyncClient
+from raftlock._aio_lock import can_await
 from raftlock._lock import Lock as Handle
 from raftlock._redis_base import AGENT_TIMEOUT, Attempt, BaseLock, LockError, LockNotOwnedError, Time
 from raftlock._threads import in_thread, to_its_end
@@ -44,7 +45,7 @@ class Lock(BaseLock[AsyncClient]):
         return self
 
     async def __aexit__(self, kind: object, exc: object, trace: object) -> None:
-        with self._leaving(current_caller()):
+        with self._leaving(current_caller(), kind):
             await self.release()
 
     def acquire(
@@ -75,6 +76,8 @@ class Lock(BaseLock[AsyncClient]):
         """The part of release that talks to the agent. Subclasses can override it, as in redis-py."""
         hold = self._hold_with(expected_token)
         hold.ended = True  # set here: the task may be cancelled before the thread starts
+        if not can_await([]):
+            return self._release(hold)
 
         def release(_: object) -> None:
             with hold.releasing:
@@ -97,7 +100,7 @@ class Lock(BaseLock[AsyncClient]):
         return self.client._call("reacquire", lambda _: self._reacquire(hold), AGENT_TIMEOUT)
 
     async def _acquire(self, caller: Caller, attempt: Attempt) -> bool:
-        self._holds.trying(caller)
+        self._trying(caller)
         with attempt.unless_held():
             if attempt.ttl:
                 take, undo = partial(attempt.take_plain, self._client), partial(attempt.undo, self._client)

@@ -27,6 +27,7 @@ class Holds:
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
         self.granted = Granted()
         self._just_lost = False  # a caller has lost a lock, and the session was not renewed since
+        self._seen_expired: list[Hold] = []  # by peek_expired, and not yet marked as lost
         self._stall = self._stall_end = 0  # the length and the end of this process's last stall
         self._renewals = Renewals(0)
         self._requests = requests
@@ -42,6 +43,10 @@ class Holds:
         Every method that reads a held lock or moves a deadline must call this first, with a fresh
         reading of the clock. This makes a loss final: a late renewal cannot revive an expired lock.
         """
+        while self._seen_expired:
+            if (hold := self._seen_expired[0]).state is State.HELD:
+                self.lose_and_give_back(hold, self._why_expired(hold, now))
+            del self._seen_expired[0]
         if now < self.soonest:
             return
         soonest = NEVER
@@ -57,6 +62,12 @@ class Holds:
                 soonest = deadline
         # Update soonest last, so that the next call redoes the scan if Ctrl-C interrupts the loop.
         self.soonest = soonest
+
+    def peek_expired(self, hold: Hold, now: int) -> bool:
+        """Whether the holder deadline has passed. That is final, even if the caller interrupted a renewal."""
+        if now >= hold.deadline and hold not in self._seen_expired:
+            self._seen_expired.append(hold)
+        return hold in self._seen_expired
 
     def _why_expired(self, hold: Hold, now: int) -> LostError:
         if hold.stop_at < hold.lease_end:

@@ -16,6 +16,7 @@ from raftlock._core.stream import CLUSTER_UNAVAILABLE, Phase, Stream
 from raftlock._errors import (
     OLD_AGENT,
     InvalidError,
+    LostError,
     QueueFullError,
     RaftLockError,
     ReleasedError,
@@ -54,6 +55,12 @@ def _acquire_message(
         return pb.SessionRequest(acquire=acquire, trace=trace)
     acquire.terms.CopyFrom(terms)
     return pb.SessionRequest(take=pb.Take(acquire=acquire), trace=trace)
+
+
+def _why_not_held(hold: Hold) -> BaseException:
+    if hold.state is State.OVER and hold.err is not None:
+        return with_lock_name(hold.name, hold.err)
+    return ReleasedError(f"this handle no longer holds lock {hold.name!r}")
 
 
 class Locking:
@@ -227,9 +234,18 @@ class Locking:
         self._holds.lose_expired(self._clock())
         if hold.state is State.HELD and entry in hold.entries:
             return hold.token
-        if hold.state is State.OVER and hold.err is not None:
-            raise with_lock_name(hold.name, hold.err)
-        raise ReleasedError(f"this handle no longer holds lock {hold.name!r}")
+        raise _why_not_held(hold)
+
+    def peek_token(self, hold: Hold, entry: object, given_up: bool) -> int:
+        """Do what token does, for a caller that may have interrupted any other method.
+
+        given_up: the handle's release is waiting for the end of that method.
+        """
+        if given_up or hold.state is not State.HELD or entry not in hold.entries:
+            raise _why_not_held(hold)
+        if self._holds.peek_expired(hold, self._clock()):
+            raise with_lock_name(hold.name, LostError("its deadline passed"))
+        return hold.token
 
     def deadline(self, hold: Hold) -> int:
         """Return the holder deadline of the hold, in nanoseconds of the clock."""
