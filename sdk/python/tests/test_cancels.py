@@ -335,3 +335,35 @@ def test_a_block_that_takes_back_the_cancellation_of_its_loss_can_be_stopped(age
             await running
 
     run(agent, test)
+
+
+@pytest.mark.parametrize("bound_early", [False, True])
+def test_a_lost_block_sets_no_timer_and_misses_no_stop(agent: Agent, bound_early: bool) -> None:
+    async def test(client: raftlock.AsyncClient) -> None:
+        tidying, tidied, taken_back = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+        async def block() -> None:
+            async with client.lock("cancels/idle") as held:
+                with contextlib.suppress(asyncio.CancelledError):
+                    await lose(held)
+                tidying.set()
+                await tidied.wait()
+                if not bound_early:
+                    taken_back.set()  # so the stop is the very next callback
+                running.uncancel()
+                taken_back.set()
+                await asyncio.sleep(30)
+
+        running = asyncio.create_task(block())
+        cancel = running.cancel
+        await tidying.wait()
+        await asyncio.sleep(0.02)
+        assert all(timer.cancelled() for timer in asyncio.get_running_loop()._scheduled)
+        tidied.set()
+        await taken_back.wait()
+        cancel() if bound_early else running.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await running
+        assert inspect.isbuiltin(running.uncancel)
+
+    run(agent, test)

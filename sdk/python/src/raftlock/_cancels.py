@@ -7,10 +7,11 @@ cancellation takes it back with Task.uncancel. Whatever is left is a stop.
 from __future__ import annotations
 
 import asyncio
+import sys
+from collections.abc import Callable
+from typing import Any
 
-from raftlock._task_group_bug import LeakedCancels
-
-WATCH_EVERY = 0.01  # seconds; asyncio has no hook for Task.uncancel
+from raftlock._task_group_bug import GROUPS_LEAK, is_leaked
 
 
 class Cancels:
@@ -21,9 +22,10 @@ class Cancels:
         assert task is not None
         self._task = task
         self._before = task.cancelling()
-        self._leaked = LeakedCancels(task)
+        self._leaked = 0  # how many cancellations task groups have left behind
         self._own = False  # the count includes the one that the method cancel made
         self._at_close: int | None = None
+        self._hooks = _Hooks.add(task, self) if GROUPS_LEAK else None
 
     def stopped(self) -> bool:
         """Whether somebody else wants the task to stop. Any thread can call this."""
@@ -33,7 +35,8 @@ class Cancels:
         """Cancel the task, without making that a stop. Call it once at most."""
         self._task.cancel()
         self._own = True
-        self._task.get_loop().call_soon(self._watch_own)  # this runs after the task's next step
+        self._hooks = self._hooks or _Hooks.add(self._task, self)
+        self._task.get_loop().call_soon(self._check_own)  # this runs after the task's next step
 
     def close(self) -> None:
         """Take back the own cancellation, and ignore later ones."""
@@ -42,15 +45,59 @@ class Cancels:
                 self._task.uncancel()
             self._own = False
             self._at_close = self._added()
-            self._leaked.close()
+            if self._hooks is not None:
+                self._hooks.remove(self)
 
-    def _watch_own(self) -> None:
-        """Notice if the task takes the own cancellation back. The next stop would be mistaken for it."""
+    def _check_own(self) -> None:
+        """Notice if the task took the own cancellation back. The next stop would be mistaken for it."""
         self._own = self._own and self._added() > 0
-        if self._own:
-            self._task.get_loop().call_later(WATCH_EVERY, self._watch_own)
 
     def _added(self) -> int:
         if self._at_close is not None:
             return self._at_close
-        return self._task.cancelling() - self._before - self._leaked.count
+        return self._task.cancelling() - self._before - self._leaked
+
+
+class _Hooks:
+    """Wraps a task's methods cancel and uncancel while a Cancels observes them. asyncio has no such hooks.
+
+    If the task takes a cancellation back and makes another in the same step, as task groups do, that is
+    still the same cancellation. So the observers check only between two steps.
+    """
+
+    def __init__(self, task: Any) -> None:
+        self._observers: list[Cancels] = []
+        self._task = task
+        self._cancel: Callable[..., bool] = task.cancel
+        self._uncancel: Callable[[], int] = task.uncancel
+        task.cancel, task.uncancel, task._raftlock_hooks = self.cancel, self.uncancel, self
+
+    @classmethod
+    def add(cls, task: asyncio.Task[Any], observer: Cancels) -> _Hooks:
+        hooks = getattr(task, "_raftlock_hooks", None) or cls(task)
+        hooks._observers.append(observer)
+        return hooks
+
+    def remove(self, observer: Cancels) -> None:
+        self._observers.remove(observer)
+        if not self._observers:
+            del self._task.cancel, self._task.uncancel, self._task._raftlock_hooks
+            for name, method in ("cancel", self._cancel), ("uncancel", self._uncancel):
+                if getattr(self._task, name) != method:  # somebody else had wrapped it too
+                    setattr(self._task, name, method)
+
+    def cancel(self, *args: Any, **kwargs: Any) -> bool:
+        leaked = is_leaked(self._task, sys._getframe().f_back)
+        for observer in self._observers:
+            if asyncio.current_task(self._task.get_loop()) is not self._task:
+                observer._check_own()
+            observer._leaked += leaked
+        return self._cancel(*args, **kwargs)
+
+    def uncancel(self) -> int:
+        # A stop can bypass the hook above, through a method that was bound earlier.
+        loop = asyncio._get_running_loop()  # a finalizer may have none
+        for observer in self._observers:
+            if observer._own and loop is not None:
+                loop.call_soon(observer._check_own)
+        return self._uncancel()
