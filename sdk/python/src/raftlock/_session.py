@@ -43,6 +43,8 @@ from raftlock._wake import Wake
 
 # After how many seconds of an outage there is a warning about each lock that is waited for.
 OUTAGE_WARNING_AFTER = 5
+# For how many seconds, in all, the finalizers at the interpreter's exit wait for a session's agent.
+EXIT_TIMEOUT = 2
 
 # The sessions whose threads run, each with its process and agent. A forked child inherits its parent's.
 _running: dict[Session, tuple[tuple[int, int], str]] = {}
@@ -96,6 +98,8 @@ class Session:
         )
         self._dial = dial
         self._where = where
+        self._lease_on_exit = lease_on_exit
+        self._exit_time_left = EXIT_TIMEOUT * SECOND
         # Set by a finalizer, which cannot wait. The watch thread then closes the session.
         self.abandoned = False
         self._dropped: deque[weakref.KeyedRef[Hold, Any]] = deque()  # see warn_if_dropped
@@ -134,6 +138,18 @@ class Session:
         else:
             self._deferred.append((change, handle))
             self._watcher.set()
+            if sys.is_finalizing() and self._lease_on_exit:
+                self._send_at_exit()
+
+    def _send_at_exit(self) -> None:
+        """Send the changes from this thread: the others are gone, and the exit will not free the locks."""
+        if self._mutex._is_owned() or not self._mutex.acquire(blocking=False):  # type: ignore[attr-defined]
+            return  # `core` is in the middle of a change
+        self._mutex.release()
+        if self._exit_time_left > 0 and self.core.opened.is_set() and not self._has_ended():
+            until, self._exit_time_left = self.core.clock() + self._exit_time_left, 0
+            self._use_stream(until)
+            self._exit_time_left = until - self.core.clock()
 
     def token(self, hold: Hold, entry: object) -> int:
         """Do what Locking.token does, also for a finalizer that checks its lock before it releases it."""
@@ -240,8 +256,11 @@ class Session:
     def _has_ended(self) -> bool:
         return self.core.err is not None
 
-    def _use_stream(self) -> str:
-        """Open a stream and use it until it breaks. Return why it broke."""
+    def _use_stream(self, until: int | None = None) -> str:
+        """Open a stream and use it until it breaks. Return why it broke.
+
+        until: stop at this time, or as soon as all requests are answered.
+        """
         stream: Rpc | None = None
         why = "the session has ended"
         try:
@@ -252,7 +271,7 @@ class Session:
             with self.mutex:
                 message = self.core.attach(process_key())
             stream.send(message)
-            while self._send_or_wait(stream):
+            while self._send_or_wait(stream, until):
                 for answer in stream.answers():
                     response = pb.SessionResponse.FromString(answer)
                     with self.mutex:
@@ -282,10 +301,10 @@ class Session:
                 stream.close()
         return why
 
-    def _send_or_wait(self, stream: Rpc) -> bool:
+    def _send_or_wait(self, stream: Rpc, until: int | None) -> bool:
         """Send the next request. If none is pending, wait for a request, an answer or a timeout.
 
-        Returns False if the session is over.
+        Returns False if the session is over, or `until` says to stop.
         """
         message, pause = None, None
         with self.mutex:
@@ -295,6 +314,10 @@ class Session:
             if stream.idle():  # never queue a heartbeat behind unsent data: its timestamp would age
                 message, nanos = self.core.next_message()
                 pause = nanos / SECOND
+            if until is not None:
+                pause = (until - self.core.clock()) / SECOND
+                if pause <= 0 or self.core.is_idle():
+                    return False
         if message is None:
             stream.wait(pause)
         elif message.HasField("beat"):

@@ -150,6 +150,10 @@ class Core:
         message = self.requests.next_message()
         return (None, due) if message is None else (self._with_acks(message, frequent=True), 0)
 
+    def is_idle(self) -> bool:
+        """Whether the stream is ready, and the agent has answered all requests."""
+        return self.stream.phase is Phase.READY and not (self.requests.unanswered or self.requests.give_backs)
+
     def _heartbeat_interval(self) -> int:
         """Return the nanoseconds between two heartbeats."""
         return self.ttls.low() // HEARTBEATS_PER_TTL
