@@ -17,6 +17,7 @@ from conftest import eventually, outputs, script
 
 import raftlock
 from raftlock import _calls, _redis_base, redis_lock_asyncio
+from raftlock._clock import SECOND
 from raftlock._rpc import UNAVAILABLE, RpcError
 from raftlock.redis_lock import Lock, LockError, LockNotOwnedError
 
@@ -497,3 +498,23 @@ with Lock(client, "redis/without", timeout=60) as lock:
 def test_redis_py_is_not_needed(agent):
     process = script(WITHOUT_REDIS, agent.socket)
     assert outputs(process) == ("redis/without True True\n", "")
+
+
+@pytest.mark.parametrize("waited", [0, 100])
+@pytest.mark.parametrize("ahead", [-3600, 55, 3600])
+def test_another_boot_clock(
+    client: raftlock.Client, monkeypatch: pytest.MonkeyPatch, ahead: int, waited: int
+) -> None:
+    convert, waits = _calls.plain_lock, iter([waited * SECOND])
+
+    def shifted(answer, began: int, asked: int, now: int) -> raftlock.PlainLock:
+        wait = next(waits, 0)
+        answer.deadline_nanos = max(1, answer.deadline_nanos - ahead * SECOND)
+        return convert(answer, began - wait, asked - wait, now)
+
+    monkeypatch.setattr(_calls, "plain_lock", shifted)
+    with Lock(client, "another clock", timeout=60, blocking_timeout=0.001) as lock:
+        assert 30 < _redis_base._left(lock.local.token.grant) < 60
+        assert lock.reacquire()
+        assert lock.owned()
+        assert lock.fencing_token

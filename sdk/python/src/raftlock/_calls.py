@@ -361,7 +361,7 @@ class Calls:
         self, verb: str, method: str, name: str, request: Callable[[], Any], end: float, repeat: bool = True
     ) -> PlainLock:
         """Send a request for a lock without a session."""
-        asked = 0
+        began = asked = self._clock()
 
         def ask() -> Any:
             nonlocal asked
@@ -371,7 +371,7 @@ class Calls:
         # AcquireResponse can decode all these responses: each has the lock in the same field.
         answer = plain_pb2.AcquireResponse
         found = self._call(f"{verb} {name!r}", method, ask, answer, end, changes=True, repeat=repeat)
-        return note_grant(socket_path(self._socket), plain_lock(found.lock, asked, self._clock()))
+        return note_grant(socket_path(self._socket), plain_lock(found.lock, began, asked, self._clock()))
 
     def _call(
         self,

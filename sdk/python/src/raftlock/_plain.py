@@ -100,9 +100,9 @@ def await_releases(socket: str, name: str, owner: str, seconds: float) -> None:
         )
 
 
-def plain_lock(m: plain_pb2.PlainLock, asked: int, now: int) -> PlainLock:
-    """Convert the agent's answer to a request. asked and now are the times of request and answer."""
-    at, deadline = m.expires_unix_nanos, plain_deadline(m.deadline_nanos, m.ttl_nanos, asked, now)
+def plain_lock(m: plain_pb2.PlainLock, began: int, asked: int, now: int) -> PlainLock:
+    """Convert the agent's answer to a request. See plain_deadline for the times."""
+    at, deadline = m.expires_unix_nanos, plain_deadline(m.deadline_nanos, m.ttl_nanos, began, asked, now)
     return PlainLock(
         name=m.lock,
         owner=m.owner,

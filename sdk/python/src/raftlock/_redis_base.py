@@ -67,6 +67,8 @@ _WAIT_TTL_MIN = 1.0
 AGENT_TIMEOUT = 10.0
 # The timeout for releasing a lock that a failed acquire may have taken.
 _UNDO_TIMEOUT = 1.0
+# The agent reports a grant only while at least this part of its TTL is left.
+_LEFT_MIN = 1 / 6
 # Errors that mean that somebody else may hold the lock now.
 _NOT_OWNED = (
     LostError,
@@ -162,7 +164,12 @@ class Attempt:
             if self._left() == 0:
                 raise
             return None
-        return grant if grant.valid() else None  # it may have expired while this process was paused
+        if _left(grant) < grant.ttl * _LEFT_MIN:
+            # Either this process was paused, or its clock is not the agent's, and so the deadline counts from
+            # the start of the wait. A renewal finds out whether the lock is held.
+            with contextlib.suppress(RaftLockError):
+                grant = client.renew(grant.name, grant.owner, token=grant.token, timeout=AGENT_TIMEOUT)
+        return grant if grant.valid() else None
 
     def _requests(self) -> Iterator[dict[str, Any]]:
         """Yield the arguments for each acquire attempt, until blocking_timeout is used up."""

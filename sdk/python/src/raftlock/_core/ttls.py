@@ -20,13 +20,17 @@ def holders_share(ttl: int) -> int:
     return ttl // 100 * 98
 
 
-def plain_deadline(deadline: int, ttl: int, asked: int, now: int) -> int:
+def plain_deadline(deadline: int, ttl: int, began: int, asked: int, now: int) -> int:
     """Return the holder deadline of a lock without a session.
 
-    deadline and ttl are from the agent's answer. asked and now are the times of request and answer.
+    deadline and ttl are from the agent's answer. began, asked and now are the times of the call, of its last
+    request, and of the answer.
     """
     share = holders_share(ttl)
-    # A deadline too far ahead means the agent's clock differs (time namespace): count from the request.
+    # The agent counts from a time within the call. Any other deadline means that its clock differs (time
+    # namespace), so count on ours.
+    if 0 < deadline < began + share:
+        return began + share
     return deadline if deadline <= now + share else asked + share
 
 
